@@ -1,6 +1,7 @@
 //! Joins the core, the session, the volume, `scalwsd` and the link. One task, which never waits for a disk or a peer.
 
 mod compaction;
+mod health;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -82,6 +83,7 @@ pub struct Driver {
     member_calls: mpsc::Sender<Call>,
     reconnect: watch::Sender<u64>,
     events: mpsc::Receiver<Event>,
+    hangs: watch::Receiver<bool>,
     checked: (mpsc::Sender<Vec<journal::Key>>, mpsc::Receiver<Vec<journal::Key>>),
     compacted: (mpsc::Sender<std::io::Result<Compacted>>, mpsc::Receiver<std::io::Result<Compacted>>),
     started: bool,
@@ -133,6 +135,7 @@ impl Driver {
             member_calls,
             reconnect,
             events,
+            hangs: health::watch_for_hangs(options.admin.clone()),
             checked: mpsc::channel(1),
             compacted: mpsc::channel(1),
             started: false,
@@ -153,9 +156,9 @@ impl Driver {
                 return end;
             }
             self.say_hello();
+            self.show();
             self.flush();
             self.drop_closed_stream();
-            self.show();
             let due = self.next_wake(poll.min(compare));
             let jobs = tokio::select! {
                 biased;
@@ -163,6 +166,7 @@ impl Driver {
                     Some(event) => self.heard(event),
                     None => return End::Restart("the lanes to scalwsd ended".to_owned()),
                 },
+                Ok(()) = self.hangs.changed() => Vec::new(),
                 Some(dead) = self.checked.1.recv() => vec![Job::Core(Input::Checked { dead })],
                 Some(compacted) = self.compacted.1.recv() => vec![self.compacted(compacted)],
                 heard = hear(&mut self.stream) => match heard {
@@ -451,16 +455,6 @@ impl Driver {
             let jobs = self.end_stream(Some(close));
             self.work(jobs);
         }
-    }
-
-    /// Readiness and figures. Being behind, or without a controller, never makes a proxy unready.
-    fn show(&mut self) {
-        let facts = self.core.facts();
-        self.status.set_ready(facts.scalwsd == crate::core::ScalwsdState::Ready);
-        self.status.epoch.set(i64::try_from(facts.highest_epoch).unwrap_or(i64::MAX));
-        let generation = facts.applied.map_or(0, |(version, _)| version.generation);
-        self.status.generation.set(i64::try_from(generation).unwrap_or(i64::MAX));
-        self.status.not_live.set(i64::try_from(self.core.not_live().len()).unwrap_or(i64::MAX));
     }
 }
 

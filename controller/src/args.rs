@@ -34,6 +34,10 @@ pub struct Args {
     /// Serve /healthz, /readyz and /metrics on this address too, for probes and Prometheus. Nobody is asked who they are.
     #[arg(long, value_name = "IP:PORT")]
     pub metrics_listen: Option<SocketAddr>,
+    /// Serve the status API on this address too. Nobody is asked who they are: on loopback it is for whoever may forward a port to the
+    /// pod, as scalwsctl does; on any other address everybody who reaches it can read the names and findings of all objects.
+    #[arg(long, value_name = "IP:PORT")]
+    pub status_listen: Option<SocketAddr>,
     /// The port that proxies serve HTTP on.
     #[arg(long, value_name = "PORT", default_value_t = 80, value_parser = clap::value_parser!(u16).range(1..))]
     pub http: u16,

@@ -117,6 +117,7 @@ pub async fn follow(
 
 fn set(hub: &Hub, role: &watch::Sender<Role>, new: Role) {
     hub.metrics().leading(new == Role::Leading);
+    hub.set_role(new.clone());
     role.send_if_modified(|old| {
         let changed = *old != new;
         *old = new;

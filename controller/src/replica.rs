@@ -24,10 +24,9 @@ use crate::authority::{self, Keeper, Lifetimes, Seen};
 use crate::election::{self, Elector, Lease, Standing, Term};
 use crate::epoch::Epochs;
 use crate::hub::Hub;
-use crate::hub::names::Names;
 use crate::identity::pod_redeemer::PodRedeemer;
 use crate::identity::presence::Presence;
-use crate::identity::{Membership, pod_watch};
+use crate::identity::{Membership, pod_watch, running};
 use crate::leadership::{self, Lead};
 use crate::report::fleet_status;
 use crate::service::Service;
@@ -86,6 +85,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
 
     // No epoch before the Lease gives one.
     let service = Service::start(args, 0).await?;
+    service.hub.set_role(Role::Standby);
     let (enrol, push) =
         (bind(replica.listen, replica.enroll_port).await?, bind(replica.listen, replica.push_port).await?);
     tracing::info!(identity = settings.identity, enroll = %enrol.local_addr()?, push = %push.local_addr()?, "controller started");
@@ -119,19 +119,19 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     };
     let election =
         tokio::spawn(election::run(elector, lease, Arc::clone(&term), standing, reports, step_down, release.clone()));
-    let names = Arc::clone(&service.names);
     let (proof, membership, pods) = match replica.enrolment {
         Enrolment::JoinToken => {
             let authority = Arc::clone(&authority);
-            (Proof::Join(TokenRedeemer { authority, names, hub: Arc::clone(&service.hub) }), None, None)
+            (Proof::Join(TokenRedeemer { authority, hub: Arc::clone(&service.hub) }), None, None)
         }
         Enrolment::PodToken => {
             let (presence, declared) = (Arc::new(Presence::default()), service.hub.declared());
             // Connections of its own: of those that others left idle each may be dead.
             let own = args.api_server.connections().await?;
             let pods = pod_watch::follow(own, declared.clone(), Arc::clone(&presence));
-            let redeemer = PodRedeemer::new(client, Arc::clone(&presence), names, Arc::clone(&service.hub));
-            let pods = AbortOnDropHandle::new(tokio::spawn(pods));
+            let redeemer = PodRedeemer::new(client, Arc::clone(&presence), Arc::clone(&service.hub));
+            let rosters = running::tell_rosters(Arc::clone(&presence), Arc::clone(&service.hub));
+            let pods = AbortOnDropHandle::new(tokio::spawn(futures_util::future::join(pods, rosters)));
             (Proof::Pod(Box::new(redeemer)), Some(Membership::new(declared, presence)), Some(pods))
         }
     };
@@ -171,6 +171,7 @@ async fn hand_over(
 ) {
     // Nothing more is pushed from here on. Parked streams cost nothing until the Lease is free.
     role.send_replace(Role::Standby);
+    hub.set_role(Role::Standby);
     release.cancel();
     if tokio::time::timeout(RELEASE, election).await.is_err() {
         tracing::warn!("the Lease could not be given back; another replica takes it when its duration is over");
@@ -220,7 +221,6 @@ impl enrol::Redeemer for Redeemer {
 /// Checks join tokens.
 struct TokenRedeemer {
     authority: Arc<ArcSwap<Authority>>,
-    names: Arc<Names>,
     hub: Arc<Hub>,
 }
 
@@ -235,9 +235,6 @@ impl enrol::Redeemer for TokenRedeemer {
             }
         };
         self.hub.metrics().enrolment(if agent.is_some() { "enrolled" } else { "refused" });
-        if let Some(agent) = &agent {
-            self.names.learn(&agent.uid, &agent.pod);
-        }
         agent
     }
 }
@@ -257,12 +254,11 @@ mod tests {
         let agent = AgentIdentity::new(FleetId::new("edge", "one"), "pod", "uid").unwrap();
         let token = JoinKey::of(&authority).issue(&Claims { agent: agent.clone(), not_after: u64::MAX }).unwrap();
         let authority = Arc::new(ArcSwap::from_pointee(authority));
-        let (folder, hub) = (tempfile::tempdir().unwrap(), Arc::new(Hub::new([], 1)));
+        let hub = Arc::new(Hub::new([], 1));
         for (hours, enrolled) in [(0, true), (5, true), (7, false), (48, false)] {
             let lifetimes = Lifetimes { authority: day * 365, certificate: day };
             let seen = Seen::new(now - Duration::from_secs(hours * 3600), lifetimes);
-            let names = Arc::new(Names::load(folder.path().join("names")));
-            let proof = Proof::Join(TokenRedeemer { authority: Arc::clone(&authority), names, hub: Arc::clone(&hub) });
+            let proof = Proof::Join(TokenRedeemer { authority: Arc::clone(&authority), hub: Arc::clone(&hub) });
             let redeemer = Redeemer { proof, seen: Some(Arc::new(seen)), hub: Arc::clone(&hub) };
             let redeemed = redeemer.redeem(token.clone()).await;
             assert_eq!(redeemed, enrolled.then(|| agent.clone()), "{hours} h after the last look at the Secret");

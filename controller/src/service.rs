@@ -1,10 +1,12 @@
 //! The parts that every controller has, put together and run until one of them ends.
 
 use std::future::Future;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
 use arc_swap::ArcSwap;
+use futures_util::future::OptionFuture;
 use push::authority::Authority;
 use push::grpc::{accept, enrol, server};
 use tokio::net::{TcpListener, UnixListener};
@@ -13,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::args::Args;
 use crate::hub::Hub;
-use crate::hub::names::Names;
 use crate::hub::sessions::Sessions;
 use crate::identity::Membership;
 use crate::leadership::Lead;
@@ -26,14 +27,13 @@ use crate::{admin, certificates, report};
 pub(crate) struct Service {
     /// The fleets.
     pub(crate) hub: Arc<Hub>,
-    /// The names of pods.
-    pub(crate) names: Arc<Names>,
     /// The pipeline.
     pub(crate) worker: WorkerHandle,
     worker_end: oneshot::Receiver<std::io::Result<()>>,
     memory: Memory,
     socket: UnixListener,
     probes: Option<TcpListener>,
+    status: Option<TcpListener>,
     args: Args,
 }
 
@@ -45,7 +45,6 @@ impl Service {
     pub(crate) async fn start(args: &Args, epoch: u64) -> anyhow::Result<Service> {
         let settings = args.settings();
         let hub = Arc::new(Hub::new(settings.fleets.keys().cloned(), epoch));
-        let names = Arc::new(Names::load(args.state.join("status").join("agents.jsonl")));
         let source = Source::open(args, hub.metrics().watch_states()).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let memory = Memory::new(&args.state, run);
@@ -57,16 +56,15 @@ impl Service {
             let _ = worker_ended.send(worker.run());
         })?;
         let socket = admin::bind(&args.socket).with_context(|| format!("the socket {}", args.socket.display()))?;
-        let probes = match args.metrics_listen {
-            Some(address) => {
-                let bound = TcpListener::bind(address).await;
-                let bound = bound.with_context(|| format!("--metrics-listen {address}: cannot listen there"))?;
-                tracing::info!(address = %bound.local_addr()?, "serving health and metrics");
-                Some(bound)
-            }
-            None => None,
-        };
-        Ok(Service { hub, names, worker: handle, worker_end, memory, socket, probes, args: args.clone() })
+        let probes = listen("--metrics-listen", args.metrics_listen).await?;
+        if let Some(listener) = &probes {
+            tracing::info!(address = %listener.local_addr()?, "serving health and metrics");
+        }
+        let status = listen("--status-listen", args.status_listen).await?;
+        if let Some(listener) = &status {
+            tracing::info!(address = %listener.local_addr()?, "serving the status");
+        }
+        Ok(Service { hub, worker: handle, worker_end, memory, socket, probes, status, args: args.clone() })
     }
 
     /// Serves on these listeners (enrolment, push) until `ended` gives the reason to stop, or a part ends, which is a fault.
@@ -82,22 +80,18 @@ impl Service {
         membership: Option<Membership>,
         ended: impl Future<Output = anyhow::Result<&'static str>>,
     ) -> anyhow::Result<()> {
-        let Service { hub, names, worker, worker_end, memory, socket, probes, args } = self;
+        let Service { hub, worker, worker_end, memory, socket, probes, status, args } = self;
         let (enrol_tls, push_tls) = certificates::slots(&authority.load(), hub.metrics())?;
         let api = admin::Api {
             hub: Arc::clone(&hub),
             worker,
-            confirm_with: format!("scalwsctl confirm --state {}", args.state.display()),
+            confirm_with: match args.supervised {
+                true => format!("scalwsctl confirm --state {}", args.state.display()),
+                false => "scalwsctl confirm".to_owned(),
+            },
         };
-        let probed = {
-            let api = api.clone();
-            async move {
-                match probes {
-                    Some(listener) => admin::serve_probes(listener, api).await,
-                    None => std::future::pending().await,
-                }
-            }
-        };
+        let probed = OptionFuture::from(probes.map(|listener| admin::serve_probes(listener, api.clone())));
+        let asked = OptionFuture::from(status.map(|listener| admin::serve_status(listener, api.clone())));
         let stop = CancellationToken::new();
         let enrolment = enrol::serve(
             enrol_listener,
@@ -108,7 +102,7 @@ impl Service {
             redeemer,
             stop.clone().cancelled_owned(),
         );
-        let sessions = Arc::new(Sessions::new(Arc::clone(&hub), names, lead, membership));
+        let sessions = Arc::new(Sessions::new(Arc::clone(&hub), lead, membership));
         let push = server::serve(
             push_listener,
             Arc::clone(&push_tls),
@@ -127,7 +121,9 @@ impl Service {
             end = enrolment => Err(end.err().map_or_else(|| anyhow!("enrolment ended"), anyhow::Error::from)),
             end = push => Err(end.err().map_or_else(|| anyhow!("the push ended"), anyhow::Error::from)),
             () = admin::serve(socket, api) => Err(anyhow!("the local API ended")),
-            () = probed => Err(anyhow!("the listener for probes ended")),
+            never = hub.keep_reviewing() => match never {},
+            Some(()) = asked => Err(anyhow!("the listener for the status ended")),
+            Some(()) = probed => Err(anyhow!("the listener for probes ended")),
             () = statuses => Err(anyhow!("the status writer ended")),
             error = certificates::renew(&authority, &enrol_tls, &push_tls, hub.metrics()) => Err(error),
         };
@@ -137,4 +133,10 @@ impl Service {
         tracing::info!(why = why?, "controller stops");
         Ok(())
     }
+}
+
+/// Listens where a flag says, if it is given.
+async fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {
+    let Some(address) = address else { return Ok(None) };
+    TcpListener::bind(address).await.map(Some).with_context(|| format!("{flag} {address}: cannot listen there"))
 }

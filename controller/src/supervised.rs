@@ -20,7 +20,6 @@ use crate::args::Args;
 use crate::election::Term;
 use crate::epoch::{Counter, Epochs};
 use crate::hub::Hub;
-use crate::hub::names::Names;
 use crate::identity::descriptor::{AuthorityPem, Descriptor};
 use crate::leadership::Lead;
 use crate::process;
@@ -67,7 +66,7 @@ async fn serve(
     descriptor.announce(enrol.local_addr()?.to_string(), push.local_addr()?.to_string()).context("standard output")?;
     tracing::info!(epoch, "controller started");
 
-    let redeemer = SupervisorRedeemer { descriptor, names: Arc::clone(&service.names), hub: Arc::clone(&service.hub) };
+    let redeemer = SupervisorRedeemer { descriptor, hub: Arc::clone(&service.hub) };
     // Without a cluster there is no other controller.
     service.hub.metrics().leading(true);
     let lead = Lead {
@@ -89,7 +88,6 @@ async fn serve(
 /// Asks the supervisor whose token it is.
 struct SupervisorRedeemer {
     descriptor: Arc<Descriptor>,
-    names: Arc<Names>,
     hub: Arc<Hub>,
 }
 
@@ -114,9 +112,6 @@ impl enrol::Redeemer for SupervisorRedeemer {
             }
         };
         self.hub.metrics().enrolment(if agent.is_some() { "enrolled" } else { "refused" });
-        if let Some(agent) = &agent {
-            self.names.learn(&agent.uid, &agent.pod);
-        }
         agent
     }
 }

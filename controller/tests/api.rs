@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use controller::admin::{self, Api};
 use controller::hub::Hub;
-use controller::pipeline::Worker;
+use controller::pipeline::{Worker, WorkerHandle};
 use controller::report::{AgentNews, Refusal};
 use controller::store::Memory;
 use controller::watch::directory::Directory;
@@ -30,6 +30,7 @@ const LIMIT: Duration = Duration::from_secs(10);
 struct Controller {
     outer: tempfile::TempDir,
     hub: Arc<Hub>,
+    worker: WorkerHandle,
     socket: PathBuf,
     sessions: std::sync::atomic::AtomicU64,
 }
@@ -64,9 +65,13 @@ impl Controller {
         let (worker, handle) = Worker::new(directory, settings, memory, false, Arc::clone(&hub)).unwrap();
         std::thread::spawn(move || worker.run());
         let socket = outer.path().join(format!("c{epoch}.sock"));
-        let api = Api { hub: Arc::clone(&hub), worker: handle, confirm_with: "scalwsctl confirm --state S".to_owned() };
+        let api = Api {
+            hub: Arc::clone(&hub),
+            worker: handle.clone(),
+            confirm_with: "scalwsctl confirm --state S".to_owned(),
+        };
         tokio::spawn(admin::serve(admin::bind(&socket).unwrap(), api));
-        Controller { outer, hub, socket, sessions: 0.into() }
+        Controller { outer, hub, worker: handle, socket, sessions: 0.into() }
     }
 
     async fn call(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
@@ -278,7 +283,7 @@ async fn a_refused_edit_is_told_on_the_object_and_on_the_file() {
     controller.until("the first publication", || controller.generation() == 1).await;
     controller.place("a.yaml", &ingress("a", "a.example").replace("- host: a.example", "- host: [1]"));
     controller.place("new.yaml", &ingress("new", "n.example").replace("- host: n.example", "- host: [1]"));
-    controller.wait(&[], 10_000).await;
+    controller.worker.rescan().await.unwrap();
     let a = controller.object("Ingress/default/a").await;
     assert!(events(&a).contains(&("Warning".to_owned(), "ManifestInvalid".to_owned())), "{a}");
     assert_eq!(controller.generation(), 1, "the last good version stays");
@@ -287,7 +292,7 @@ async fn a_refused_edit_is_told_on_the_object_and_on_the_file() {
     let new = controller.object("Ingress/default/new").await;
     assert_eq!(events(&new), [("Warning".to_owned(), "Rejected".to_owned())], "nothing of it is served");
     controller.place("a.yaml", &ingress("a", "a.example"));
-    controller.wait(&[], 10_000).await;
+    controller.worker.rescan().await.unwrap();
     assert!(controller.object("File//a.yaml").await.is_null());
 }
 
@@ -422,7 +427,7 @@ async fn many_edits_at_once_lead_to_few_generations_and_none_is_lost() {
     for i in 0..200 {
         controller.place(&format!("i{i}.yaml"), &ingress(&format!("i{i}"), &format!("h{i}.example")));
     }
-    controller.wait(&[], 10_000).await;
+    controller.worker.rescan().await.unwrap();
     assert_eq!(controller.hub.objects_in_force(), 204);
     let resources =
         controller.hub.fleet(&fleet()).unwrap().with(|f| f.resources().filter(|(k, _)| &*k.kind == "fragment").count());
@@ -463,4 +468,95 @@ async fn the_status_of_many_objects_names_each_once_and_in_order() {
     services.sort();
     let backends: Vec<String> = services.iter().map(|name| format!("default/{name}:80")).collect();
     assert_eq!(told("backends", "service"), backends);
+}
+
+/// Two agents that have everything.
+async fn served(files: &[(&str, String)]) -> Controller {
+    let controller = Controller::start(files);
+    controller.worker.rescan().await.unwrap();
+    for agent in ["good", "other"] {
+        controller.connect(agent);
+        controller.apply(agent, Vec::new());
+    }
+    controller
+}
+
+impl Controller {
+    /// Why an Ingress is not live at the agent `other`; empty if it is.
+    async fn lack(&self, name: &str) -> String {
+        let (_, why) = self.call("GET", &format!("/v1/objects/Ingress/default/{name}"), Value::Null).await;
+        let why: status::Why = serde_json::from_value(why).unwrap();
+        let other = why.agents.iter().find(|at| at.agent == "other").unwrap();
+        assert_eq!([why.live, other.live, other.for_ms.is_some()], [other.why.is_empty(); 3], "{why:?}");
+        other.why.clone()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whatever_changes_what_an_object_does_is_live_only_where_it_has_arrived() {
+    let rule = |host| ingress("a", host).split_once("  rules:\n").unwrap().1.to_owned();
+    let (plain, wider) = (ingress("a", "a.example"), ingress("a", "a.example") + &rule("more.example"));
+    let moved = SERVICE.replace("10.0.0.1", "10.0.0.2");
+    for (what, file, before, after, lack) in [
+        ("an endpoint moves", "web.yaml", SERVICE.to_owned(), moved, "newest endpoints"),
+        ("a host is taken out", "a.yaml", wider, plain, "runs generation 1"),
+        (
+            "a rival for its path leaves",
+            "0.yaml",
+            ingress("0-rival", "a.example"),
+            ingress("0-rival", "z.example"),
+            "runs generation 1",
+        ),
+        ("a neighbour changes", "b.yaml", ingress("b", "b.example"), ingress("b", "z.example"), ""),
+    ] {
+        let controller = served(&[two(), vec![(file, before)]].concat()).await;
+        controller.place(file, &after);
+        controller.worker.rescan().await.unwrap();
+        controller.apply("good", Vec::new());
+        let why = controller.lack("a").await;
+        assert!(why.contains(lack) && why.is_empty() == lack.is_empty(), "{what}: {why:?}");
+        controller.apply("other", Vec::new());
+        assert_eq!(controller.lack("a").await, "", "{what}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_was_applied_is_not_live_where_the_proxy_cannot_serve_it() {
+    let controller = served(&two()).await;
+    controller.news("other", AgentNews::Heard { proxy_down: true });
+    assert!(controller.lack("a").await.contains("scalwsd does not serve"));
+    controller.news("other", AgentNews::Heard { proxy_down: false });
+
+    let (resource, code) = ("listener/tcp/80".to_owned(), "port_taken".to_owned());
+    controller.apply("other", vec![NotLive { resource, code, message: "in use".to_owned() }]);
+    assert!(controller.lack("a").await.contains("listener/tcp/80"));
+
+    let set =
+        controller.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.members().iter().next().unwrap().0.to_string());
+    controller.news("other", AgentNews::MembersRefused { set, message: "too many".to_owned() });
+    controller.apply("other", Vec::new());
+    assert!(controller.lack("a").await.contains("too many"), "an acknowledgement takes no refusal back");
+    let (code, answer) = controller.wait(&[], 10_000).await;
+    assert_eq!((code, &answer["unserved"]), (200, &json!(2)), "{answer}");
+    let elsewhere = controller.call("POST", "/v1/wait", json!({ "namespace": "shop", "timeout_ms": 10_000 })).await.1;
+    assert_eq!((&elsewhere["objects"], &elsewhere["unserved"]), (&json!(0), &json!(0)), "{elsewhere}");
+    controller.news("other", AgentNews::MembersStillRefused(Vec::new()));
+    assert_eq!(controller.lack("a").await, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_live_without_a_proxy_and_a_follower_claims_nothing() {
+    let controller = Controller::start(&two());
+    controller.worker.rescan().await.unwrap();
+    let (code, answer) = controller.wait(&[], 500).await;
+    assert_eq!((code, &answer["lagging"][0]["why"]), (408, &json!("the fleet has no proxy")), "{answer}");
+    assert_eq!(controller.call("GET", "/v1/objects/Ingress/default/a", Value::Null).await.1["live"], false);
+    assert_eq!(controller.call("GET", "/v1/objects/Ingress/default/none", Value::Null).await.0, 404);
+
+    let controller = served(&two()).await;
+    controller.hub.set_role(push::server_session::Role::Unsure);
+    assert_eq!(controller.wait(&[], 10_000).await.0, 421);
+    assert_eq!(controller.call("GET", "/v1/objects/Ingress/default/a", Value::Null).await.0, 421);
+    assert!(controller.object("Ingress/default/a").await["liveness"].is_null());
+    assert_eq!(controller.status().await["fleets"][0]["agents"], json!([]));
 }

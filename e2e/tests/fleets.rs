@@ -128,7 +128,10 @@ fn the_definition_holds(plane: &ControlPlane) -> Result<()> {
     apply(plane, &fleet("edge", workload(), Some(listeners)))?;
     let shown = plane.kubectl(&["get", "scalws", "--namespace", "proxies"])?;
     let mut lines = shown.lines();
-    ensure!(words(lines.next()) == ["NAME", "AGENTS", "CURRENT", "GENERATION", "LAG", "NOTLIVE", "AGE"], "{shown}");
+    ensure!(
+        words(lines.next()) == ["NAME", "AGENTS", "CURRENT", "GENERATION", "LAG", "NOTLIVE", "STUCK", "AGE"],
+        "{shown}"
+    );
     let explained = plane.kubectl(&["explain", "proxyfleet.spec.listeners"])?;
     ensure!(explained.contains("The ports that the proxies listen on"), "{explained}");
     Ok(())
@@ -186,15 +189,13 @@ fn a_proxy_fleet_is_checked_by_the_api_server_and_taken_up_and_dropped_by_the_co
     };
     // Everything above may have come in one step or in several.
     let well = |text: &str| {
-        text.starts_with("0 ") && !text.starts_with("0 0") && text.ends_with(" Accepted Consented True True")
+        text.starts_with("0 ") && !text.starts_with("0 0") && text.ends_with(" Accepted Consented Live True True False")
     };
     wait(SOON, "the leader writes the status", &mut || Ok(well(&shown()?)))?;
     plane.kubectl(&["delete", "ingressclass", "edge"])?;
-    wait(
-        SOON,
-        "the class goes, and that is written",
-        &mut || Ok(shown()?.ends_with(" Accepted Consented True False")),
-    )?;
+    wait(SOON, "the class goes, and that is written", &mut || {
+        Ok(shown()?.ends_with(" Accepted Consented Live True False False"))
+    })?;
     let columns = plane.kubectl(&["get", "proxyfleets", "edge", "--namespace", "proxies", "--no-headers"])?;
     ensure!(words(columns.lines().next())[..3] == ["edge", "0", "0"], "{columns}");
     plane.kubectl_reading(SHOP, &["apply", "--filename", "-"])?;

@@ -22,6 +22,8 @@ pub const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 pub const BACKDATED: Duration = Duration::from_secs(24 * 60 * 60);
 /// The attribute `description` (X.520, 6.5.1): it may be as long as the name of a workload.
 const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
+/// The attribute `name` (X.520, 6.2.1): a common name is too short for that of a pod.
+const NAME: [u64; 4] = [2, 5, 4, 41];
 /// The longest signing request that is read, in bytes. One for a P-256 key has about 250.
 const LONGEST_CSR: usize = 4_096;
 
@@ -141,8 +143,10 @@ impl Authority {
     pub fn sign(&self, request: &[u8], agent: &AgentIdentity, now: SystemTime) -> Result<Signed, RequestError> {
         let key = public_key(request)?;
         let mut params = validity(now, self.lifetime);
-        if !agent.workload.is_empty() {
-            params.distinguished_name.push(DnType::CustomDnType(DESCRIPTION.to_vec()), &*agent.workload);
+        for (attribute, value) in [(NAME, &agent.pod), (DESCRIPTION, &agent.workload)] {
+            if !value.is_empty() {
+                params.distinguished_name.push(DnType::CustomDnType(attribute.to_vec()), value.as_str());
+            }
         }
         let uri = agent.spiffe_id().try_into().map_err(|_| RequestError::Sign)?;
         params.subject_alt_names = vec![SanType::URI(uri)];

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use x509_parser::extensions::GeneralName;
-use x509_parser::oid_registry::OID_X509_DESCRIPTION;
+use x509_parser::oid_registry::{OID_X509_DESCRIPTION, OID_X509_NAME};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// The trust domain of every identity that this project issues.
@@ -32,8 +32,8 @@ impl fmt::Display for FleetId {
     }
 }
 
-/// An agent: a pod of a fleet. The certificate proves fleet, UID and workload; the pod's name is for people and stays empty
-/// when only a certificate is known.
+/// An agent: a pod of a fleet. The certificate proves fleet, UID and workload; it holds the pod's name too, so that
+/// every replica can tell people.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AgentIdentity {
     /// Its fleet.
@@ -95,8 +95,10 @@ impl AgentIdentity {
             Some([GeneralName::URI(uri)]) => uri.parse()?,
             _ => return Err(IdentityError::Names),
         };
-        let workload = certificate.subject().iter_by_oid(&OID_X509_DESCRIPTION).next();
-        Ok(identity.of_workload(workload.and_then(|workload| workload.as_str().ok()).unwrap_or_default()))
+        let attribute =
+            |oid| certificate.subject().iter_by_oid(oid).find_map(|value| value.as_str().ok()).unwrap_or_default();
+        let (name, description) = (OID_X509_NAME, OID_X509_DESCRIPTION);
+        Ok(AgentIdentity::new(identity.fleet, attribute(&name), &identity.uid)?.of_workload(attribute(&description)))
     }
 }
 

@@ -98,7 +98,13 @@ fn up() -> impl Strategy<Value = Up> {
             ..MembersRefused::default()
         })),
         (version(), digest(), number(), digest()).prop_map(|(applied, root, member_seq, member_root)| {
-            Up::HeartbeatReply(HeartbeatReply { applied, root, member_seq, member_root })
+            Up::HeartbeatReply(HeartbeatReply {
+                applied,
+                root,
+                member_seq,
+                member_root,
+                proxy_down: member_seq % 2 == 1,
+            })
         }),
         bytes().prop_map(|bucket_digests| Up::MemberBuckets(MemberBuckets { bucket_digests })),
         (prop::collection::vec((text(), digest()), 0..4), any::<bool>()).prop_map(|(sets, last)| {

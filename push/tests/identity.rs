@@ -63,7 +63,8 @@ fn a_signed_certificate_says_what_the_authority_decided_and_nothing_of_the_reque
     assert_eq!(signed.renew_after, Duration::from_secs(12 * 3600), "half of its life");
     let (_, leaf) = x509_parser::parse_x509_certificate(&signed.chain[0]).unwrap();
     assert_eq!(AgentIdentity::from_certificate(&signed.chain[0]).unwrap().spiffe_id(), agent().spiffe_id());
-    assert_eq!(leaf.subject().to_string(), "");
+    let subject: Vec<_> = leaf.subject().iter_attributes().map(|attribute| attribute.as_str().unwrap()).collect();
+    assert_eq!(subject, [agent().pod], "the name that was proven, and nothing of the request");
     assert_eq!(leaf.public_key().subject_public_key.data.as_ref(), key.public_key_raw());
     let usage = leaf.extended_key_usage().unwrap().unwrap().value;
     assert!(usage.client_auth && !usage.server_auth && !usage.any && usage.other.is_empty());
@@ -71,7 +72,7 @@ fn a_signed_certificate_says_what_the_authority_decided_and_nothing_of_the_reque
     let seconds = now.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs() as i64;
     let of_workload = agent().of_workload(format!("Deployment/{}", "e".repeat(253)));
     let signed = authority.sign(request.der(), &of_workload, now).unwrap();
-    assert_eq!(AgentIdentity::from_certificate(&signed.chain[0]).unwrap().workload, of_workload.workload);
+    assert_eq!(AgentIdentity::from_certificate(&signed.chain[0]).unwrap(), of_workload);
     let (from, to) = (leaf.validity().not_before.timestamp(), leaf.validity().not_after.timestamp());
     assert!(
         (seconds - 86_401..=seconds - 86_399).contains(&from),

@@ -31,7 +31,7 @@ pub enum AgentState {
     Refused,
     /// It has not acknowledged something that was published more than a second ago.
     Lagging,
-    /// It runs what was published, and cannot serve some of it.
+    /// It has what was published, and its proxy cannot serve some of it, or is down.
     NotLive,
     /// It serves all that was published up to a second ago.
     Current,
@@ -71,7 +71,7 @@ pub struct AgentStatus {
     pub why: String,
     /// The generation of the present epoch that it applied; 0 if none.
     pub applied: u64,
-    /// What it refused.
+    /// What it refused; the first 100.
     pub refused: Vec<RefusedStatus>,
     /// Whether it has a stream now.
     pub connected: bool,

@@ -45,6 +45,9 @@ pub struct WaitAnswer {
     /// Who was still waited for when time was up.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lagging: Vec<Lagging>,
+    /// Who was not waited for, and of whom `live` says nothing: agents without a stream whose pod is not ready, or that have none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
     /// Why nothing new is published.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<Held>,

@@ -54,8 +54,8 @@ pub(crate) fn host(key: &HostKey, state: &HostState) -> Vec<Resource> {
     resources.collect()
 }
 
-/// The name of the member set behind a pool.
-pub(crate) fn set_name(pool: &PoolName) -> MemberSetName {
+/// The member set that a pool draws on.
+pub fn set_name(pool: &PoolName) -> MemberSetName {
     MemberSetName {
         namespace: pool.namespace.clone(),
         service: pool.service.clone(),

@@ -33,6 +33,7 @@ mod tls;
 mod view;
 mod world;
 
+pub use emit::set_name;
 pub use engine::Engine;
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
 pub use outcome::{

@@ -413,6 +413,7 @@ spec:
         - --state=/var/lib/scalws
         - --socket=/run/scalws/controller.sock
         - --metrics-listen=0.0.0.0:9445
+        - --status-listen=127.0.0.1:9446
         - --log=json
         env:
         - name: POD_IP
@@ -438,7 +439,7 @@ spec:
         - {name: state, mountPath: /var/lib/scalws}
         - {name: run, mountPath: /run/scalws}
       volumes:
-      # Readable statuses and names. The epoch is on the Lease, and no key is ever in here.
+      # Readable statuses. The epoch is on the Lease, and no key is ever in here.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
       - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
       topologySpreadConstraints:

@@ -1,6 +1,6 @@
-//! The local API on a unix socket: wait, confirm, status, health, metrics, and read-only views. Health and metrics also on TCP, for
-//! those who probe and scrape.
+//! The API for people and their tools: wait, confirm, status, health, metrics, and read-only views, on a unix socket and on TCP.
 
+mod reach;
 mod wait;
 
 use std::convert::Infallible;
@@ -19,17 +19,21 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use serde_json::{Value, json};
+use status::{Failure, Held, WaitAnswer, WaitRequest};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Semaphore;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::{TcpListenerStream, UnixListenerStream};
+use translate::ObjectId;
+use translate::objects::NamespacedName;
 
 use crate::hub::Hub;
 use crate::pipeline::{Debug, Scan, Stopped, WorkerHandle};
-use crate::report::Stream;
+use crate::report::{Report, Stream};
 
-pub use wait::{WaitAnswer, WaitRequest};
+use reach::Reach;
+use wait::Unanswered;
 
 /// Connections at a time; more wait.
 const CONNECTIONS: usize = 256;
@@ -65,18 +69,15 @@ pub fn bind(path: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// What a listener lets its peers ask for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reach {
-    /// All there is: the socket is its owner's.
-    Everything,
-    /// Health and metrics: nobody is asked who they are.
-    Probes,
-}
-
 /// Serves everything, for ever.
 pub async fn serve(listener: UnixListener, api: Api) {
-    accept_all(UnixListenerStream::new(listener), Reach::Everything, api).await;
+    accept_all(UnixListenerStream::new(listener), Reach::Owner, api).await;
+}
+
+/// Serves the status, for ever; on loopback everything.
+pub async fn serve_status(listener: TcpListener, api: Api) {
+    let is_local = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
+    accept_all(TcpListenerStream::new(listener), if is_local { Reach::Loopback } else { Reach::Network }, api).await;
 }
 
 /// Serves health and metrics, for ever.
@@ -113,14 +114,7 @@ where
 async fn connection<S: AsyncRead + AsyncWrite + Unpin>(stream: S, reach: Reach, api: Arc<Api>) {
     let service = service_fn(move |request: Request<Incoming>| {
         let api = Arc::clone(&api);
-        async move {
-            Ok::<_, Infallible>(match reach {
-                Reach::Everything => api.answer(request).await,
-                Reach::Probes => api.probe(request.method(), request.uri().path()).unwrap_or_else(|| {
-                    plain(StatusCode::NOT_FOUND, "GET /healthz, /readyz and /metrics are what there is\n")
-                }),
-            })
-        }
+        async move { Ok::<_, Infallible>(api.answer(reach, request).await) }
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD);
@@ -152,6 +146,17 @@ fn json<T: serde::Serialize>(status: StatusCode, value: &T) -> Answer {
     }
 }
 
+fn failure(status: StatusCode, error: impl Into<String>) -> Answer {
+    json(status, &Failure { error: error.into() })
+}
+
+fn not_leading() -> Answer {
+    failure(
+        StatusCode::MISDIRECTED_REQUEST,
+        "this controller does not lead, so it hears no agent; ask the holder of the Lease",
+    )
+}
+
 fn stopping(_: Stopped) -> Answer {
     plain(StatusCode::SERVICE_UNAVAILABLE, "the controller is stopping\n")
 }
@@ -171,14 +176,23 @@ impl Api {
         }
     }
 
-    async fn answer(&self, request: Request<Incoming>) -> Answer {
+    async fn answer(&self, reach: Reach, request: Request<Incoming>) -> Answer {
         let (head, body) = request.into_parts();
         if let Some(answer) = self.probe(&head.method, head.uri.path()) {
             return answer;
         }
+        if let Some(why) = reach.refuses(&head) {
+            return failure(if reach == Reach::Probes { StatusCode::NOT_FOUND } else { StatusCode::FORBIDDEN }, why);
+        }
         let get = head.method == Method::GET;
         let post = head.method == Method::POST;
+        if let Some(object) = head.uri.path().strip_prefix("/v1/objects/").filter(|_| get) {
+            return self.why(object);
+        }
         match head.uri.path() {
+            "/v1/overview" if get => {
+                json(StatusCode::OK, &self.hub.read(|report| report.overview(&*self.hub, self.hub.now_us())))
+            }
             "/v1/status" if get => {
                 let hub = Arc::clone(&self.hub);
                 match tokio::task::spawn_blocking(move || json(StatusCode::OK, &Stream(&hub))).await {
@@ -192,14 +206,16 @@ impl Api {
             },
             "/v1/confirm" if post => match self.worker.confirm().await {
                 Ok(Scan::Published(_)) => json(StatusCode::OK, &json!({ "confirmed": true })),
-                Ok(Scan::Held(message)) => json(StatusCode::CONFLICT, &self.held(&message)),
+                Ok(Scan::Held(message)) => self.held(&message),
                 Err(error) => stopping(error),
             },
             "/debug/world" if get => self.debug(Debug::World).await,
             "/debug/config" if get => self.debug(Debug::Config).await,
             "/debug/agents" if get => json(StatusCode::OK, &self.hub.read(agents)),
             "/healthz" | "/readyz" | "/metrics" | "/v1/status" | "/v1/wait" | "/v1/confirm" | "/debug/world"
-            | "/debug/config" | "/debug/agents" => plain(StatusCode::METHOD_NOT_ALLOWED, "not this method\n"),
+            | "/v1/overview" | "/debug/config" | "/debug/agents" => {
+                plain(StatusCode::METHOD_NOT_ALLOWED, "not this method\n")
+            }
             _ => plain(StatusCode::NOT_FOUND, "there is nothing here\n"),
         }
     }
@@ -223,30 +239,53 @@ impl Api {
         }
     }
 
-    async fn wait(&self, body: &[u8]) -> Answer {
-        let request: WaitRequest = match serde_json::from_slice(body) {
-            Ok(request) => request,
-            Err(error) => return json(StatusCode::BAD_REQUEST, &json!({ "error": error.to_string() })),
+    /// Of `KIND/NAMESPACE/NAME`.
+    fn why(&self, reference: &str) -> Answer {
+        let [kind, namespace, name] = reference.splitn(3, '/').collect::<Vec<_>>()[..] else {
+            return failure(
+                StatusCode::BAD_REQUEST,
+                "an object is named KIND/NAMESPACE/NAME, such as Ingress/shop/web",
+            );
         };
-        match wait::wait(&self.hub, &self.worker, &request).await {
-            WaitAnswer::Live { generations } => {
-                json(StatusCode::OK, &json!({ "live": true, "generations": generations }))
+        let object = ObjectId::new(kind, NamespacedName::new(namespace, name));
+        match self.hub.read(|report| report.leads().then(|| report.why(&object, &*self.hub, self.hub.now_us()))) {
+            None => not_leading(),
+            Some(None) => failure(
+                StatusCode::NOT_FOUND,
+                format!(
+                    "the controller has no status of {object}: it is not there, is in a namespace that is not read, or is of a kind \
+                     that is not served by itself"
+                ),
+            ),
+            Some(Some(mut why)) => {
+                let troubles = self.hub.metrics().watch_states().troubles();
+                why.doubt = why.doubt.or_else(|| troubles.lines().next().map(str::to_owned));
+                json(StatusCode::OK, &why)
             }
-            WaitAnswer::Lagging(lagging) => {
-                json(StatusCode::REQUEST_TIMEOUT, &json!({ "live": false, "lagging": lagging }))
-            }
-            WaitAnswer::Held(message) => json(StatusCode::CONFLICT, &self.held(&message)),
-            WaitAnswer::Stopping => stopping(Stopped),
         }
     }
 
-    fn held(&self, message: &str) -> Value {
-        json!({ "held": { "message": format!("{message}; to publish it as it is: {}", self.confirm_with) } })
+    async fn wait(&self, body: &[u8]) -> Answer {
+        let request: WaitRequest = match serde_json::from_slice(body) {
+            Ok(request) => request,
+            Err(error) => return failure(StatusCode::BAD_REQUEST, error.to_string()),
+        };
+        match wait::wait(&self.hub, &self.worker, &request).await {
+            Ok(answer) => json(if answer.live { StatusCode::OK } else { StatusCode::REQUEST_TIMEOUT }, &answer),
+            Err(Unanswered::Held(message)) => self.held(&message),
+            Err(Unanswered::NotLeading) => not_leading(),
+            Err(Unanswered::Stopping) => stopping(Stopped),
+        }
+    }
+
+    fn held(&self, message: &str) -> Answer {
+        let message = format!("{message}; to publish it as it is: {}", self.confirm_with);
+        json(StatusCode::CONFLICT, &WaitAnswer { held: Some(Held { message }), ..WaitAnswer::default() })
     }
 }
 
 /// Everything that is known of the agents.
-fn agents(report: &crate::report::Report) -> Value {
+fn agents(report: &Report) -> Value {
     let fleets = report.fleets().iter().map(|(name, fleet)| {
         let agents = fleet.agents.iter().map(|(name, agent)| {
             json!({

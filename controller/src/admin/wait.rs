@@ -1,123 +1,174 @@
-//! `POST /v1/wait`: until everything that the source holds now is live, or refused for good, at every agent named.
+//! `POST /v1/wait`: until every agent has given its verdict on everything that the source holds now.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use push::Version;
 use push::server_session::CRASHED;
-use serde::{Deserialize, Serialize};
+use status::{Lagging, WaitAnswer, WaitRequest};
 use tokio::time::Instant;
+use translate::{FleetName, ObjectId};
 
 use crate::hub::Hub;
 use crate::pipeline::{Scan, Target, WorkerHandle};
-use crate::report::{Agent, Refusal, Report};
+use crate::report::{Agent, Refusal, Report, TROUBLES};
 
 /// The longest wait, in milliseconds.
 const LONGEST_MS: u64 = 3_600_000;
+/// Looking at the agents takes at most one part in so many of the time: each verdict of thousands is a reason to look again.
+const SHARE: u32 = 20;
 
-/// What is waited for.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct WaitRequest {
-    /// How many agents there must be.
-    #[serde(default)]
-    pub replicas: usize,
-    /// The names of agents that must be among them.
-    #[serde(default)]
-    pub agents: Vec<String>,
-    /// How long to wait at most, in milliseconds.
-    pub timeout_ms: u64,
-}
-
-/// An agent that does not have everything yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Lagging {
-    /// Its name.
-    pub agent: String,
-    /// What it lacks.
-    pub why: String,
-}
-
-/// How a wait ended.
+/// Why waiting here leads to nothing.
 #[derive(Clone, Debug)]
-pub enum WaitAnswer {
-    /// Everything is live or refused for good.
-    Live {
-        /// The generation of each fleet.
-        generations: BTreeMap<String, u64>,
-    },
-    /// Time is up.
-    Lagging(Vec<Lagging>),
+pub(super) enum Unanswered {
     /// The world is held, and why.
     Held(String),
+    /// Another replica hears the agents.
+    NotLeading,
     /// The process is ending.
     Stopping,
 }
 
-/// Waits. Nothing is polled: every change of the report is looked at once.
-pub(super) async fn wait(hub: &Arc<Hub>, worker: &WorkerHandle, request: &WaitRequest) -> WaitAnswer {
+/// Waits. Nothing is polled: the report is looked at when it has changed.
+pub(super) async fn wait(
+    hub: &Arc<Hub>,
+    worker: &WorkerHandle,
+    request: &WaitRequest,
+) -> Result<WaitAnswer, Unanswered> {
     let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.min(LONGEST_MS));
     let mut changed = hub.subscribe();
-    let targets = match tokio::time::timeout_at(deadline, worker.rescan()).await {
+    let scan = tokio::select! {
+        biased;
+        () = async { while hub.read(Report::leads) && changed.changed().await.is_ok() {} } => return Err(Unanswered::NotLeading),
+        scan = tokio::time::timeout_at(deadline, worker.rescan()) => scan,
+    };
+    let mut targets = match scan {
         Ok(Ok(Scan::Published(targets))) => targets,
-        Ok(Ok(Scan::Held(why))) => return WaitAnswer::Held(why),
-        Ok(Err(_)) => return WaitAnswer::Stopping,
+        Ok(Ok(Scan::Held(why))) => return Err(Unanswered::Held(why)),
+        Ok(Err(_)) => return Err(Unanswered::Stopping),
         Err(_) => {
-            let why = "the source is still being read".to_owned();
-            return WaitAnswer::Lagging(vec![Lagging { agent: "controller".to_owned(), why }]);
+            let lagging =
+                vec![Lagging { agent: "controller".to_owned(), why: "the source is still being read".to_owned() }];
+            return Ok(WaitAnswer { lagging, ..WaitAnswer::default() });
         }
     };
+    let serving = aside(hub, request, serving).await?;
+    // Of a Service or a Secret, and of what was deleted, it is not known whom they concern.
+    if is_scoped(request) && !serving.is_empty() {
+        targets.retain(|target| serving.contains(&target.fleet));
+    }
     loop {
         changed.mark_unchanged();
-        let lagging = hub.read(|report| lagging(report, &targets, request));
-        if lagging.is_empty() {
-            let generations = targets.iter().map(|t| (t.fleet.to_string(), t.version.generation)).collect();
-            return WaitAnswer::Live { generations };
+        let began = Instant::now();
+        let answer =
+            hub.read(|report| report.leads().then(|| of_agents(report, &targets, &serving, request, hub.now_us())));
+        let answer = answer.ok_or(Unanswered::NotLeading)?;
+        if answer.live || began >= deadline {
+            return aside(hub, request, |hub, request| with_objects(answer, hub, request)).await;
         }
-        match tokio::time::timeout_at(deadline, changed.changed()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return WaitAnswer::Stopping,
-            Err(_) => return WaitAnswer::Lagging(lagging),
+        let rest = began.elapsed() * SHARE;
+        if rest > Duration::from_millis(1) {
+            tokio::time::sleep_until(deadline.min(began + rest)).await;
+        }
+        if let Ok(Err(_)) = tokio::time::timeout_at(deadline, changed.changed()).await {
+            return Err(Unanswered::Stopping);
         }
     }
 }
 
-/// The agents that lack something of the targets.
-fn lagging(report: &Report, targets: &[Target], request: &WaitRequest) -> Vec<Lagging> {
-    let mut lagging = Vec::new();
-    let mut there = 0;
-    let mut known: Vec<&str> = Vec::new();
+/// Does what takes as long as the world is large where no session waits for it.
+async fn aside<T: Send + 'static>(
+    hub: &Arc<Hub>,
+    request: &WaitRequest,
+    work: impl FnOnce(&Hub, &WaitRequest) -> T + Send + 'static,
+) -> Result<T, Unanswered> {
+    let (hub, request) = (Arc::clone(hub), request.clone());
+    tokio::task::spawn_blocking(move || work(&hub, &request)).await.map_err(|_| Unanswered::Stopping)
+}
+
+fn is_scoped(request: &WaitRequest) -> bool {
+    request.namespace.is_some() || !request.kinds.is_empty()
+}
+
+fn is_asked(request: &WaitRequest, object: &ObjectId) -> bool {
+    request.namespace.as_deref().is_none_or(|namespace| *namespace == *object.key().namespace)
+        && (request.kinds.is_empty() || request.kinds.iter().any(|kind| kind == object.kind()))
+}
+
+/// The fleets that are to serve the objects that are asked about.
+fn serving(hub: &Hub, request: &WaitRequest) -> BTreeSet<FleetName> {
+    let fleets = hub.objects(|report, object| is_asked(request, object).then(|| report.fleets_of(object).to_vec()));
+    fleets.flatten().flatten().collect()
+}
+
+/// Who lacks something of the targets.
+fn of_agents(
+    report: &Report,
+    targets: &[Target],
+    serving: &BTreeSet<FleetName>,
+    request: &WaitRequest,
+    now_us: u64,
+) -> WaitAnswer {
+    let mut answer = WaitAnswer::default();
+    let mut unseen: BTreeSet<&String> = request.agents.iter().collect();
+    let mut asked = 0;
     for target in targets {
         let Some(fleet) = report.fleets().get(&target.fleet) else { continue };
+        answer.generations.insert(target.fleet.to_string(), target.version.generation);
+        let before = asked;
         for (name, agent) in &fleet.agents {
-            known.push(name);
-            let asked = request.agents.is_empty() || request.agents.contains(name);
-            if !asked || (request.agents.is_empty() && !agent.connected) {
-                continue;
-            }
-            match lacks(agent, target, fleet.version) {
-                Some(why) => lagging.push(Lagging { agent: name.clone(), why }),
-                None => there += 1,
+            if unseen.remove(name) || request.agents.is_empty() && agent.is_awaited() {
+                asked += 1;
+                let lack =
+                    agent.out_of_touch(now_us).map(str::to_owned).or_else(|| lacks(agent, target, fleet.version));
+                answer.lagging.extend(lack.map(|why| Lagging { agent: name.clone(), why }));
+            } else if request.agents.is_empty() {
+                answer.left_out.push(name.clone());
             }
         }
+        if asked == before && request.agents.is_empty() && serving.contains(&target.fleet) {
+            answer.lagging.push(Lagging { agent: target.fleet.to_string(), why: "the fleet has no proxy".to_owned() });
+        }
     }
-    for name in request.agents.iter().filter(|name| !known.contains(&name.as_str())) {
-        lagging.push(Lagging { agent: name.clone(), why: "it never connected".to_owned() });
-    }
-    let missing = request.replicas.saturating_sub(there + lagging.len());
+    let missing = request.replicas.saturating_sub(asked + unseen.len());
+    answer
+        .lagging
+        .extend(unseen.into_iter().map(|name| Lagging { agent: name.clone(), why: "it never connected".to_owned() }));
     if missing > 0 {
         let why = format!("{missing} of {} agents never connected", request.replicas);
-        lagging.push(Lagging { agent: "(unknown)".to_owned(), why });
+        answer.lagging.push(Lagging { agent: "(unknown)".to_owned(), why });
     }
-    lagging
+    WaitAnswer { live: answer.lagging.is_empty(), ..answer }
 }
 
-/// What an agent lacks of a target, while `published` is what its fleet should have.
+/// Adds the objects that no waiting makes live.
+fn with_objects(mut answer: WaitAnswer, hub: &Hub, request: &WaitRequest) -> WaitAnswer {
+    let verdicts = hub.read(Report::has_verdicts);
+    let looks = hub.objects(|report, object| {
+        if !is_asked(request, object) || !report.is_ours(object) {
+            return;
+        }
+        answer.objects += 1;
+        if report.is_unserved(object, hub, verdicts) {
+            answer.unserved += 1;
+            if answer.troubles.len() < TROUBLES {
+                answer.troubles.push(report.object_status(object, hub, hub.now_us()));
+            }
+        }
+    });
+    looks.for_each(drop);
+    // Whatever is in them may be among what is asked about.
+    let files: Vec<_> = hub.read(|report| report.unreadable_files().collect());
+    answer.objects += files.len();
+    answer.unserved += files.len();
+    answer.troubles.extend(files);
+    answer.troubles.truncate(TROUBLES);
+    answer
+}
+
+/// What an agent that is in touch lacks of a target, while `published` is what its fleet should have.
 fn lacks(agent: &Agent, target: &Target, published: Version) -> Option<String> {
-    if !agent.connected {
-        return Some("it is not connected".to_owned());
-    }
     // What killed a proxy is taken out at once, so what was refused for it is followed by what need not be.
     let is_mended = |refusal: &Refusal| refusal.code == CRASHED && refusal.version < published;
     let refused_for_good = agent
@@ -138,7 +189,6 @@ fn lacks(agent: &Agent, target: &Target, published: Version) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use translate::FleetName;
 
     fn target() -> Target {
         Target { fleet: FleetName::new("scalws", "default"), version: Version::new(3, 7), member_version: 4 }
@@ -156,8 +206,7 @@ mod tests {
 
     #[test]
     fn each_missing_part_is_named() {
-        let cases: [(Agent, &str); 4] = [
-            (Agent { connected: false, ..live() }, "not connected"),
+        let cases: [(Agent, &str); 3] = [
             (Agent { applied: Some(Version::new(3, 6)), ..live() }, "it runs 3.6 of 3.7"),
             (Agent { applied: Some(Version::new(2, 9)), ..live() }, "it runs 2.9 of 3.7"),
             (Agent { member_version: 3, ..live() }, "member set"),

@@ -3,10 +3,11 @@
 //! No lock is held across a wait. Whoever holds the report's lock may take a fleet's, never the other way.
 
 mod fleets;
-pub mod names;
 pub mod sessions;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,6 +17,7 @@ use journal::mutants::{self, Mutant};
 use journal::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Published};
 use push::grpc::SharedFleet;
+use push::server_session::Role;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use translate::{Change, Delta, FleetName, ObjectId};
@@ -26,11 +28,11 @@ use crate::authority::Told;
 use crate::identity::declared::Declared;
 use crate::metrics::Metrics;
 use crate::pipeline::{Target, condemned, convert};
-use crate::report::{AgentNews, FleetReport, Report, StatusDocument};
+use crate::report::{AgentNews, FleetReport, Report, Roster};
 use crate::watch::directory::FileFinding;
 
-/// So many objects of the status are looked at while the report is locked.
-const PART: usize = 64;
+/// How often it is looked whether an agent has fallen silent or behind.
+const REVIEW: Duration = Duration::from_millis(250);
 
 /// All fleets.
 #[derive(Debug)]
@@ -133,6 +135,24 @@ impl Hub {
         self.tell(|report| report.set_trust(told));
     }
 
+    /// Notes what this controller is. One that is never told is alone, and leads.
+    pub fn set_role(&self, role: Role) {
+        self.tell(|report| report.set_role(role, self.now_us()));
+    }
+
+    /// Notes which pods a fleet has.
+    pub fn set_roster(&self, fleet: &FleetName, roster: Roster) {
+        self.tell(|report| report.set_roster(fleet, roster, self.now_us()));
+    }
+
+    /// Lets the report see time pass.
+    pub(crate) async fn keep_reviewing(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(REVIEW).await;
+            self.tell(|report| report.review(self.now_us()));
+        }
+    }
+
     /// Changes the report and tells who waits.
     fn tell<T>(&self, change: impl FnOnce(&mut Report) -> T) -> T {
         let mut report = self.report();
@@ -193,11 +213,12 @@ impl Hub {
                 let ids: Vec<ResourceId> = puts.chain(fleet_delta.removes.iter().cloned()).collect();
                 steps.push((name, ids, self.step(&fleet, convert::change(fleet_delta))));
             }
-            report.translated(&delta);
+            let redrafted = report.translated(&delta);
             for (name, ids, step) in steps {
                 let objects = report.objects_of(&name, &ids);
                 note(report, &name, step, objects);
             }
+            report.redrafted(redrafted);
             // A fleet without anything is published too, so that its agents are served.
             for (name, fleet) in self.fleets.all() {
                 if !fleet.with(|fleet| fleet.is_published()) {
@@ -276,34 +297,6 @@ impl Hub {
     /// How many objects are in force.
     pub fn objects_in_force(&self) -> usize {
         self.read(|report| report.objects_by_kind().values().sum())
-    }
-
-    /// The generation that brought the present bytes of a resource.
-    pub(crate) fn generation_of(&self, name: &FleetName, id: &ResourceId) -> Option<u64> {
-        self.fleets.get(name)?.with(|fleet| fleet.generation_of(&convert::key(id)))
-    }
-
-    /// The status document. It is put together in parts, so that no publication waits for the whole of it: each object
-    /// is told as it was when its part was looked at.
-    pub fn status(&self) -> StatusDocument {
-        let generation_of = |name: &FleetName, id: &ResourceId| self.generation_of(name, id);
-        let mut document = self.read(Report::document);
-        let mut after = None;
-        loop {
-            let part = self.read(|report| report.objects_after(after.as_ref(), PART, &generation_of));
-            let Some((last, _)) = part.last() else { break };
-            after = Some(last.clone());
-            document.objects.extend(part.into_iter().map(|(_, object)| object));
-        }
-        document.objects.extend(self.read(Report::file_objects));
-        let mut after = None;
-        loop {
-            let part = self.read(|report| report.backends_after(after.as_ref(), PART));
-            let Some((last, _)) = part.last() else { break };
-            after = Some(last.clone());
-            document.backends.extend(part.into_iter().map(|(_, backend)| backend));
-        }
-        document
     }
 
     /// What the fleets have published: names, lengths and digests, no bodies.

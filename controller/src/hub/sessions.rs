@@ -5,13 +5,12 @@ use std::time::Instant;
 
 use push::grpc::server::{Hub as SessionHub, Lane, Welcome};
 use push::identity::AgentIdentity;
-use push::server_session::{Close, Event, Role};
+use push::server_session::{Close, Event, OTHER_PROTOCOL, Role};
 use push::{Version, limits};
 use tokio::sync::watch;
 use translate::FleetName;
 
 use super::Hub;
-use super::names::Names;
 use crate::epoch::Epochs;
 use crate::identity::Membership;
 use crate::leadership::Lead;
@@ -22,15 +21,14 @@ use crate::report::{AgentNews, Refusal};
 #[derive(Debug)]
 pub struct Sessions {
     hub: Arc<Hub>,
-    names: Arc<Names>,
     lead: Lead,
     membership: Option<Membership>,
 }
 
 impl Sessions {
     /// Sessions of a controller. Without a membership to ask, whoever is proven is a proxy as long as its certificate says so.
-    pub fn new(hub: Arc<Hub>, names: Arc<Names>, lead: Lead, membership: Option<Membership>) -> Sessions {
-        Sessions { hub, names, lead, membership }
+    pub fn new(hub: Arc<Hub>, lead: Lead, membership: Option<Membership>) -> Sessions {
+        Sessions { hub, lead, membership }
     }
 
     /// Before the first world nobody knows what is declared, and nothing is given to anybody.
@@ -89,7 +87,7 @@ impl SessionHub for Sessions {
         }
         let name = convert::fleet_name(&agent.fleet);
         let fleet = self.hub.fleet_to_serve(&name)?;
-        let agent = self.names.of(&agent.uid);
+        let agent = if agent.pod.is_empty() { &agent.uid } else { &agent.pod }.clone();
         Some(Welcome { fleet, name: agent.clone(), place: Place { fleet: name, agent } })
     }
 
@@ -115,7 +113,10 @@ impl SessionHub for Sessions {
                     uid: agent.uid.clone(),
                     scalwsd_version: facts.scalwsd_version.clone(),
                 });
+                tell(AgentNews::Heartbeats { every_ms: self.heartbeat_ms() });
             }
+            Event::Heard { proxy_down } => tell(AgentNews::Heard { proxy_down }),
+            Event::MembersStillRefused(sets) => tell(AgentNews::MembersStillRefused(sets)),
             Event::EpochReported(epoch) => self.raise_epoch(epoch),
             Event::EpochAlarm(epoch) => {
                 tracing::error!(agent = name, fleet = %fleet, epoch, "an agent reports an epoch that is not to be believed");
@@ -134,13 +135,17 @@ impl SessionHub for Sessions {
             Event::MembersCurrent { member_version } => tell(AgentNews::Members { member_version }),
             Event::MembersRefused { set, message, .. } => tell(AgentNews::MembersRefused { set, message }),
             Event::Closed(close) => {
+                if close == Close::Farewell(OTHER_PROTOCOL) {
+                    tell(AgentNews::Outdated);
+                }
                 tell(AgentNews::Gone { session, why: reason(&close), silent: close == Close::Silent });
             }
         }
     }
 
     fn heartbeat_ms(&self) -> u64 {
-        self.lead.heartbeat_ms.unwrap_or(limits::HEARTBEAT_MS)
+        let (shortest, longest) = limits::HEARTBEAT_RANGE_MS;
+        self.lead.heartbeat_ms.unwrap_or(limits::HEARTBEAT_MS).clamp(shortest, longest)
     }
 
     fn sent(&self, lane: Lane, bytes: usize) {

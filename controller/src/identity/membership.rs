@@ -59,7 +59,7 @@ mod tests {
         let agent = AgentIdentity::new(FleetId::new("proxies", "edge"), "edge-1", "u-1").expect("a valid name");
         let agent = agent.of_workload("Deployment/edge");
         assert!(!membership.holds(&agent, now), "nobody has seen its pod");
-        presence.listed("proxies", ["u-1".to_owned()], now);
+        presence.listed("proxies", [("u-1".to_owned(), None)], now);
         assert!(membership.holds(&agent, now));
         sender.send_replace(of(workload.clone(), false));
         assert!(!membership.holds(&agent, now), "no class names the fleet any more");

@@ -9,6 +9,7 @@ mod membership;
 pub(crate) mod pod_redeemer;
 pub(crate) mod pod_watch;
 pub mod presence;
+pub mod running;
 
 pub use membership::Membership;
 

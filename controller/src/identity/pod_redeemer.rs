@@ -19,7 +19,6 @@ use super::bound_token::{self, AUDIENCE, Bound, Refusal};
 use super::declared::{Declared, Workload, WorkloadKind};
 use super::presence::Presence;
 use crate::hub::Hub;
-use crate::hub::names::Names;
 
 /// How long the API server may take for all that one token needs.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -38,16 +37,15 @@ pub(crate) struct PodRedeemer {
     client: Client,
     declared: watch::Receiver<Arc<Declared>>,
     presence: Arc<Presence>,
-    names: Arc<Names>,
     hub: Arc<Hub>,
     gate: Mutex<Gate>,
 }
 
 impl PodRedeemer {
     /// With a client whose service account may create TokenReviews, and get pods and the workloads of apps/v1.
-    pub(crate) fn new(client: Client, presence: Arc<Presence>, names: Arc<Names>, hub: Arc<Hub>) -> PodRedeemer {
+    pub(crate) fn new(client: Client, presence: Arc<Presence>, hub: Arc<Hub>) -> PodRedeemer {
         let declared = hub.declared();
-        PodRedeemer { client, declared, presence, names, hub, gate: Mutex::new(Gate::new(Instant::now())) }
+        PodRedeemer { client, declared, presence, hub, gate: Mutex::new(Gate::new(Instant::now())) }
     }
 
     async fn check(&self, token: &Zeroizing<String>) -> Result<AgentIdentity, Refusal> {
@@ -130,7 +128,6 @@ impl enrol::Redeemer for PodRedeemer {
         match checked {
             Ok(agent) => {
                 self.hub.metrics().enrolment("enrolled");
-                self.names.learn(&agent.uid, &agent.pod);
                 self.presence.vouch(&agent.fleet.namespace, &agent.uid, Instant::now());
                 Some(agent)
             }

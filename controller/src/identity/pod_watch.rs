@@ -1,4 +1,4 @@
-//! Follows the pods in the namespaces of declared fleets: metadata only, one watch for each namespace.
+//! Follows the pods in the namespaces of declared fleets: one watch for each namespace.
 //!
 //! A watch says nothing while nothing happens, and so does a dead connection. So each is asked to end soon and goes on where it was: one
 //! request in four seconds for each namespace, and whatever does not end in time is given up.
@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
 use http::Request;
-use http::header::ACCEPT;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use kube::api::WatchEvent;
-use kube::core::{ObjectList, PartialObjectMeta};
+use kube::core::ObjectList;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -21,6 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::bound_token;
 use super::declared::Declared;
 use super::presence::Presence;
+use super::running::Running;
 use crate::api_server::Connections;
 
 /// How long a list may take.
@@ -34,8 +34,6 @@ const BEYOND: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(1);
 /// Pods that have ended are gone for us. The API server tells it as a deletion when a pod comes to be one of them.
 const RUNNING: &str = "status.phase%21%3DSucceeded%2Cstatus.phase%21%3DFailed";
-const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
-const METADATA: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
 
 /// Keeps presence right for every namespace with a fleet whose workload is declared, for ever.
 pub(crate) async fn follow(
@@ -105,11 +103,14 @@ async fn once(
         None => {
             // Of this moment: what a cache of the server has may be older.
             let asked = std::time::Instant::now();
-            let list = client.request::<ObjectList<PartialObjectMeta<Pod>>>(request(&path, METADATA_LIST)?);
+            let list = client.request::<ObjectList<Pod>>(Request::get(&path).body(Vec::new())?);
             let list = tokio::time::timeout(LIST, list).await.map_err(|_| Stopped::Silent)??;
             presence.listed(
                 namespace,
-                list.items.into_iter().filter(is_owned).filter_map(|pod| pod.metadata.uid),
+                list.items
+                    .into_iter()
+                    .filter(is_owned)
+                    .filter_map(|pod| Some((pod.metadata.uid.clone()?, Running::of(&pod)))),
                 asked,
             );
             list.metadata.resource_version.unwrap_or_default()
@@ -119,7 +120,7 @@ async fn once(
     let seconds = WATCH.as_secs();
     let path = format!("{path}&watch=1&allowWatchBookmarks=true&timeoutSeconds={seconds}&resourceVersion={from}");
     let within = WATCH + BEYOND;
-    let events = client.request_events::<PartialObjectMeta<Pod>>(request(&path, METADATA)?);
+    let events = client.request_events::<Pod>(Request::get(&path).body(Vec::new())?);
     let events = tokio::time::timeout(within, events).await.map_err(|_| Stopped::Silent)??;
     let mut events = std::pin::pin!(events);
     loop {
@@ -127,8 +128,9 @@ async fn once(
         let Some(event) = event else { return Ok(()) };
         let seen = match event {
             WatchEvent::Added(pod) | WatchEvent::Modified(pod) => {
+                let running = Running::of(&pod);
                 match (is_owned(&pod), pod.metadata.uid) {
-                    (true, Some(uid)) => presence.came(namespace, uid),
+                    (true, Some(uid)) => presence.came(namespace, uid, running),
                     (false, Some(uid)) => presence.went(namespace, &uid),
                     (_, None) => {}
                 }
@@ -151,12 +153,8 @@ async fn once(
 
 /// A pod that no workload controls is no proxy: one loses its owner when its labels are changed, as is done to look into a pod that may
 /// have been broken into.
-fn is_owned(pod: &PartialObjectMeta<Pod>) -> bool {
+fn is_owned(pod: &Pod) -> bool {
     bound_token::controller(&pod.metadata).is_ok()
-}
-
-fn request(path: &str, accept: &str) -> Result<Request<Vec<u8>>, http::Error> {
-    Request::get(path).header(ACCEPT, accept).body(Vec::new())
 }
 
 /// Why a watch has to begin anew.
@@ -215,7 +213,7 @@ mod tests {
 
     fn orphan(uid: &str, version: u32) -> String {
         format!(
-            r#"{{"apiVersion":"meta.k8s.io/v1","kind":"PartialObjectMetadata","metadata":{{"name":"{uid}","uid":"{uid}","resourceVersion":"{version}"}}}}"#
+            r#"{{"apiVersion":"v1","kind":"Pod","metadata":{{"name":"{uid}","uid":"{uid}","resourceVersion":"{version}"}}}}"#
         )
     }
 
@@ -227,7 +225,7 @@ mod tests {
     fn list(uids: &[&str], version: u32) -> (u16, String) {
         let items: Vec<_> = uids.iter().map(|uid| pod(uid, 1)).collect();
         let items = items.join(",");
-        let kind = r#""apiVersion":"meta.k8s.io/v1","kind":"PartialObjectMetadataList""#;
+        let kind = r#""apiVersion":"v1","kind":"PodList""#;
         (200, format!(r#"{{{kind},"metadata":{{"resourceVersion":"{version}"}},"items":[{items}]}}"#))
     }
 

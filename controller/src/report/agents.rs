@@ -1,13 +1,16 @@
 //! What is known of each agent: desired, sent and applied are three different things.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use journal::Digest;
 use journal::admin::{NotLive, codes};
 use push::Version;
+use status::AgentState;
 use translate::FleetName;
 
-use super::Report;
+use super::marks::Marks;
+use super::{ProxyPod, Report};
 
 /// What an agent refused as a whole.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,8 +28,18 @@ pub struct Refusal {
 /// One agent.
 #[derive(Clone, Debug, Default)]
 pub struct Agent {
-    /// Whether it has a stream now.
+    /// Whether it is served on a stream now.
     pub connected: bool,
+    /// Whether it has a stream, served or parked.
+    pub(crate) has_stream: bool,
+    /// Its pod, while that runs and is not ending.
+    pub pod: Option<ProxyPod>,
+    /// It was sent away for its protocol.
+    pub outdated: bool,
+    /// Its `scalwsd` does not serve what was applied.
+    pub proxy_down: bool,
+    /// How often it is sent a heartbeat, in microseconds.
+    pub(crate) heartbeat_us: Option<u64>,
     /// Tells its sessions apart.
     pub session: u64,
     /// The UID of its pod.
@@ -51,6 +64,16 @@ pub struct Agent {
     pub came_us: u64,
     /// From the publication of a generation, or from its Hello if that came later, to its verdict, for the last one, in microseconds.
     pub lag_us: Option<u64>,
+    /// When it applied the first and the last generations of this stream and epoch.
+    pub(crate) history: Marks<16>,
+    /// When something last changed in what it cannot serve.
+    pub(crate) mended_us: u64,
+    /// Since when it owed a verdict at the last review.
+    pub(crate) owes_generation_us: Option<u64>,
+    /// Since when it owed an acknowledgement of members then.
+    pub(crate) owes_members_us: Option<u64>,
+    /// Its state then, and roughly how many seconds it was behind.
+    pub(crate) reviewed: (AgentState, u64),
 }
 
 impl Agent {
@@ -61,9 +84,16 @@ impl Agent {
 
     /// Whether a listener is wanted and not open for a reason that may go away.
     pub fn closed_listener(&self) -> Option<&NotLive> {
+        self.dead_listeners().find(|entry| codes::is_environment(&entry.code))
+    }
+
+    /// The listeners that are wanted and not open.
+    pub(super) fn dead_listeners(&self) -> impl Iterator<Item = &NotLive> {
+        const KIND: &str = "listener/";
         self.not_live
-            .values()
-            .find(|entry| entry.resource.starts_with("listener/") && codes::is_environment(&entry.code))
+            .range(KIND.to_owned()..)
+            .map(|(_, entry)| entry)
+            .take_while(|entry| entry.resource.starts_with(KIND))
     }
 }
 
@@ -86,6 +116,20 @@ pub enum AgentNews {
         /// The version of its `scalwsd`.
         scalwsd_version: String,
     },
+    /// It is sent heartbeats from now on, and has to answer them.
+    Heartbeats {
+        /// How often, in milliseconds.
+        every_ms: u64,
+    },
+    /// It answered one.
+    Heard {
+        /// Its `scalwsd` does not serve what was applied.
+        proxy_down: bool,
+    },
+    /// It speaks no version of the protocol that we do.
+    Outdated,
+    /// Of the member sets that it refused it still lacks these, sorted.
+    MembersStillRefused(Vec<Arc<str>>),
     /// It is served from now on.
     Welcomed {
         /// Tells its sessions apart.
@@ -152,54 +196,81 @@ fn forget_some(agents: &mut BTreeMap<String, Agent>, standing: &Standing) {
     let mut seen: Vec<u64> = agents.values().filter(|agent| !agent.connected).map(|agent| agent.last_seen_us).collect();
     let (_, oldest_kept, _) = seen.select_nth_unstable(ABSENT);
     let oldest_kept = *oldest_kept;
-    agents.retain(|_, agent| agent.connected || agent.last_seen_us >= oldest_kept);
+    agents.retain(|_, agent| agent.has_stream || agent.connected || agent.last_seen_us >= oldest_kept);
 }
 
 impl Report {
     /// Takes in news of an agent. Gives the lag in microseconds when a generation landed there.
     pub fn news(&mut self, name: &FleetName, agent_name: &str, now_us: u64, news: AgentNews) -> Option<u64> {
-        let fleet = self.fleet_mut(name)?;
-        let published = |version: Version, fleet: &super::FleetReport| {
-            fleet.waiting.get(&version.generation).map(|w| w.published_at_us)
+        let super::FleetReport { agents, standing, generations, has_roster, .. } = self.fleets.get_mut(name)?;
+        let agent = match news {
+            AgentNews::Hello { .. } | AgentNews::Welcomed { .. } => agents.entry(agent_name.to_owned()).or_default(),
+            _ => agents.get_mut(agent_name)?,
         };
-        let published_at = match &news {
-            AgentNews::Applied { version, .. } => published(*version, fleet),
-            _ => None,
-        };
-        let super::FleetReport { agents, standing, .. } = fleet;
-        let agent = agents.entry(agent_name.to_owned()).or_default();
+        // Thousands of heartbeats that say nothing new wake nobody.
+        self.revision += u64::from(news != AgentNews::Heard { proxy_down: agent.proxy_down });
         let stood = agent.stands();
         agent.last_seen_us = now_us;
         let mut lag = None;
         match news {
             AgentNews::Hello { session, uid, scalwsd_version } => {
                 // What it has is what it says from now on: its volume may be a new one.
-                *agent =
-                    Agent { session, uid, scalwsd_version, last_seen_us: now_us, came_us: now_us, ..Agent::default() };
+                let Agent { pod, reviewed, .. } = std::mem::take(agent);
+                let (last_seen_us, came_us, has_stream) = (now_us, now_us, true);
+                *agent = Agent {
+                    session,
+                    uid,
+                    scalwsd_version,
+                    pod,
+                    reviewed,
+                    last_seen_us,
+                    came_us,
+                    has_stream,
+                    ..Agent::default()
+                };
                 restand(standing, stood, agent);
             }
+            AgentNews::Heartbeats { every_ms } => agent.heartbeat_us = Some(every_ms * 1_000),
+            AgentNews::Heard { proxy_down } => {
+                if std::mem::replace(&mut agent.proxy_down, proxy_down) {
+                    agent.mended_us = now_us;
+                }
+            }
+            AgentNews::Outdated => agent.outdated = true,
             AgentNews::Welcomed { session } => {
                 let scalwsd = &agent.scalwsd_version;
                 tracing::info!(agent = agent_name, fleet = %name, scalwsd, "agent connected");
                 agent.session = session;
-                agent.connected = true;
+                (agent.connected, agent.has_stream) = (true, true);
                 restand(standing, stood, agent);
             }
             AgentNews::Gone { session, why, silent } => {
                 // A newer session may have taken over.
                 if agent.session == session {
-                    tracing::info!(agent = agent_name, fleet = %name, why, "agent disconnected");
-                    agent.connected = false;
+                    if agent.connected {
+                        tracing::info!(agent = agent_name, fleet = %name, why, "agent disconnected");
+                    }
+                    (agent.connected, agent.has_stream) = (false, false);
                     restand(standing, stood, agent);
-                    forget_some(agents, standing);
+                    if !*has_roster {
+                        forget_some(agents, standing);
+                    } else if agent.pod.is_none() {
+                        agents.remove(agent_name);
+                    }
                     self.lost_in_silence = silent;
                 }
             }
             AgentNews::Applied { version, root, not_live } => {
                 if agent.applied.is_none_or(|old| old < version) {
                     // What was published before it came, a new pod for one, is no older for it than itself.
-                    lag = published_at.map(|at| now_us.saturating_sub(at.max(agent.came_us)));
+                    lag =
+                        generations.reached(version.generation).map(|at| now_us.saturating_sub(at.max(agent.came_us)));
                     agent.lag_us = lag.or(agent.lag_us);
+                    agent.owes_generation_us = None;
+                    if agent.applied.is_some_and(|old| old.epoch != version.epoch) {
+                        agent.history = Marks::default();
+                    }
+                    agent.history.note(version.generation, now_us);
                 }
                 agent.applied = Some(version);
                 restand(standing, stood, agent);
@@ -210,23 +281,31 @@ impl Report {
                 let new: BTreeMap<String, NotLive> =
                     not_live.into_iter().map(|entry| (entry.resource.clone(), entry)).collect();
                 let old = std::mem::replace(&mut agent.not_live, new);
-                self.log_not_live(name, agent_name, &old);
+                if old != agent.not_live {
+                    agent.mended_us = now_us;
+                    self.log_not_live(name, agent_name, &old);
+                }
                 self.log_landed(name, now_us);
             }
             AgentNews::Refused(refusal) => {
                 tracing::warn!(
                     agent = agent_name, fleet = %name, version = %refusal.version, code = %refusal.code,
-                    transient = refusal.transient, "refused: {}", refusal.message
+                    transient = refusal.transient, why = refusal.message, "agent refused a generation"
                 );
                 agent.refused = Some(refusal);
             }
             AgentNews::Members { member_version } => {
                 agent.member_version = member_version;
-                agent.refused_sets.clear();
+                agent.owes_members_us = None;
+            }
+            AgentNews::MembersStillRefused(sets) => {
+                agent.refused_sets.retain(|set, _| sets.binary_search_by(|still| (**still).cmp(set)).is_ok());
             }
             AgentNews::MembersRefused { set, message } => {
-                tracing::warn!(agent = agent_name, fleet = %name, set, "member set refused: {message}");
-                agent.refused_sets.insert(set, message);
+                tracing::warn!(agent = agent_name, fleet = %name, set, why = message, "agent refused a member set");
+                if agent.refused_sets.len() < push::limits::NOT_LIVE {
+                    agent.refused_sets.insert(set, message);
+                }
             }
         }
         lag
@@ -237,10 +316,11 @@ impl Report {
         let Some(agent) = self.fleets.get(name).and_then(|fleet| fleet.agents.get(agent_name)) else { return };
         for (resource, entry) in &agent.not_live {
             if old.get(resource) != Some(entry) {
-                let objects: Vec<String> = self.users_of(name, resource).iter().map(ToString::to_string).collect();
+                let objects: Vec<String> =
+                    self.users_of(name, resource).take(super::objects::TALK).map(ToString::to_string).collect();
                 tracing::warn!(
                     agent = agent_name, resource, code = %entry.code, objects = objects.join(" "),
-                    "not live: {}", entry.message
+                    why = entry.message, "resource is not live"
                 );
             }
         }
@@ -260,9 +340,8 @@ mod tests {
         let fleet = FleetName::new("scalws", "default");
         let mut report = Report::default();
         report.begin_fleet(&fleet, Version::new(1, 0));
-        let waiting = |published_at_us| super::super::Waiting { published_at_us, objects: BTreeSet::new() };
         for (generation, published_at_us) in [(1, 100), (2, 5_000)] {
-            report.fleets.get_mut(&fleet).unwrap().waiting.insert(generation, waiting(published_at_us));
+            report.fleets.get_mut(&fleet).unwrap().generations.note(generation, published_at_us);
         }
         let applied = |generation| AgentNews::Applied {
             version: Version::new(1, generation),

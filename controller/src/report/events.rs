@@ -1,31 +1,10 @@
 //! The events of an object: its findings, those of its files, and the verdicts of agents, each said once.
 
 use journal::admin::codes;
-use serde::Serialize;
+use status::{Event, EventType};
 use translate::{ObjectId, Served, Severity};
 
 use super::Report;
-
-/// Whether an event is good news.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub enum EventType {
-    /// Everything works.
-    Normal,
-    /// Something does not work as the object says.
-    Warning,
-}
-
-/// An event as it would be written for an object.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Event {
-    /// Its type.
-    #[serde(rename = "type")]
-    pub kind: EventType,
-    /// A stable word for programs.
-    pub reason: String,
-    /// A sentence for people.
-    pub message: String,
-}
 
 /// A proxy cannot serve a resource of the object.
 const NOT_LIVE: &str = "NotLive";
@@ -53,7 +32,7 @@ impl Report {
             events.push(Event { kind, reason: finding.reason.to_owned(), message });
         }
         if self.faults.contains(object) {
-            let in_force = self.in_force.contains(object);
+            let in_force = self.in_force.contains_key(object);
             let (reason, stays) = match in_force {
                 true => (FAULT, "the version before stays in force"),
                 false => (REJECTED, "nothing of it is served"),
@@ -71,7 +50,7 @@ impl Report {
 
     /// What is wrong with the manifests of an object. Without a version in force nothing of it is served.
     fn file_events(&self, object: &ObjectId) -> Vec<Event> {
-        let in_force = self.in_force.contains(object);
+        let in_force = self.in_force.contains_key(object);
         let files = self.files_about.get(object).into_iter().flatten();
         files
             .flat_map(|path| self.files.get(path).into_iter().flatten().map(move |finding| (path, finding)))

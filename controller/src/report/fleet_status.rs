@@ -12,10 +12,9 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use translate::FleetName;
-use translate::objects::{FLEET_GROUP, FLEET_VERSION, FleetCondition, ProxyFleetStatus};
+use translate::objects::{FLEET_GROUP, FLEET_VERSION, ProxyFleetStatus};
 
 use super::Report;
-use crate::authority::Told;
 use crate::election::Term;
 use crate::hub::Hub;
 
@@ -29,60 +28,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const ARRIVAL: Duration = Duration::from_secs(3);
 /// Who writes, in `managedFields`.
 const MANAGER: &str = "scalws-controller";
-
-impl Report {
-    /// Notes whether proxies of each namespace are told whom to trust.
-    pub(crate) fn set_trust(&mut self, told: Told) {
-        if self.trust != told {
-            self.trust = told;
-            self.revision += 1;
-        }
-    }
-
-    /// What is to be said of every ProxyFleet, without the times of its conditions.
-    pub fn proxy_fleets(&self) -> Vec<(FleetName, ProxyFleetStatus)> {
-        let statuses = self.proxy_fleets.iter().filter_map(|(id, observed_generation)| {
-            let draft = self.drafts.get(id)?;
-            let name = FleetName::new(&id.key().namespace, &id.key().name);
-            let condition = |kind: &str, status, reason: &str, message: &str| FleetCondition {
-                kind: kind.to_owned(),
-                status: if status { "True" } else { "False" }.to_owned(),
-                reason: reason.to_owned(),
-                message: message.to_owned(),
-                observed_generation: *observed_generation,
-                last_transition_time: String::new(),
-            };
-            let of_draft = draft.conditions.iter().map(|c| condition(c.kind, c.status, c.reason, &c.message));
-            let of_trust = self.trust.get(&*name.namespace).map(|told| match told {
-                Ok(()) => condition("TrustPublished", true, "Published", "proxies are told whom to trust"),
-                Err(why) => condition("TrustPublished", false, "NotPublished", why),
-            });
-            let mut status = ProxyFleetStatus {
-                observed_generation: *observed_generation,
-                conditions: of_draft.chain(of_trust).collect(),
-                ..ProxyFleetStatus::default()
-            };
-            // A fleet that is none has neither agents nor a generation.
-            if let Some(fleet) = self.fleets.get(&name) {
-                let connected = || fleet.agents.values().filter(|agent| agent.connected);
-                let not_live: std::collections::BTreeSet<_> =
-                    connected().flat_map(|agent| agent.not_live.keys()).collect();
-                status.agents = signed(connected().count());
-                status.current = signed(connected().filter(|agent| agent.applied == Some(fleet.version)).count());
-                status.generation = i64::try_from(fleet.version.generation).unwrap_or(i64::MAX);
-                let lag_ms = connected().filter_map(|agent| agent.lag_us).max().unwrap_or(0).div_ceil(1_000);
-                status.lag_seconds = u32::try_from(lag_ms).map_or(f64::MAX, |ms| f64::from(ms) / 1_000.0);
-                status.not_live = signed(not_live.len());
-            }
-            Some((name, status))
-        });
-        statuses.collect()
-    }
-}
-
-fn signed(count: usize) -> i64 {
-    i64::try_from(count).unwrap_or(i64::MAX)
-}
 
 /// Gives the conditions their times: that of before where the status is the same.
 fn with_times(mut status: ProxyFleetStatus, before: &ProxyFleetStatus, now: &str) -> ProxyFleetStatus {

@@ -1,13 +1,17 @@
 //! What is known of objects and agents, and what is said of it: statuses, events, log lines.
 //!
-//! Findings come from the translation, verdicts from the agents. An agent has an object live when it applied the
-//! generation that brought its present bytes, or a later one, and does not list any resource of it as not live.
+//! Findings come from the translation, verdicts from the agents. `health` judges agents by them, `liveness` objects.
 
 mod agents;
+mod document;
 mod events;
 pub(crate) mod fleet_status;
+mod health;
+mod liveness;
+mod marks;
 mod objects;
-mod status;
+mod proxy_fleets;
+mod roster;
 mod stream;
 pub mod writer;
 
@@ -15,12 +19,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use config::{Kind, Name, ObjectRef, ResourceId};
+use push::server_session::Role;
 use translate::few::Set;
 use translate::{BackendRef, Change, Delta, Draft, FleetName, Members, ObjectId};
 
 pub use agents::{Agent, AgentNews, Refusal};
-pub use events::{Event, EventType};
-pub use status::StatusDocument;
+pub(crate) use document::TROUBLES;
+pub use liveness::Desired;
+use marks::Marks;
+pub use roster::{ProxyPod, Roster};
 pub use stream::Stream;
 
 use crate::authority::Told;
@@ -48,6 +55,15 @@ pub struct FleetReport {
     pub stopped: BTreeMap<String, String>,
     /// For each generation that not every agent has: the objects that it changed.
     waiting: BTreeMap<u64, Waiting>,
+    /// When the generations of this epoch were published.
+    generations: Marks<{ objects::GENERATIONS }>,
+    /// When the member versions were.
+    member_versions: Marks<{ objects::GENERATIONS }>,
+    /// The generation with which an object came to mean something else. Its resources do not always tell: it may have lost one, or won
+    /// a path because another object went.
+    redrafted: HashMap<ObjectId, u64>,
+    /// Whether it is known which pods it has.
+    has_roster: bool,
 }
 
 impl FleetReport {
@@ -68,8 +84,12 @@ struct Waiting {
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     drafts: BTreeMap<ObjectId, Arc<Draft>>,
-    /// Objects in force, of all kinds.
-    in_force: BTreeSet<ObjectId>,
+    /// Objects whose draft has a warning, or is refused.
+    warned: BTreeSet<ObjectId>,
+    /// Objects in force, of all kinds, with the `metadata.generation` that their drafts speak of.
+    in_force: BTreeMap<ObjectId, i64>,
+    /// Generations of objects whose translation is not published yet.
+    coming: Vec<(ObjectId, i64)>,
     objects_by_kind: BTreeMap<String, usize>,
     /// Objects whose last change the translation could not take.
     faults: BTreeSet<ObjectId>,
@@ -81,8 +101,12 @@ pub struct Report {
     /// For each resource, the objects that need it. Only looked up.
     users: HashMap<(FleetName, ResourceId), Set<ObjectId>>,
     fleets: BTreeMap<FleetName, FleetReport>,
-    /// Every ProxyFleet in force, with the generation of its spec.
-    proxy_fleets: BTreeMap<ObjectId, i64>,
+    /// Every ProxyFleet in force.
+    proxy_fleets: BTreeSet<ObjectId>,
+    /// What this controller is; none without an election.
+    role: Option<Role>,
+    /// The time of the last [`Report::review`].
+    reviewed_us: u64,
     /// Whether proxies of each namespace are told whom to trust.
     trust: Told,
     held: Option<String>,
@@ -96,6 +120,33 @@ impl Report {
     /// How often something changed.
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// Whether this controller leads: only then it hears the agents.
+    pub fn leads(&self) -> bool {
+        self.role.as_ref().is_none_or(|role| *role == Role::Leading)
+    }
+
+    /// Notes what this controller is. No agent owed it an answer before it led.
+    pub fn set_role(&mut self, role: Role, now_us: u64) {
+        if !self.leads() {
+            self.fleets
+                .values_mut()
+                .flat_map(|fleet| fleet.agents.values_mut())
+                .for_each(|agent| agent.came_us = now_us);
+        }
+        self.role = Some(role);
+        self.revision += 1;
+    }
+
+    /// Whether an object asks to be served by us, or may do so and cannot be read.
+    pub fn is_ours(&self, object: &ObjectId) -> bool {
+        self.drafts.contains_key(object) || self.faults.contains(object) || self.files_about.contains_key(object)
+    }
+
+    /// The fleets that an object is for.
+    pub fn fleets_of(&self, object: &ObjectId) -> &[FleetName] {
+        self.drafts.get(object).map_or(&[], |draft| &draft.fleets)
     }
 
     /// Why the world is held, if it is.
@@ -161,36 +212,50 @@ impl Report {
                 self.objects_by_kind.insert(id.kind().to_owned(), 0);
             }
             let Some(count) = self.objects_by_kind.get_mut(id.kind()) else { continue };
-            match change {
-                Change::Put(object) if id.kind() == "ProxyFleet" => {
-                    self.proxy_fleets.insert(id.clone(), object.metadata().generation);
+            if let Change::Put(object) = change {
+                if id.kind() == "ProxyFleet" {
+                    self.proxy_fleets.insert(id.clone());
                 }
-                _ => drop(self.proxy_fleets.remove(&id)),
-            }
-            if matches!(change, Change::Put(_)) {
-                *count += usize::from(self.in_force.insert(id));
+                self.coming.push((id.clone(), object.metadata().generation));
+                self.in_force.entry(id).or_insert_with(|| {
+                    *count += 1;
+                    0
+                });
             } else {
-                *count -= usize::from(self.in_force.remove(&id));
+                self.proxy_fleets.remove(&id);
+                *count -= usize::from(self.in_force.remove(&id).is_some());
             }
             self.revision += 1;
         }
         self.faults.extend(faults.iter().cloned());
     }
 
-    /// Notes what the translation says now.
-    pub fn translated(&mut self, delta: &Delta) {
-        let talk = delta.drafts.len() <= objects::TALK;
+    /// Notes what the translation says now. Gives the objects that had another draft before, for [`Report::redrafted`].
+    pub fn translated(&mut self, delta: &Delta) -> Vec<ObjectId> {
+        for (object, generation) in std::mem::take(&mut self.coming) {
+            self.in_force.entry(object).and_modify(|known| *known = generation);
+            self.revision += 1;
+        }
+        let is_few = delta.drafts.len() <= objects::TALK;
+        let mut redrafted = Vec::new();
         for (reference, draft) in &delta.drafts {
             let old = match draft {
                 Some(draft) => self.drafts.insert(reference.clone(), Arc::clone(draft)),
                 None => self.drafts.remove(reference),
             };
             self.relink(reference, old.as_deref(), draft.as_deref());
-            if talk {
+            if draft.as_deref().is_some_and(objects::has_warning) {
+                self.warned.insert(reference.clone());
+            } else {
+                self.warned.remove(reference);
+            }
+            redrafted.extend(old.is_some().then(|| reference.clone()));
+            // Every replica translates the same; one of them says it.
+            if is_few && self.leads() {
                 objects::log_draft(reference, old.as_deref(), draft.as_deref());
             }
         }
-        if !talk {
+        if !is_few {
             let refused = delta.drafts.values().flatten().filter(|d| d.served != translate::Served::Full).count();
             tracing::info!(objects = delta.drafts.len(), not_fully_served = refused, "statuses changed");
         }
@@ -202,6 +267,21 @@ impl Report {
         }
         if !delta.is_empty() {
             self.revision += 1;
+        }
+        redrafted
+    }
+
+    /// Notes that these objects mean something else from the generation on that was published last.
+    pub fn redrafted(&mut self, objects: Vec<ObjectId>) {
+        for object in objects {
+            let draft = self.drafts.get(&object);
+            for (name, fleet) in &mut self.fleets {
+                if draft.is_some_and(|draft| draft.fleets.contains(name)) {
+                    fleet.redrafted.insert(object.clone(), fleet.version.generation);
+                } else {
+                    fleet.redrafted.remove(&object);
+                }
+            }
         }
     }
 
@@ -244,7 +324,7 @@ impl Report {
             for finding in &findings {
                 if !old.contains(finding) {
                     let FileFinding { document, line, reason, message, .. } = finding;
-                    tracing::warn!(file = %path, document, line, reason, "{message}");
+                    tracing::warn!(file = %path, document, line, reason, why = message, "a manifest cannot be used");
                 }
                 if let Some(object) = &finding.object {
                     self.files_about.entry(object.into()).or_default().insert(path.clone());
@@ -293,7 +373,11 @@ impl Report {
         if published.version.epoch != fleet.version.epoch {
             // Generations begin anew.
             fleet.waiting.clear();
+            fleet.redrafted.clear();
+            fleet.generations = Marks::default();
         }
+        fleet.generations.note(published.version.generation, now_us);
+        fleet.member_versions.note(published.member_version, now_us);
         fleet.version = published.version;
         fleet.root = published.root.short();
         fleet.member_version = published.member_version;
@@ -306,12 +390,12 @@ impl Report {
     }
 
     /// The objects that need a resource (`kind/name`) of a fleet.
-    pub fn users_of(&self, fleet: &FleetName, resource: &str) -> BTreeSet<ObjectId> {
+    pub fn users_of<'a>(&'a self, fleet: &FleetName, resource: &str) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
         let id = resource.split_once('/').and_then(|(kind, name)| {
             let kind: Kind = kind.parse().ok()?;
             Some(ResourceId { kind, name: Name::from_wire(name) })
         });
-        id.into_iter().flat_map(|id| self.users(fleet, &id)).cloned().collect()
+        id.map(|id| self.users(fleet, &id)).into_iter().flatten()
     }
 
     fn users<'a>(&'a self, fleet: &FleetName, resource: &ResourceId) -> impl Iterator<Item = &'a ObjectId> + use<'a> {

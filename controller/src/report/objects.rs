@@ -11,6 +11,11 @@ pub(super) const TALK: usize = 20;
 /// So many generations are remembered per fleet to say when their objects are live.
 pub(super) const GENERATIONS: usize = 1024;
 
+/// Whether its owner has something to mend.
+pub(super) fn has_warning(draft: &Draft) -> bool {
+    draft.served != Served::Full || draft.findings.iter().any(|finding| finding.severity == Severity::Warning)
+}
+
 /// Says that an object's draft changed, when what its owner would see did.
 pub(super) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
     let said = |draft: Option<&Draft>| {
@@ -29,8 +34,10 @@ pub(super) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&
     let (reason, field, message) = first.map_or(("", "", ""), |f| (f.reason, f.field.as_str(), f.message.as_str()));
     match draft.served {
         Served::Full if first.is_none() => tracing::info!(object = %reference, "accepted"),
-        Served::Full | Served::Partly => tracing::warn!(object = %reference, reason, field, "partly served: {message}"),
-        Served::Refused => tracing::warn!(object = %reference, reason, field, "refused: {message}"),
+        Served::Full | Served::Partly => {
+            tracing::warn!(object = %reference, reason, field, why = message, "partly served")
+        }
+        Served::Refused => tracing::warn!(object = %reference, reason, field, why = message, "refused"),
     }
 }
 
@@ -62,11 +69,15 @@ impl Report {
             tracing::info!(fleet = %name, objects = objects.len(), generation, agents, after_us, "live");
             return;
         }
-        for object in objects {
+        // Of one that is refused only the claims have landed, and that was said.
+        for object in objects
+            .into_iter()
+            .filter(|object| self.drafts.get(object).is_some_and(|draft| draft.served != Served::Refused))
+        {
             let failing = self.not_live(&object);
             match failing.first() {
                 None => tracing::info!(%object, generation, agents, after_us, "live"),
-                Some(event) => tracing::warn!(%object, generation, agents, after_us, "not live: {}", event.message),
+                Some(event) => tracing::warn!(%object, generation, agents, after_us, why = event.message, "not live"),
             }
         }
     }

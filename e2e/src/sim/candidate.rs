@@ -237,6 +237,8 @@ impl Candidate {
             | Event::Overdue { .. }
             | Event::MembersCurrent { .. }
             | Event::MembersRefused { .. }
+            | Event::MembersStillRefused(_)
+            | Event::Heard { .. }
             | Event::Closed(_) => {}
         }
     }

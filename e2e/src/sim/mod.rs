@@ -29,7 +29,7 @@ use push::server_session::{self, Agent, ServerSession};
 
 use candidate::Candidate;
 use control::Control;
-use dice::Dice;
+pub use dice::Dice;
 use faults::Faults;
 use manifests::Objects;
 use node::Node;

@@ -54,6 +54,7 @@ pub struct AgentSession {
     members: MemberLane,
     /// What Hello said; what is held may have changed since.
     hello_root: Option<Digest>,
+    proxy_down: bool,
 }
 
 /// The shortest and longest heartbeat interval that is believed, in milliseconds.
@@ -71,6 +72,7 @@ impl AgentSession {
             config: ConfigLane::new(staging_limit),
             members: MemberLane::default(),
             hello_root: None,
+            proxy_down: false,
         }
     }
 
@@ -84,6 +86,11 @@ impl AgentSession {
     /// Whether the controller serves this stream.
     pub fn is_live(&self) -> bool {
         self.phase == Phase::Live
+    }
+
+    /// What the controller was told last by [`Input::ProxyDown`]; at first that it is not.
+    pub fn says_proxy_down(&self) -> bool {
+        self.proxy_down
     }
 
     /// When [`Input::Tick`] is due at the latest.
@@ -168,6 +175,10 @@ impl AgentSession {
                     ToController::MembersRefused(MembersRefused { seq, set_name: set.to_string(), code, message }),
                     out,
                 );
+            }
+            Input::ProxyDown(is_down) => {
+                self.proxy_down = is_down;
+                self.reply(holdings, out);
             }
             Input::NotLiveChanged(not_live) => self.config.say(&not_live, out),
             Input::HoldingsChanged if self.phase == Phase::Live => {
@@ -365,14 +376,19 @@ impl AgentSession {
                 send_member_buckets(holdings, out);
             }
         }
+        self.reply(holdings, out);
+        Ok(())
+    }
+
+    fn reply(&self, holdings: &dyn Holdings, out: &mut Vec<Effect>) {
         let reply = HeartbeatReply {
             applied: self.config.applied().map(Version::to_wire),
             root: wire::raw(&holdings.tree().root_after(&BTreeMap::new())),
             member_seq: self.members.applied(),
             member_root: wire::raw(&member_root(holdings)),
+            proxy_down: self.proxy_down,
         };
         send(ToController::HeartbeatReply(reply), out);
-        Ok(())
     }
 }
 

@@ -110,6 +110,8 @@ pub enum Input {
     /// What is held changed behind the session's back: `scalwsd` restarted, or a key file turned out to be bad. The
     /// session compares anew.
     HoldingsChanged,
+    /// `scalwsd` stopped to serve what was applied, or serves it again. Only after [`Input::Connected`].
+    ProxyDown(bool),
     /// Time passed; due at [`super::AgentSession::deadline`].
     Tick,
 }

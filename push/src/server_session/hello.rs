@@ -7,7 +7,7 @@ use proto::v1::{Hello, NotLeader, RetryAfter, Unsupported, Welcome};
 
 use super::config_lane::ConfigLane;
 use super::member_lane::MemberLane;
-use super::{Event, HelloFacts, Lanes, Phase, Place, Role, ServerSession, target};
+use super::{Event, HelloFacts, Lanes, OTHER_PROTOCOL, Phase, Place, Role, ServerSession, target};
 use crate::Version;
 use crate::fleet::Fleet;
 use crate::limits;
@@ -31,7 +31,7 @@ impl ServerSession {
         self.protocol = range.1.min(ours.1);
         let other = self.protocol < range.0.max(ours.0);
         if other && !mutants::active(Mutant::OtherProtocolIsAccepted) {
-            self.farewell(ToAgent::Unsupported(Unsupported { what: "protocol".to_owned() }), "unsupported");
+            self.farewell(ToAgent::Unsupported(Unsupported { what: "protocol".to_owned() }), OTHER_PROTOCOL);
             return Ok(());
         }
         match &self.role {

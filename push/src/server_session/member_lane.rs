@@ -70,6 +70,8 @@ pub(super) struct MemberLane {
     drops: BTreeMap<Arc<str>, PendingDrop>,
     /// What the agent refused; not sent again until it changes.
     refused: BTreeMap<Arc<str>, Digest>,
+    /// The owner of the session believes that something is refused.
+    refusal_told: bool,
     /// Sets that no message holds, to be reported.
     too_large: Vec<Arc<str>>,
     /// Unacknowledged messages, and the member version that is complete with each.
@@ -102,6 +104,7 @@ impl MemberLane {
             whole: BTreeSet::new(),
             drops: BTreeMap::new(),
             refused: BTreeMap::new(),
+            refusal_told: false,
             too_large: Vec::new(),
             in_flight: VecDeque::new(),
         }
@@ -296,6 +299,7 @@ impl MemberLane {
     fn send(&mut self, fleet: &Fleet, name: &Arc<str>, set: &MemberSet, based: bool) -> Option<Message> {
         if !set.fits() {
             self.refused.insert(Arc::clone(name), set.digest());
+            self.refusal_told = true;
             self.too_large.push(Arc::clone(name));
             return None;
         }
@@ -361,12 +365,19 @@ impl MemberLane {
     /// The agent keeps the old members.
     pub(super) fn refuse(&mut self, name: &str, fleet: &Fleet) -> Result<(), Broken> {
         wire::name(name, limits::SET_NAME)?;
+        self.refusal_told = true;
         // A set that changed since is sent anyway.
         if let Some(set) = fleet.members().get(name).filter(|set| set.version() <= self.cursor && set.gone().is_none())
         {
             self.refused.insert(name.into(), set.digest());
         }
         Ok(())
+    }
+
+    /// The sets that the agent lacks because it refused them; `None` when there are none and the owner knows that.
+    pub(super) fn still_refused(&mut self) -> Option<Vec<Arc<str>>> {
+        let told = std::mem::replace(&mut self.refusal_told, !self.refused.is_empty());
+        told.then(|| self.refused.keys().cloned().collect())
     }
 
     /// The digests of the agent's buckets: asked for, or because it saw a difference.

@@ -333,6 +333,7 @@ impl ServerSession {
             && lanes.reported.is_none_or(|reported| reported < member_version)
         {
             lanes.reported = Some(member_version);
+            self.events.extend(lanes.members.still_refused().map(Event::MembersStillRefused));
             self.events.push(Event::MembersCurrent { member_version });
         }
     }
@@ -391,6 +392,7 @@ impl ServerSession {
     fn reply(&mut self, reply: &HeartbeatReply) -> Result<(), Broken> {
         let root = wire::digest(&reply.root)?;
         wire::digest(&reply.member_root)?;
+        self.events.push(Event::Heard { proxy_down: reply.proxy_down });
         if let (Phase::Live, Some(lanes)) = (&self.phase, &mut self.lanes) {
             lanes.config.compare(root);
         }

@@ -138,9 +138,20 @@ pub enum Event {
         /// A sentence for people.
         message: String,
     },
+    /// Of the sets that it refused, these are the ones that it still lacks. Comes before [`Event::MembersCurrent`] while there are any,
+    /// and once more.
+    MembersStillRefused(Vec<Arc<str>>),
+    /// The agent answered a heartbeat.
+    Heard {
+        /// Its `scalwsd` does not serve what was applied.
+        proxy_down: bool,
+    },
     /// The session is over. Comes last.
     Closed(Close),
 }
+
+/// The word of a farewell to an agent that speaks no version of the protocol that we do.
+pub const OTHER_PROTOCOL: &str = "unsupported_protocol";
 
 /// Why a session is over.
 #[derive(Clone, Debug, PartialEq, Eq)]

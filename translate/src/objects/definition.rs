@@ -11,12 +11,13 @@ const DESCRIPTION: &str = "ProxyFleet declares a set of proxy pods with one conf
                            GatewayClass has to name it in its parameters.";
 
 /// The columns of `kubectl get proxyfleets`: name, type, path.
-const COLUMNS: [(&str, &str, &str); 6] = [
+const COLUMNS: [(&str, &str, &str); 7] = [
     ("AGENTS", "integer", ".status.agents"),
     ("CURRENT", "integer", ".status.current"),
     ("GENERATION", "integer", ".status.generation"),
     ("LAG", "number", ".status.lagSeconds"),
     ("NOTLIVE", "integer", ".status.notLive"),
+    ("STUCK", "string", ".status.stuck"),
     ("AGE", "date", ".metadata.creationTimestamp"),
 ];
 

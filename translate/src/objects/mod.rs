@@ -25,7 +25,7 @@ pub use ingress::{
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, Texts};
 pub use proxy_fleet::{
     FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec, ProxyFleetStatus,
-    VERSION as FLEET_VERSION, Workload, WorkloadKind,
+    StuckAgent, VERSION as FLEET_VERSION, Workload, WorkloadKind,
 };
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub use service::{

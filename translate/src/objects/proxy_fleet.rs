@@ -122,27 +122,46 @@ pub enum FleetProtocol {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProxyFleetStatus {
-    /// How many agents are connected.
+    /// How many agents there are: those that are connected, and running pods of the workload that are not.
     #[schemars(range(min = 0), extend("format" = "int64"))]
     pub agents: i64,
-    /// How many of them have applied the generation.
+    /// How many of them answer and have applied the generation.
     #[schemars(range(min = 0), extend("format" = "int64"))]
     pub current: i64,
     /// The generation of the configuration of the fleet.
     #[schemars(range(min = 0), extend("format" = "int64"))]
     pub generation: i64,
-    /// How long the slowest of them took from the publication of its last generation to its verdict, in seconds.
+    /// How long the slowest of them took from the publication of its last generation to its verdict, in seconds. While one
+    /// is waited for: for how long, rounded down to a power of two.
     #[schemars(range(min = 0))]
     pub lag_seconds: f64,
     /// How many resources are not live on some agent.
     #[schemars(range(min = 0), extend("format" = "int64"))]
     pub not_live: i64,
+    /// The first of stuckAgents and how many more there are, for the column.
+    pub stuck: String,
+    /// The first 20 agents that do not serve all that is published, the worst first.
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub stuck_agents: Vec<StuckAgent>,
     /// The generation of the ProxyFleet that this status speaks of.
     #[schemars(extend("format" = "int64"))]
     pub observed_generation: i64,
-    /// Whether the ProxyFleet is accepted, and whether a class names it.
+    /// Whether the ProxyFleet is accepted, whether a class names it, and whether all its proxies serve what is published.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<FleetCondition>,
+}
+
+/// An agent that does not serve all that is published.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct StuckAgent {
+    /// The name of its pod.
+    pub name: String,
+    /// The node of its pod.
+    pub node: String,
+    /// One of outdated, absent, refused, lagging and not_live.
+    pub state: String,
+    /// Why, for people.
+    pub message: String,
 }
 
 /// A condition (metav1.Condition).

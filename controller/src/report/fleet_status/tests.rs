@@ -4,6 +4,7 @@
 
 use fake_apiserver::http::Running;
 use fake_apiserver::{Kind, Server, Verb, What};
+use translate::objects::FleetCondition;
 use translate::{Change, Engine, Object, Settings};
 
 use super::*;

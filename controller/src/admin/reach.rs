@@ -1,0 +1,71 @@
+//! Who may ask for what, by the listener that a request came to. Nobody is asked who they are.
+
+use std::net::IpAddr;
+
+use http::uri::Authority;
+use http::{Method, header};
+
+/// What a listener lets its peers ask for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// All there is: the unix socket is its owner's.
+    Owner,
+    /// All there is, for who is on this machine or may forward a port to it; nothing for the pages that their browser shows.
+    Loopback,
+    /// The status, to read.
+    Network,
+    /// Health and metrics.
+    Probes,
+}
+
+impl Reach {
+    /// Why a request for more than health and metrics is not answered.
+    pub(super) fn refuses(self, head: &http::request::Parts) -> Option<&'static str> {
+        let reads = head.method == Method::GET;
+        match self {
+            // A foreign name that resolves to loopback would let its pages read (DNS rebinding).
+            Reach::Loopback if !is_for_loopback(head) => Some("the Host has to be localhost or a loopback address"),
+            // Browsers send it with whatever is not a GET or HEAD (Fetch Standard, "Origin header").
+            Reach::Loopback if !reads && head.headers.contains_key(header::ORIGIN) => Some("web pages may only read"),
+            Reach::Network if !reads || head.uri.path().starts_with("/debug/") => {
+                Some("over the network only the status can be read; use the socket, or listen on loopback")
+            }
+            Reach::Probes => Some("GET /healthz, /readyz and /metrics are what there is"),
+            Reach::Owner | Reach::Loopback | Reach::Network => None,
+        }
+    }
+}
+
+fn is_for_loopback(head: &http::request::Parts) -> bool {
+    let authority = head.headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    authority.is_some_and(|authority| {
+        let host = authority.host().trim_matches(['[', ']']);
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn foreign_pages_get_nothing_and_the_network_changes_nothing() {
+        for (reach, method, path, host, origin, answered) in [
+            (Reach::Loopback, "POST", "/v1/confirm", "localhost:9446", false, true),
+            (Reach::Loopback, "GET", "/v1/status", "[::1]:1", true, true),
+            (Reach::Loopback, "POST", "/v1/confirm", "127.0.0.1:9446", true, false),
+            (Reach::Loopback, "GET", "/v1/status", "localhost.example.com", false, false),
+            (Reach::Network, "GET", "/v1/status", "status.example.com", false, true),
+            (Reach::Network, "POST", "/v1/confirm", "localhost", false, false),
+            (Reach::Network, "GET", "/debug/world", "localhost", false, false),
+            (Reach::Probes, "GET", "/v1/status", "localhost", false, false),
+        ] {
+            let mut request = http::Request::builder().method(method).uri(path).header("host", host);
+            if origin {
+                request = request.header("origin", "https://example.com");
+            }
+            let (head, ()) = request.body(()).unwrap().into_parts();
+            assert_eq!(reach.refuses(&head).is_none(), answered, "{reach:?}: {head:?}");
+        }
+    }
+}

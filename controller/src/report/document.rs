@@ -1,0 +1,210 @@
+//! The report in the words of the status API: fleets, objects, backends and files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use push::server_session::Role;
+use status::{
+    AgentStatus, BackendStatus, ConditionStatus, Document, Event, EventType, FileFindingStatus, FileStatus,
+    FleetStatus, ObjectStatus, Overview, RefusedStatus, Served,
+};
+use translate::{BackendRef, FleetName, Members, ObjectId};
+
+use super::{Agent, Desired, FleetReport, Report};
+use crate::watch::directory::FileFinding;
+
+/// So many objects in trouble are told in one answer, and so many refusals of one agent.
+pub(crate) const TROUBLES: usize = 100;
+/// So many objects are named that need a resource which is not live.
+const USERS: usize = 10;
+
+impl Report {
+    /// The status document without its objects and backends, which are told in parts.
+    pub fn document(&self, now_us: u64) -> Document {
+        let files = self.files.iter().map(|(path, findings)| FileStatus {
+            path: path.clone(),
+            findings: findings.iter().map(file_finding).collect(),
+        });
+        Document {
+            fleets: self.fleet_statuses(now_us),
+            held: self.held.clone(),
+            files: files.collect(),
+            ..Document::default()
+        }
+    }
+
+    /// Fleets, agents, and the first objects with a warning.
+    pub fn overview(&self, desired: &dyn Desired, now_us: u64) -> Overview {
+        let mut others: BTreeSet<ObjectId> = self.faults.iter().chain(self.files_about.keys()).cloned().collect();
+        for (name, fleet) in &self.fleets {
+            let listed = fleet.agents.values().flat_map(|agent| agent.not_live.keys().take(TROUBLES));
+            let dead: BTreeSet<&String> = listed.chain(fleet.condemned.keys()).collect();
+            others.extend(dead.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
+        }
+        let first = self.warned.union(&others).map(|object| self.object_status(object, desired, now_us));
+        Overview {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            leading: self.leads(),
+            leader: match &self.role {
+                Some(Role::NotLeader { leader_address, .. }) => leader_address.clone(),
+                _ => None,
+            },
+            held: self.held.clone(),
+            fleets: self.fleet_statuses(now_us),
+            objects: self.drafts.len(),
+            troubled: self.warned.len() + others.difference(&self.warned).count() + self.unreadable_files().count(),
+            troubles: first.chain(self.unreadable_files()).take(TROUBLES).collect(),
+        }
+    }
+
+    /// Every fleet with its agents. A follower hears none, so it lists none.
+    pub fn fleet_statuses(&self, now_us: u64) -> Vec<FleetStatus> {
+        let fleets = self.fleets.iter().map(|(fleet_name, fleet)| {
+            let agents = fleet.agents.iter().filter(|_| self.leads()).map(|(name, agent)| AgentStatus {
+                name: name.clone(),
+                node: agent.node().to_owned(),
+                state: fleet.state_of(agent, now_us),
+                why: fleet.trouble_of(agent, now_us),
+                applied: fleet.applied_by(agent),
+                refused: self.refusals(fleet_name, agent),
+                connected: agent.connected,
+                scalwsd: agent.scalwsd_version.clone(),
+                lag_us: agent.lag_us,
+                behind_us: fleet.behind_us(agent, now_us),
+            });
+            let FleetReport { version, root, .. } = fleet;
+            let (epoch, generation) = (version.epoch, version.generation);
+            FleetStatus {
+                name: fleet_name.to_string(),
+                epoch,
+                generation,
+                root: root.clone(),
+                agents: agents.collect(),
+            }
+        });
+        fleets.collect()
+    }
+
+    fn refusals(&self, fleet: &FleetName, agent: &Agent) -> Vec<RefusedStatus> {
+        let refused = |resource: String, code: &str, message| RefusedStatus {
+            objects: self.users_of(fleet, &resource).take(USERS).map(ToString::to_string).collect(),
+            resource,
+            code: code.to_owned(),
+            message,
+        };
+        let whole = agent.refused.iter().map(|refusal| {
+            refused(
+                "*".to_owned(),
+                &refusal.code,
+                format!("generation {}: {}", refusal.version.generation, refusal.message),
+            )
+        });
+        let resources =
+            agent.not_live.values().map(|entry| refused(entry.resource.clone(), &entry.code, entry.message.clone()));
+        let sets = agent
+            .refused_sets
+            .iter()
+            .map(|(set, message)| refused(format!("members/{set}"), "members", message.clone()));
+        whole.chain(resources).chain(sets).take(TROUBLES).collect()
+    }
+
+    /// The next `count` objects with a status after this one, in order.
+    pub fn objects_after(&self, after: Option<&ObjectId>, count: usize) -> Vec<ObjectId> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let listed = self.in_force.range::<ObjectId, _>(range).map(|(object, _)| object);
+        let listed = listed.filter(|object| super::LISTED_KINDS.contains(&object.kind()));
+        let drafts = self.drafts.range::<ObjectId, _>(range).map(|(object, _)| object);
+        let files = self.files_about.range::<ObjectId, _>(range).map(|(object, _)| object);
+        let faults = self.faults.range::<ObjectId, _>(range);
+        // The first of all are among the first of each.
+        let mut next: BTreeSet<&ObjectId> = drafts.take(count).collect();
+        next.extend(listed.take(count));
+        next.extend(files.take(count));
+        next.extend(faults.take(count));
+        next.into_iter().take(count).cloned().collect()
+    }
+
+    /// Every file with a finding, as an object.
+    pub fn file_objects(&self) -> Vec<ObjectStatus> {
+        self.files.iter().map(|(path, findings)| file_object(path, findings)).collect()
+    }
+
+    /// Those of them with a finding that no object tells.
+    pub(crate) fn unreadable_files(&self) -> impl Iterator<Item = ObjectStatus> {
+        let files = self.files.iter().filter(|(_, findings)| findings.iter().any(|finding| finding.object.is_none()));
+        files.map(|(path, findings)| file_object(path, findings))
+    }
+
+    /// The next `count` Service ports after this one, in order.
+    pub fn backends_after(&self, after: Option<&BackendRef>, count: usize) -> Vec<(BackendRef, BackendStatus)> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let next = self.backends.range::<BackendRef, _>(range).take(count);
+        next.map(|(backend, members)| (backend.clone(), backend_status(backend, members))).collect()
+    }
+
+    /// What is to be said of an object.
+    pub fn object_status(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> ObjectStatus {
+        let draft = self.drafts.get(object);
+        let conditions = draft.iter().flat_map(|draft| &draft.conditions).map(|condition| ConditionStatus {
+            kind: condition.kind.to_owned(),
+            status: if condition.status { "True" } else { "False" }.to_owned(),
+            reason: condition.reason.to_owned(),
+            message: condition.message.clone(),
+            parent: condition.parent.clone(),
+        });
+        ObjectStatus {
+            reference: object.to_string(),
+            conditions: conditions.collect(),
+            events: self.events(object),
+            listeners: BTreeMap::new(),
+            addresses: Vec::new(),
+            served: Some(self.served(object)),
+            liveness: self.liveness(object, desired, now_us),
+        }
+    }
+
+    /// How much of an object is in the configuration, without its resources that killed a proxy.
+    pub(super) fn served(&self, object: &ObjectId) -> Served {
+        let Some(draft) = self.drafts.get(object) else {
+            return if self.in_force.contains_key(object) { Served::NotOurs } else { Served::Refused };
+        };
+        let is_dead = |(fleet, id): &(FleetName, config::ResourceId)| {
+            self.fleets.get(fleet).is_some_and(|fleet| fleet.is_condemned(id))
+        };
+        let is_hurt = draft.resources.iter().any(is_dead);
+        let mut routes = draft.resources.iter().filter(|(_, id)| id.kind == config::Kind::Fragment);
+        match draft.served {
+            translate::Served::Refused => Served::Refused,
+            _ if is_hurt && routes.all(is_dead) => Served::Refused,
+            translate::Served::Full if !is_hurt => Served::Full,
+            _ => Served::Partly,
+        }
+    }
+}
+
+pub(super) fn backend_status(backend: &BackendRef, members: &Members) -> BackendStatus {
+    BackendStatus { service: backend.to_string(), endpoints: members.iter().map(ToString::to_string).collect() }
+}
+
+fn file_finding(finding: &FileFinding) -> FileFindingStatus {
+    FileFindingStatus {
+        document: finding.document,
+        line: finding.line,
+        object: finding.object.as_ref().map(ToString::to_string),
+        reason: finding.reason.to_owned(),
+        message: finding.message.clone(),
+    }
+}
+
+/// A file as an object, so that whoever looks at objects only sees it too.
+fn file_object(path: &str, findings: &[FileFinding]) -> ObjectStatus {
+    let events = findings.iter().map(|finding| Event {
+        kind: EventType::Warning,
+        reason: finding.reason.to_owned(),
+        message: match finding.document {
+            0 => finding.message.clone(),
+            document => format!("document {document} at line {}: {}", finding.line, finding.message),
+        },
+    });
+    ObjectStatus { reference: format!("File//{path}"), events: events.collect(), ..ObjectStatus::default() }
+}

@@ -1,0 +1,226 @@
+//! How each agent is at a moment: one judgement, which status, metrics, `why` and the page all repeat.
+
+use push::grpc::server::Lane;
+use status::AgentState;
+
+use super::{Agent, FleetReport, Report};
+
+/// How long an answer may take, to a publication or to a heartbeat, before the agent is named; in microseconds.
+pub(super) const GRACE_US: u64 = 1_000_000;
+/// How long an agent is missed that no pod stands for, in microseconds: nothing says whether it is to come back.
+const MISSED_US: u64 = 3_600_000_000;
+
+impl Agent {
+    /// Whether anybody should wait for it. Without a stream and without a pod that is ready, no Service leads to it.
+    pub fn is_awaited(&self) -> bool {
+        self.connected || self.pod.as_ref().is_some_and(|pod| pod.ready)
+    }
+
+    /// Why nothing that it said can be relied on now.
+    pub fn out_of_touch(&self, now_us: u64) -> Option<&'static str> {
+        if self.outdated {
+            Some("it speaks no version of the protocol that the controller does; upgrade the older of the two")
+        } else if !self.connected {
+            Some("it is not connected")
+        } else if self.is_silent(now_us) {
+            Some("it does not answer heartbeats")
+        } else {
+            self.proxy_down.then_some("its scalwsd does not serve: it is starting, has ended or hangs")
+        }
+    }
+
+    fn is_silent(&self, now_us: u64) -> bool {
+        self.heartbeat_us.is_some_and(|interval| now_us.saturating_sub(self.last_seen_us) > interval + GRACE_US)
+    }
+}
+
+impl FleetReport {
+    /// The generation of the present epoch that an agent applied; 0 if none.
+    pub(super) fn applied_by(&self, agent: &Agent) -> u64 {
+        agent.applied.filter(|version| version.epoch == self.version.epoch).map_or(0, |version| version.generation)
+    }
+
+    /// When the oldest publication of a lane was made that an agent has not acknowledged, or when the agent came if that was later.
+    fn owed_since_us(&self, agent: &Agent, lane: Lane) -> Option<u64> {
+        let since = match lane {
+            Lane::Configuration => {
+                agent.owes_generation_us.or_else(|| self.generations.reached(self.applied_by(agent) + 1))
+            }
+            Lane::Members => agent.owes_members_us.or_else(|| self.member_versions.reached(agent.member_version + 1)),
+            Lane::Session => None,
+        };
+        since.map(|since| since.max(agent.came_us))
+    }
+
+    /// The age of the oldest publication that an agent has not acknowledged, in microseconds.
+    pub(super) fn behind_us(&self, agent: &Agent, now_us: u64) -> Option<u64> {
+        let owed = [Lane::Configuration, Lane::Members].into_iter().filter_map(|lane| self.owed_since_us(agent, lane));
+        owed.min().map(|since| now_us.saturating_sub(since))
+    }
+
+    /// The age of the oldest publication of a lane that is still waited for, in microseconds; 0 when none is.
+    pub fn oldest_unacknowledged_us(&self, lane: Lane, now_us: u64) -> u64 {
+        let awaited = self.agents.values().filter(|agent| agent.is_awaited());
+        awaited
+            .filter_map(|agent| self.owed_since_us(agent, lane))
+            .min()
+            .map_or(0, |since| now_us.saturating_sub(since))
+    }
+
+    /// How an agent is.
+    pub fn state_of(&self, agent: &Agent, now_us: u64) -> AgentState {
+        if agent.outdated {
+            AgentState::Outdated
+        } else if !agent.connected || agent.is_silent(now_us) {
+            AgentState::Absent
+        } else if agent.refused.is_some() || !agent.refused_sets.is_empty() {
+            AgentState::Refused
+        } else if agent.applied.is_none() || self.behind_us(agent, now_us).is_some_and(|age| age > GRACE_US) {
+            AgentState::Lagging
+        } else if agent.proxy_down || !agent.not_live.is_empty() {
+            AgentState::NotLive
+        } else {
+            AgentState::Current
+        }
+    }
+
+    /// Why an agent is not current; empty when it is. No time is in it: the same trouble gives the same text.
+    pub(super) fn trouble_of(&self, agent: &Agent, now_us: u64) -> String {
+        if let Some(why) = agent.out_of_touch(now_us) {
+            return why.to_owned();
+        }
+        if let Some(refusal) = &agent.refused {
+            return format!("it refused the configuration: {} ({})", refusal.message, refusal.code);
+        }
+        if let Some((set, message)) = agent.refused_sets.first_key_value() {
+            return format!("it refused the endpoints of {set}: {message}");
+        }
+        if self.state_of(agent, now_us) == AgentState::Lagging {
+            let what = if agent.applied == Some(self.version) { "endpoints" } else { "configuration" };
+            return format!("it has not acknowledged the newest {what}");
+        }
+        agent.not_live.values().next().map(super::liveness::not_live).unwrap_or_default()
+    }
+}
+
+impl Report {
+    /// Takes in that time has passed: agents fall silent and fall behind without a word.
+    pub fn review(&mut self, now_us: u64) {
+        self.reviewed_us = now_us;
+        if !self.leads() {
+            return;
+        }
+        for (fleet_name, fleet) in &mut self.fleets {
+            let mut agents = std::mem::take(&mut fleet.agents);
+            agents.retain(|name, agent| {
+                // The fleet remembers only so many publications; who stays behind remembers its own.
+                agent.owes_generation_us = fleet.owed_since_us(agent, Lane::Configuration);
+                agent.owes_members_us = fleet.owed_since_us(agent, Lane::Members);
+                let state = fleet.state_of(agent, now_us);
+                let is_stuck = state != AgentState::Current;
+                if is_stuck && agent.reviewed.0 == AgentState::Current {
+                    let (node, why) = (agent.node(), fleet.trouble_of(agent, now_us));
+                    tracing::warn!(fleet = %fleet_name, agent = name, node, state = state.as_str(), why, "agent is not current");
+                } else if !is_stuck && agent.reviewed.0 != state {
+                    tracing::info!(fleet = %fleet_name, agent = name, node = agent.node(), "agent is current");
+                }
+                let reviewed = (state, fleet.behind_us(agent, now_us).map_or(0, rounded_seconds));
+                let stays = agent.connected || agent.pod.is_some() || now_us.saturating_sub(agent.last_seen_us) < MISSED_US;
+                self.revision += u64::from(std::mem::replace(&mut agent.reviewed, reviewed) != reviewed || !stays);
+                stays
+            });
+            fleet.agents = agents;
+        }
+    }
+}
+
+/// An age in whole seconds, rounded down to a power of two: what is stuck for a day changes a status 17 times.
+pub(super) fn rounded_seconds(age_us: u64) -> u64 {
+    (age_us / 1_000_000).checked_ilog2().map_or(0, |power| 1 << power)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use journal::Digest;
+    use push::Version;
+    use push::fleet::Published;
+    use translate::FleetName;
+
+    use super::*;
+    use crate::report::{AgentNews, ProxyPod};
+
+    const SECOND: u64 = 1_000_000;
+    const ROOT: Digest = Digest([0; 32]);
+
+    fn fleet() -> FleetName {
+        FleetName::new("scalws", "default")
+    }
+
+    fn publish(report: &mut Report, generation: u64, now_us: u64) {
+        let version = Version::new(1, generation);
+        let published =
+            Published { version, root: ROOT, member_version: 0, member_root: ROOT, missing_secrets: Vec::new() };
+        report.published(&fleet(), &published, now_us, BTreeSet::new());
+    }
+
+    fn applied(generation: u64) -> AgentNews {
+        AgentNews::Applied { version: Version::new(1, generation), root: ROOT, not_live: Vec::new() }
+    }
+
+    /// With the agent `a`, which has generation 1.
+    fn current() -> Report {
+        let mut report = Report::default();
+        report.begin_fleet(&fleet(), Version::new(1, 0));
+        publish(&mut report, 1, 0);
+        report.news(&fleet(), "a", 0, AgentNews::Welcomed { session: 1 });
+        report.news(&fleet(), "a", 0, applied(1));
+        report.review(0);
+        report
+    }
+
+    fn states(report: &Report, now_us: u64) -> Vec<AgentState> {
+        report.fleet_statuses(now_us)[0].agents.iter().map(|agent| agent.state).collect()
+    }
+
+    #[test]
+    fn the_first_heartbeat_without_an_answer_names_an_agent_and_answers_wake_nobody() {
+        let mut report = current();
+        report.news(&fleet(), "a", 0, AgentNews::Heartbeats { every_ms: 5_000 });
+        let revision = report.revision();
+        report.news(&fleet(), "a", 5 * SECOND, AgentNews::Heard { proxy_down: false });
+        report.review(11 * SECOND);
+        assert_eq!((states(&report, 11 * SECOND), report.revision()), (vec![AgentState::Current], revision));
+        report.review(11 * SECOND + 1);
+        assert_eq!((states(&report, 11 * SECOND + 1), report.revision()), (vec![AgentState::Absent], revision + 1));
+    }
+
+    #[test]
+    fn who_is_always_one_step_behind_is_current_and_who_stands_still_ages_however_much_is_published() {
+        let mut report = current();
+        report.news(&fleet(), "b", 0, AgentNews::Welcomed { session: 2 });
+        for generation in 2..=5_000 {
+            let now_us = generation * SECOND / 10;
+            publish(&mut report, generation, now_us);
+            report.news(&fleet(), "b", now_us, applied(generation - 1));
+            report.review(now_us);
+        }
+        assert_eq!(states(&report, 500 * SECOND), [AgentState::Lagging, AgentState::Current]);
+        let oldest = report.fleets()[&fleet()].oldest_unacknowledged_us(Lane::Configuration, 500 * SECOND);
+        assert_eq!(oldest, 500 * SECOND - SECOND / 5, "since generation 2");
+    }
+
+    #[test]
+    fn an_agent_is_missed_as_long_as_its_pod_runs_even_if_it_never_came() {
+        let mut report = current();
+        report.set_roster(&fleet(), [("never".to_owned(), ProxyPod::default())].into(), 0);
+        assert_eq!(states(&report, 0), [AgentState::Current, AgentState::Absent], "a pod that is ending still serves");
+        report.news(&fleet(), "a", 0, AgentNews::Gone { session: 1, why: "ended".to_owned(), silent: false });
+        assert_eq!(states(&report, 0), [AgentState::Absent]);
+        report.review(2 * MISSED_US);
+        assert_eq!(states(&report, 2 * MISSED_US), [AgentState::Absent]);
+        report.set_roster(&fleet(), [].into(), 0);
+        assert_eq!(states(&report, 0), []);
+    }
+}

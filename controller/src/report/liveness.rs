@@ -1,0 +1,180 @@
+//! Whether an agent has an object live, and why not. Every doubt is a no.
+//!
+//! It has when it is in touch, its proxy serves, it applied the generation that brought the object's present meaning or a later
+//! one, it has the present endpoints of the object's Services, and lists neither a resource of it nor a listener as not live.
+
+use config::{Kind, PoolName, ResourceId};
+use journal::admin::NotLive;
+use status::{AtAgent, Liveness, Served, Why};
+use translate::{BackendRef, Draft, FleetName, ObjectId};
+
+use super::{Agent, FleetReport, Report};
+
+/// So many agents are named in the status of an object.
+const NAMED: usize = 20;
+
+/// Since when the desired state holds what it holds.
+pub trait Desired {
+    /// The generation that brought the present bytes of a resource.
+    fn generation_of(&self, fleet: &FleetName, resource: &ResourceId) -> Option<u64>;
+    /// The member version that brought the present members of a set.
+    fn member_version_of(&self, fleet: &FleetName, set: &str) -> Option<u64>;
+}
+
+/// What an agent of one fleet must have of an object.
+struct Needs<'a> {
+    name: &'a FleetName,
+    fleet: &'a FleetReport,
+    resources: Vec<&'a ResourceId>,
+    generation: u64,
+    sets: Vec<String>,
+    member_version: u64,
+    /// Why no agent serves it, whatever it has.
+    withheld: Option<&'static str>,
+}
+
+/// A verdict of a proxy as a sentence.
+pub(super) fn not_live(entry: &NotLive) -> String {
+    format!("{} is not live: {} ({})", entry.resource, entry.message, entry.code)
+}
+
+fn pools(draft: &Draft) -> impl Iterator<Item = PoolName> {
+    let pools = draft.resources.iter().filter(|(_, id)| id.kind == Kind::Pool);
+    pools.filter_map(|(_, id)| PoolName::from_name(&id.name).ok())
+}
+
+impl Needs<'_> {
+    /// What an agent has said against the object: waiting does not mend it.
+    fn refusal(&self, agent: &Agent) -> Option<String> {
+        if let Some(refusal) = agent.refused.as_ref().filter(|_| self.fleet.applied_by(agent) < self.generation) {
+            return Some(format!(
+                "it refused generation {}: {} ({})",
+                refusal.version.generation, refusal.message, refusal.code
+            ));
+        }
+        if let Some((set, message)) = self.sets.iter().find_map(|set| agent.refused_sets.get_key_value(set)) {
+            return Some(format!("it refused the endpoints of {set}: {message}"));
+        }
+        // Mostly nothing is listed, and then no name need be written out.
+        if agent.not_live.is_empty() {
+            return None;
+        }
+        let own = self.resources.iter().find_map(|id| agent.not_live.get(&id.to_string()));
+        own.or_else(|| agent.dead_listeners().next()).map(not_live)
+    }
+
+    /// Why an agent does not have the object live.
+    fn lack(&self, agent: &Agent, now_us: u64) -> Option<String> {
+        let applied = self.fleet.applied_by(agent);
+        if let Some(why) = self.withheld.or_else(|| agent.out_of_touch(now_us)) {
+            Some(why.to_owned())
+        } else if let Some(why) = self.refusal(agent) {
+            Some(why)
+        } else if applied < self.generation {
+            Some(format!("it runs generation {applied}, and this version came with generation {}", self.generation))
+        } else {
+            (agent.member_version < self.member_version).then(|| "it does not have the newest endpoints".to_owned())
+        }
+    }
+}
+
+impl Report {
+    /// What the agents of each fleet of an object must have.
+    fn needs<'a>(&'a self, object: &'a ObjectId, desired: &'a dyn Desired) -> impl Iterator<Item = Needs<'a>> {
+        let drafts = self.drafts.get(object).into_iter();
+        drafts.flat_map(|draft| draft.fleets.iter().map(move |name| (draft, name))).filter_map(move |(draft, name)| {
+            let fleet = self.fleets.get(name)?;
+            let resources: Vec<_> = draft.resources.iter().filter(|(of, _)| of == name).map(|(_, id)| id).collect();
+            let generations = resources.iter().filter_map(|id| desired.generation_of(name, id));
+            let generation = generations.chain(fleet.redrafted.get(object).copied()).max().unwrap_or(1);
+            let sets: Vec<_> = pools(draft).map(|pool| translate::set_name(&pool).to_string()).collect();
+            let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
+            let withheld = if draft.served == translate::Served::Refused {
+                Some("the controller refused it")
+            } else if resources.is_empty() {
+                Some("nothing of it is in the configuration")
+            } else {
+                resources
+                    .iter()
+                    .any(|id| fleet.is_condemned(id))
+                    .then_some("it stopped a proxy, and all answer it with 503")
+            };
+            Some(Needs { name, fleet, resources, generation, sets, member_version, withheld })
+        })
+    }
+
+    /// How many agents have an object live. A follower does not know.
+    pub(super) fn liveness(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> Option<Liveness> {
+        if !self.leads() || !self.drafts.contains_key(object) {
+            return None;
+        }
+        let mut liveness = Liveness::default();
+        for needs in self.needs(object, desired) {
+            for (name, agent) in &needs.fleet.agents {
+                liveness.of += 1;
+                if needs.lack(agent, now_us).is_none() {
+                    liveness.live += 1;
+                } else if liveness.lagging.len() < NAMED {
+                    liveness.lagging.push(name.clone());
+                }
+            }
+        }
+        Some(liveness)
+    }
+
+    /// Whether all of the newest version of an object is in the configuration.
+    fn is_whole(&self, object: &ObjectId) -> bool {
+        self.served(object) == Served::Full && !self.faults.contains(object) && !self.files_about.contains_key(object)
+    }
+
+    /// Whether no waiting makes an object live everywhere. `verdicts` is [`Report::has_verdicts`].
+    pub(crate) fn is_unserved(&self, object: &ObjectId, desired: &dyn Desired, verdicts: bool) -> bool {
+        let is_refused = |needs: Needs<'_>| {
+            needs.fleet.agents.values().any(|agent| agent.connected && needs.refusal(agent).is_some())
+        };
+        !self.is_whole(object) || verdicts && self.needs(object, desired).any(is_refused)
+    }
+
+    /// Whether any agent has said anything against anything. Mostly none has, and then none need be asked about each object.
+    pub(crate) fn has_verdicts(&self) -> bool {
+        let mut agents = self.fleets.values().flat_map(|fleet| fleet.agents.values());
+        agents.any(|agent| agent.refused.is_some() || !agent.refused_sets.is_empty() || !agent.not_live.is_empty())
+    }
+
+    /// Where an object is live, and why not; none if it has no status.
+    pub fn why(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> Option<Why> {
+        let is_listed = self.in_force.contains_key(object) && super::LISTED_KINDS.contains(&object.kind());
+        if !is_listed && !self.is_ours(object) {
+            return None;
+        }
+        let mut agents = Vec::new();
+        for needs in self.needs(object, desired) {
+            agents.extend(needs.fleet.agents.iter().map(|(name, agent)| {
+                let lack = needs.lack(agent, now_us);
+                let since_us = agent.history.reached(needs.generation).filter(|_| lack.is_none());
+                AtAgent {
+                    fleet: needs.name.to_string(),
+                    agent: name.clone(),
+                    node: agent.node().to_owned(),
+                    state: needs.fleet.state_of(agent, now_us),
+                    live: lack.is_none(),
+                    for_ms: since_us.map(|since| now_us.saturating_sub(since.max(agent.mended_us)) / 1_000),
+                    why: lack.unwrap_or_default(),
+                }
+            }));
+        }
+        agents.sort_by_key(|agent| agent.live);
+        let backends = self.drafts.get(object).into_iter().flat_map(|draft| pools(draft)).filter_map(|pool| {
+            let backend = BackendRef { namespace: pool.namespace, service: pool.service, port: pool.port };
+            Some(super::document::backend_status(&backend, self.backends.get(&backend)?))
+        });
+        Some(Why {
+            object: self.object_status(object, desired, now_us),
+            generation: self.in_force.get(object).copied().unwrap_or(0),
+            live: self.is_whole(object) && agents.first().is_some_and(|worst| worst.live),
+            doubt: self.held.clone(),
+            agents,
+            backends: backends.collect(),
+        })
+    }
+}

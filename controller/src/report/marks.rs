@@ -1,0 +1,39 @@
+//! When a number that only grows reached its values: generations and member versions, on the controller's clock.
+
+use std::collections::VecDeque;
+
+/// At most `N` values, ascending, each with its time in microseconds.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Marks<const N: usize>(VecDeque<(u64, u64)>);
+
+impl<const N: usize> Marks<N> {
+    /// Notes a value, unless it was reached before. The oldest mark is never dropped; of the others the newest stay.
+    pub(super) fn note(&mut self, value: u64, at_us: u64) {
+        if self.0.back().is_some_and(|(last, _)| *last >= value) {
+            return;
+        }
+        if self.0.len() == N {
+            self.0.remove(1);
+        }
+        self.0.push_back((value, at_us));
+    }
+
+    /// When a value was reached at the latest; none if it was not.
+    pub(super) fn reached(&self, value: u64) -> Option<u64> {
+        self.0.get(self.0.partition_point(|(marked, _)| *marked < value)).map(|(_, at_us)| *at_us)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_forgotten_is_never_said_to_be_older_than_it_is() {
+        let mut marks = Marks::<3>::default();
+        (1..=5).for_each(|value| marks.note(value, value * 10));
+        marks.note(5, 99);
+        let told = [0, 1, 2, 4, 5, 6].map(|value| marks.reached(value));
+        assert_eq!(told, [Some(10), Some(10), Some(40), Some(40), Some(50), None]);
+    }
+}

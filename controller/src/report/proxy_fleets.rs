@@ -1,0 +1,95 @@
+//! What `ProxyFleet.status` says: how many agents have what, and by name who is stuck.
+
+use std::collections::BTreeSet;
+
+use status::AgentState;
+use translate::FleetName;
+use translate::objects::{FleetCondition, ProxyFleetStatus, StuckAgent};
+
+use super::health::rounded_seconds;
+use super::{Agent, FleetReport, Report};
+use crate::authority::Told;
+
+/// So many agents that are not current are named.
+const NAMED: usize = 20;
+
+impl Report {
+    /// Notes whether proxies of each namespace are told whom to trust.
+    pub(crate) fn set_trust(&mut self, told: Told) {
+        if self.trust != told {
+            self.trust = told;
+            self.revision += 1;
+        }
+    }
+
+    /// What is to be said of every ProxyFleet as of the last review, without the times of its conditions.
+    pub fn proxy_fleets(&self) -> Vec<(FleetName, ProxyFleetStatus)> {
+        let statuses = self.proxy_fleets.iter().filter_map(|id| {
+            let (draft, observed_generation) = (self.drafts.get(id)?, *self.in_force.get(id)?);
+            let name = FleetName::new(&id.key().namespace, &id.key().name);
+            let condition = |kind: &str, status, reason: &str, message: &str| FleetCondition {
+                kind: kind.to_owned(),
+                status: if status { "True" } else { "False" }.to_owned(),
+                reason: reason.to_owned(),
+                message: message.to_owned(),
+                observed_generation,
+                last_transition_time: String::new(),
+            };
+            // A fleet that is none has neither agents nor a generation.
+            let figures = self.fleets.get(&name).map(|fleet| fleet.figures(self.reviewed_us)).unwrap_or_default();
+            let of_draft = draft.conditions.iter().map(|c| condition(c.kind, c.status, c.reason, &c.message));
+            let of_trust = self.trust.get(&*name.namespace).map(|told| match told {
+                Ok(()) => condition("TrustPublished", true, "Published", "proxies are told whom to trust"),
+                Err(why) => condition("TrustPublished", false, "NotPublished", why),
+            });
+            let live = match figures.stuck_agents.first() {
+                Some(first) => condition("Live", false, "AgentsStuck", &format!("{}: {}", first.name, first.message)),
+                None if figures.agents == 0 => condition("Live", false, "NoAgents", "no pod of its workload runs"),
+                None => condition("Live", true, "AgentsCurrent", "every proxy serves what is published"),
+            };
+            let conditions = of_draft.chain(of_trust).chain([live]).collect();
+            Some((name, ProxyFleetStatus { observed_generation, conditions, ..figures }))
+        });
+        statuses.collect()
+    }
+}
+
+impl FleetReport {
+    /// Everything of its status that comes from its agents.
+    fn figures(&self, now_us: u64) -> ProxyFleetStatus {
+        let in_touch = || self.agents.values().filter(|agent| agent.out_of_touch(now_us).is_none());
+        let not_live: BTreeSet<_> = in_touch().flat_map(|agent| agent.not_live.keys()).collect();
+        let lag_ms = |agent: &Agent| {
+            let waits_ms = self.behind_us(agent, now_us).map_or(0, rounded_seconds) * 1_000;
+            waits_ms.max(agent.lag_us.unwrap_or(0).div_ceil(1_000))
+        };
+        let lag_ms = self.agents.values().filter(|agent| agent.is_awaited()).map(lag_ms).max().unwrap_or(0);
+        let states = self.agents.iter().map(|(name, agent)| (self.state_of(agent, now_us), name, agent));
+        let mut stuck: Vec<_> = states.filter(|(state, ..)| *state != AgentState::Current).collect();
+        stuck.sort_by_key(|(state, ..)| *state);
+        let named = stuck.iter().take(NAMED).map(|(state, name, agent)| StuckAgent {
+            name: (*name).clone(),
+            node: agent.node().to_owned(),
+            state: state.as_str().to_owned(),
+            message: self.trouble_of(agent, now_us),
+        });
+        ProxyFleetStatus {
+            agents: signed(self.agents.len()),
+            current: signed(in_touch().filter(|agent| agent.applied == Some(self.version)).count()),
+            generation: signed(self.version.generation),
+            lag_seconds: u32::try_from(lag_ms).map_or(f64::MAX, |ms| f64::from(ms) / 1_000.0),
+            not_live: signed(not_live.len()),
+            stuck: match &stuck[..] {
+                [] => String::new(),
+                [(state, name, _)] => format!("{name} ({})", state.as_str()),
+                [(state, name, _), more @ ..] => format!("{name} ({}) + {} more", state.as_str(), more.len()),
+            },
+            stuck_agents: named.collect(),
+            ..ProxyFleetStatus::default()
+        }
+    }
+}
+
+fn signed(count: impl TryInto<i64>) -> i64 {
+    count.try_into().unwrap_or(i64::MAX)
+}

@@ -1,0 +1,40 @@
+//! Which agents there ought to be: one for each running pod of a fleet's workload. So a new leader misses who never came to it.
+
+use std::collections::BTreeMap;
+
+use translate::FleetName;
+
+use super::{Agent, Report};
+
+/// A running pod of a fleet's workload.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProxyPod {
+    /// `spec.nodeName`.
+    pub node: String,
+    /// Its condition `Ready`: a Service leads to it.
+    pub ready: bool,
+}
+
+/// The pods of a fleet, by name.
+pub type Roster = BTreeMap<String, ProxyPod>;
+
+impl Agent {
+    /// The node of its pod; empty where none is known.
+    pub fn node(&self) -> &str {
+        self.pod.as_ref().map_or("", |pod| &pod.node)
+    }
+}
+
+impl Report {
+    /// These are the pods of a fleet. Who has neither a pod nor a stream is not missed any more.
+    pub fn set_roster(&mut self, name: &FleetName, mut roster: Roster, now_us: u64) {
+        let Some(fleet) = self.fleet_mut(name) else { return };
+        fleet.has_roster = true;
+        fleet.agents.retain(|name, agent| {
+            agent.pod = roster.remove(name);
+            agent.has_stream || agent.pod.is_some()
+        });
+        let new = |(name, pod)| (name, Agent { pod: Some(pod), came_us: now_us, ..Agent::default() });
+        fleet.agents.extend(roster.into_iter().map(new));
+    }
+}
