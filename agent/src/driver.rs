@@ -2,6 +2,7 @@
 
 mod compaction;
 mod health;
+mod hearing;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -11,9 +12,11 @@ use std::time::Duration;
 use journal::Compacted;
 use push::agent_session::{self as session, AgentSession, Close, HelloFacts};
 use push::grpc::client::Link;
-use push::limits;
+use push::{Stopwatch, limits};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
+
+use hearing::{Heard, hear};
 
 use crate::admin::{self, Call, Event};
 use crate::check::Checker;
@@ -46,6 +49,7 @@ pub enum End {
 /// A stream with its session.
 struct Stream {
     session: AgentSession,
+    stopwatch: Stopwatch,
     link: Link,
     /// Only [`session::Effect::Send`].
     outbox: VecDeque<session::Effect>,
@@ -208,8 +212,8 @@ impl Driver {
         if faulty { POLL_FAULTS } else { POLL }
     }
 
-    fn now_ms(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+    fn now_us(&self) -> u64 {
+        u64::try_from(self.began.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
     fn next_wake(&self, background: Instant) -> Instant {
@@ -264,6 +268,7 @@ impl Driver {
         let mut jobs = self.end_stream(None);
         self.stream = Some(Stream {
             session: AgentSession::new(limits::STAGING).with_answer_limit(opened.answer_ms),
+            stopwatch: Stopwatch::default(),
             link: opened.link,
             outbox: VecDeque::new(),
             ended: opened.ended,
@@ -303,15 +308,23 @@ impl Driver {
 
     /// One step of the session.
     fn converse(&mut self, input: session::Input) -> Vec<Job> {
-        let now = self.now_ms();
+        let now_us = self.now_us();
         let Some(stream) = &mut self.stream else { return Vec::new() };
-        stream.answered |= matches!(input, session::Input::Received(_));
+        if let session::Input::Received(message) = &input {
+            stream.answered = true;
+            stream.stopwatch.received(message, now_us);
+        }
         let mut jobs = Vec::new();
-        for effect in stream.session.step(now, input, &self.core) {
+        for effect in stream.session.step(now_us / 1_000, input, &self.core) {
             match effect {
-                message @ session::Effect::Send(_) => stream.outbox.push_back(message),
+                session::Effect::Send(mut message) => {
+                    stream.stopwatch.answer(&mut message, now_us);
+                    stream.outbox.push_back(session::Effect::Send(message));
+                }
                 session::Effect::Apply(transfer) => {
                     self.transfer_began = Some(Instant::now());
+                    // What was written since the last one, member sets above all, is not its time.
+                    self.journal_us = 0;
                     jobs.push(Job::Core(Input::Transfer(transfer)));
                 }
                 session::Effect::Adopt { version, root } => jobs.push(Job::Core(Input::Adopt { version, root })),
@@ -402,19 +415,20 @@ impl Driver {
 
     /// What the session hears of a report.
     fn report(&mut self, report: Report) -> Vec<session::Input> {
+        let trace_id = self.stream.as_ref().and_then(|stream| stream.stopwatch.trace_id());
         match report {
             Report::Applied { version, root, timings, not_live } => {
                 if let Some(began) = self.transfer_began.take() {
                     self.status.apply_seconds.observe(began.elapsed().as_secs_f64());
                 }
                 self.status.applied.inc();
-                tracing::info!(%version, root = %root.short(), not_live = not_live.len(), "applied");
+                tracing::info!(%version, root = %root.short(), not_live = not_live.len(), trace_id, "applied");
                 vec![session::Input::Applied { version, root, timings, not_live }]
             }
             Report::Refused { version, root, code, message, leaves, transient } => {
                 self.transfer_began = None;
                 self.status.refused.inc();
-                tracing::error!(%version, root = %root.short(), code, "refused: {message}");
+                tracing::error!(%version, root = %root.short(), code, trace_id, "refused: {message}");
                 vec![session::Input::Refused { version, root, code: code.to_owned(), message, leaves, transient }]
             }
             Report::NotLiveChanged(list) => vec![session::Input::NotLiveChanged(list)],
@@ -455,34 +469,5 @@ impl Driver {
             let jobs = self.end_stream(Some(close));
             self.work(jobs);
         }
-    }
-}
-
-/// What a stream has to say.
-enum Heard {
-    Message(session::Input),
-    /// It takes a message that waits.
-    Room,
-    End,
-}
-
-/// Waits for ever when there is no stream.
-async fn hear(stream: &mut Option<Stream>) -> Heard {
-    let Some(stream) = stream else { return std::future::pending().await };
-    let waits = !stream.outbox.is_empty();
-    tokio::select! {
-        message = stream.link.receive.message() => match message {
-            Ok(Some(message)) => Heard::Message(session::Input::Received(message)),
-            Ok(None) => Heard::End,
-            Err(status) => {
-                tracing::info!("the stream broke: {}", status.message());
-                Heard::End
-            }
-        },
-        // The permit is given back at once: there is one sender only.
-        permit = stream.link.send.reserve(), if waits => match permit {
-            Ok(_) => Heard::Room,
-            Err(_) => Heard::End,
-        },
     }
 }

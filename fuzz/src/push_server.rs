@@ -28,7 +28,7 @@ fn hello() -> AgentMessage {
         member_root: Bytes::copy_from_slice(&[0; 32]),
         ..Hello::default()
     };
-    AgentMessage { message: Some(agent_message::Message::Hello(hello)) }
+    AgentMessage { message: Some(agent_message::Message::Hello(hello)), ..Default::default() }
 }
 
 /// What the input makes happen next; the rest of the input.

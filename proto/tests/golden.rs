@@ -71,8 +71,8 @@ fn messages_are_encoded_as_they_always_were() {
         timings: Some(Timings { journal_us: 1, reload_us: 2, read_back_us: 3 }),
         not_live: vec![NotLive { resource: "k/n".to_owned(), code: "c".to_owned(), message: "m".to_owned() }],
     });
-    let down = |message| hex(&ControllerMessage { message: Some(message) }.encode_to_vec());
-    let up = |message| hex(&AgentMessage { message: Some(message) }.encode_to_vec());
+    let down = |message| hex(&ControllerMessage { message: Some(message), ..Default::default() }.encode_to_vec());
+    let up = |message| hex(&AgentMessage { message: Some(message), ..Default::default() }.encode_to_vec());
     let seen = [
         ("Begin", down(begin)),
         ("Members", down(members)),
@@ -95,7 +95,10 @@ fn what_a_newer_peer_adds_is_skipped() {
     assert_eq!(Commit::decode(&*bytes).unwrap(), Commit { transfer: 3 });
     // A message that this side does not know is empty, which a session answers by closing.
     let unknown = [0xa2, 0x06, 0x00];
-    assert_eq!(ControllerMessage::decode(&unknown[..]).unwrap(), ControllerMessage { message: None });
+    assert_eq!(
+        ControllerMessage::decode(&unknown[..]).unwrap(),
+        ControllerMessage { message: None, ..Default::default() }
+    );
 }
 
 #[test]
@@ -103,9 +106,10 @@ fn no_secret_is_printed() {
     let key = Bytes::from_static(b"PRIVATE");
     let chunk = ControllerMessage {
         message: Some(controller_message::Message::Chunk(Chunk { transfer: 1, data: key.clone(), offset: 0 })),
+        ..Default::default()
     };
     let begin = controller_message::Message::Begin(Begin { whole: Some(key.clone()), ..Begin::default() });
-    let begin = ControllerMessage { message: Some(begin) };
+    let begin = ControllerMessage { message: Some(begin), ..Default::default() };
     let blob = Change { change: Some(change::Change::Blob(Blob { digest: Bytes::new(), data: key })) };
     let request = EnrollRequest { csr: Bytes::new(), token: "PRIVATE".to_owned() };
     for text in [format!("{begin:?}"), format!("{chunk:?}"), format!("{blob:?}"), format!("{request:?}")] {

@@ -15,9 +15,11 @@ mod secret;
 pub mod server_session;
 #[cfg(all(feature = "skew", debug_assertions))]
 pub mod skew;
+mod stopwatch;
 mod version;
 mod wire;
 
 pub use prefix::Prefix;
 pub use secret::Secret;
+pub use stopwatch::Stopwatch;
 pub use version::Version;

@@ -82,10 +82,10 @@ pub(crate) fn not_live(list: Vec<v1::NotLive>) -> Result<Vec<NotLive>, Broken> {
 
 /// Wraps a message of the controller.
 pub(crate) fn to_agent(message: controller_message::Message) -> ControllerMessage {
-    ControllerMessage { message: Some(message) }
+    ControllerMessage { message: Some(message), ..Default::default() }
 }
 
 /// Wraps a message of an agent.
 pub(crate) fn to_controller(message: agent_message::Message) -> AgentMessage {
-    AgentMessage { message: Some(message) }
+    AgentMessage { message: Some(message), ..Default::default() }
 }

@@ -135,7 +135,7 @@ impl Talk {
     }
 
     fn hear(&mut self, message: Down) -> Vec<Effect> {
-        self.input(Input::Received(ControllerMessage { message: Some(message) }))
+        self.input(Input::Received(ControllerMessage { message: Some(message), ..Default::default() }))
     }
 
     fn applied(&mut self, version: Version, root: Digest) -> Vec<Effect> {

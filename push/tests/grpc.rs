@@ -544,9 +544,9 @@ async fn a_peer_that_breaks_the_protocol_loses_its_connection_and_nobody_else_do
     good.until("first state", |volume| volume.applied == Some(published.version)).await;
     let ack = |seq| proto::v1::MembersAck { seq };
     let broken = [
-        AgentMessage { message: None },
-        AgentMessage { message: Some(ToController::MembersAck(ack(7))) },
-        AgentMessage { message: Some(ToController::Hello(proto::v1::Hello::default())) },
+        AgentMessage { message: None, ..Default::default() },
+        AgentMessage { message: Some(ToController::MembersAck(ack(7))), ..Default::default() },
+        AgentMessage { message: Some(ToController::Hello(proto::v1::Hello::default())), ..Default::default() },
     ];
     for message in broken {
         let mut link = client::connect(&controller.push.to_string(), &controller.good("uid-bad")).await.unwrap();
@@ -557,7 +557,7 @@ async fn a_peer_that_breaks_the_protocol_loses_its_connection_and_nobody_else_do
     let mut link = client::connect(&controller.push.to_string(), &controller.good("uid-bad")).await.unwrap();
     let boot_id = "x".repeat(push::limits::MESSAGE + 1);
     let hello = proto::v1::Hello { boot_id, ..proto::v1::Hello::default() };
-    let _ = link.send.send(AgentMessage { message: Some(ToController::Hello(hello)) }).await;
+    let _ = link.send.send(AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() }).await;
     within("cut", async { while let Ok(Some(_)) = link.receive.message().await {} }).await;
     let next = controller.publish("a", "2");
     good.until("next state", |volume| volume.applied == Some(next.version)).await;
@@ -626,7 +626,7 @@ async fn nothing_of_a_higher_epoch_goes_out_before_the_role_is_back() {
             }
         };
         assert!(matches!(parked, Some(ToAgent::Standby(_))), "pushed a view that nobody has proven: {parked:?}");
-        agent.step(Input::Received(ControllerMessage { message: parked })).await;
+        agent.step(Input::Received(ControllerMessage { message: parked, ..Default::default() })).await;
         controller.hub.role.send_replace(Role::Leading);
         agent.until("the new epoch", |volume| volume.applied == Some(published.version)).await;
     }

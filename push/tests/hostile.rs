@@ -177,12 +177,12 @@ proptest! {
         if polite {
             let member_root = raw(&journal::MemberTree::default().root());
             let hello = Hello { protocol_min: 1, protocol_max: 1, member_root, ..Hello::default() };
-            let message = AgentMessage { message: Some(Up::Hello(hello)) };
+            let message = AgentMessage { message: Some(Up::Hello(hello)), ..Default::default() };
             session.step(now, server_session::Input::Received(message), &mut fleet);
         }
         for (message, wait) in messages {
             now += wait;
-            session.step(now, server_session::Input::Received(AgentMessage { message: Some(message) }), &mut fleet);
+            session.step(now, server_session::Input::Received(AgentMessage { message: Some(message), ..Default::default() }), &mut fleet);
             session.step(now, server_session::Input::Tick, &mut fleet);
             let mut said = 0;
             while session.poll(now, &mut fleet).is_some() {
@@ -216,7 +216,7 @@ proptest! {
         let first = polite.then_some((Down::Welcome(welcome), 0));
         for (message, wait) in first.into_iter().chain(messages) {
             now += wait;
-            let received = Input::Received(ControllerMessage { message: Some(message) });
+            let received = Input::Received(ControllerMessage { message: Some(message), ..Default::default() });
             let mut effects = session.step(now, received, &volume);
             effects.extend(session.step(now, Input::Tick, &volume));
             let mut at = 0;
@@ -268,7 +268,7 @@ proptest! {
         let mut session = AgentSession::new(10_000);
         session.step(0, Input::Connected(volume.facts(1)), &volume);
         let mut hear = |message| {
-            session.step(0, Input::Received(ControllerMessage { message: Some(message) }), &volume)
+            session.step(0, Input::Received(ControllerMessage { message: Some(message), ..Default::default() }), &volume)
         };
         let empty = raw(&journal::Tree::default().root());
         let target = Some(Target { generation: 1, root: raw(&Digest::of(b"t")) });

@@ -69,7 +69,7 @@ impl Talk {
     }
 
     fn hear(&mut self, message: Up) {
-        self.input(Input::Received(AgentMessage { message: Some(message) }));
+        self.input(Input::Received(AgentMessage { message: Some(message), ..Default::default() }));
     }
 
     /// Everything it wants to say now, by name.
@@ -645,13 +645,17 @@ fn an_endpoint_that_moves_and_a_route_that_changes_cost_few_bytes_however_much_t
     talk.fleet.publish(set("namespace/service:8080/tcp", &["10.0.0.17:8080", "11.0.201.1:8080"]));
     let said = talk.say();
     let [Down::Members(_)] = &said[..] else { panic!("{said:?}") };
-    let bytes = prost::Message::encoded_len(&ControllerMessage { message: Some(said[0].clone()) }) + FRAMES;
+    let bytes =
+        prost::Message::encoded_len(&ControllerMessage { message: Some(said[0].clone()), ..Default::default() })
+            + FRAMES;
     assert!(bytes <= 90, "{bytes} bytes for an endpoint");
     talk.ack(2);
     talk.fleet.publish(put("namespace/service/app-17.example.com", &path(200)));
     let said = talk.say();
     let [Down::Begin(_)] = &said[..] else { panic!("{said:?}") };
-    let bytes = prost::Message::encoded_len(&ControllerMessage { message: Some(said[0].clone()) }) + FRAMES;
+    let bytes =
+        prost::Message::encoded_len(&ControllerMessage { message: Some(said[0].clone()), ..Default::default() })
+            + FRAMES;
     assert!(bytes <= 200, "{bytes} bytes for a route");
 }
 

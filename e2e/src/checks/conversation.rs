@@ -31,7 +31,7 @@ fn hello() -> Hello {
 
 /// Says Hello; gives what comes at once.
 fn answers(session: &mut ServerSession, hello: Hello, fleet: &mut Fleet, now: u64) -> Vec<ToAgent> {
-    let message = AgentMessage { message: Some(ToController::Hello(hello)) };
+    let message = AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() };
     session.step(now, Input::Received(message), fleet);
     let mut said = Vec::new();
     while let Some(message) = session.poll(now, fleet) {

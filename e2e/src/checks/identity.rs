@@ -142,7 +142,7 @@ impl Controller {
         let Ok(channel) = self.channel(self.push, own).await else { return Ok(None) };
         let member_root = Bytes::copy_from_slice(&MemberTree::default().root().0);
         let hello = Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root, ..Hello::default() };
-        let hello = AgentMessage { message: Some(ToController::Hello(hello)) };
+        let hello = AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() };
         let outbound = stream::once(std::future::ready(hello)).chain(stream::pending());
         let mut inbound = match PushClient::new(channel).sync(outbound).await {
             Ok(response) => response.into_inner(),

@@ -194,7 +194,7 @@ fn snapshot(state: &FleetChange, transfer: u64) -> Vec<ControllerMessage> {
         messages.push(ToAgent::Members(Members { set_name: name.to_string(), content, ..Members::default() }));
     }
     messages.push(ToAgent::Commit(Commit { transfer }));
-    messages.into_iter().map(|message| ControllerMessage { message: Some(message) }).collect()
+    messages.into_iter().map(|message| ControllerMessage { message: Some(message), ..Default::default() }).collect()
 }
 
 /// The naive agent: keeps all it is sent, and acknowledges each snapshot. Gives `told` the number of each.
@@ -220,7 +220,7 @@ pub(super) async fn follow(mut link: Link, mut told: impl FnMut(u64)) {
                     }
                 }
                 let applied = agent_message::Message::Applied(Applied::default());
-                if link.send.send(AgentMessage { message: Some(applied) }).await.is_err() {
+                if link.send.send(AgentMessage { message: Some(applied), ..Default::default() }).await.is_err() {
                     return;
                 }
                 told(commit.transfer);

@@ -25,6 +25,11 @@ impl Admission {
         Admission { busy: AtomicUsize::new(0), places: places.max(2) }
     }
 
+    /// How many places are taken.
+    pub fn taken(&self) -> usize {
+        self.busy.load(Ordering::Acquire)
+    }
+
     /// A place until the answer is dropped; `None` when all are taken. `cold`: the agent has nothing at all.
     pub fn admit(self: &Arc<Admission>, cold: bool) -> Option<Admitted> {
         let limit = if cold { self.places } else { self.places / 2 };

@@ -52,6 +52,11 @@ impl Frames {
         self.items.is_empty() && self.replaced.is_empty()
     }
 
+    /// How many secrets, puts and removals it has.
+    pub fn items(&self) -> usize {
+        self.items.len()
+    }
+
     /// How many chunks it has.
     pub fn chunks(&self) -> usize {
         self.chunks.len()

@@ -29,6 +29,7 @@ use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW, STREA
 use crate::fleet::Fleet;
 use crate::identity::AgentIdentity;
 use crate::limits;
+use crate::server_session::measure::{self, Remark};
 use crate::server_session::{Agent, Close, Event, Input, Role, ServerSession};
 
 /// How long a closed session may take to write its last message before its connection is cut.
@@ -80,6 +81,17 @@ pub trait Hub: Send + Sync + 'static {
     /// Something happened in this agent's session; `session` tells sessions of one agent apart. They come in order, and
     /// while that session is locked: this must not block. No fleet is locked.
     fn event(&self, agent: &AgentIdentity, place: &Self::Place, session: u64, event: Event);
+
+    /// A push to this agent begins; in order with its events, and like them. Gives its W3C `traceparent` if it is traced.
+    fn pushing(&self, place: &Self::Place, session: u64, push: measure::Push) -> Option<String> {
+        let _ = (place, session, push);
+        None
+    }
+
+    /// A message of this agent tells something to measure; before the events that it leads to. No lock is held.
+    fn remark(&self, place: &Self::Place, session: u64, remark: Remark) {
+        let _ = (place, session, remark);
+    }
 
     /// A message of so many bytes, before the framing of gRPC and TLS, goes to some agent. For counting; no lock is held.
     fn sent(&self, lane: Lane, bytes: usize) {
@@ -257,14 +269,18 @@ impl<H: Hub> Shared<H> {
 
     fn poll(&self) -> (Option<ControllerMessage>, bool) {
         let mut seat = self.lock();
-        let (events, message) = self.fleet.with(|fleet| {
+        let (events, push, mut message) = self.fleet.with(|fleet| {
             let now = self.clock.now();
             let events = seat.tell_role(self.hub.still_leads(), now, fleet);
-            (events, seat.session.poll(now, fleet))
+            let message = seat.session.poll(now, fleet);
+            (events, message.as_ref().and_then(|message| seat.session.push_of(message, fleet)), message)
         });
         self.report(events);
         let session = &mut seat.session;
         self.report(session.take_events());
+        if let (Some(push), Some(message)) = (push, &mut message) {
+            message.traceparent = self.hub.pushing(&self.place, self.number, push).unwrap_or_default();
+        }
         // With thousands of agents every wake counts: a later deadline is seen when the earlier one comes.
         if session.deadline().is_none_or(|at| at < self.armed.load(Ordering::Relaxed)) {
             self.reader.tell(DEADLINE);
@@ -402,6 +418,9 @@ async fn read<H: Hub>(
             message = inbound.message(), if flood.is_none() => match message {
                 Ok(Some(message)) => {
                     pace.heard(tokio::time::Instant::now(), sent());
+                    if let Some(remark) = Remark::of(&message) {
+                        shared.hub.remark(&shared.place, shared.number, remark);
+                    }
                     shared.step(Input::Received(message));
                 }
                 Ok(None) | Err(_) => break Some(Close::Gone),

@@ -133,6 +133,14 @@ impl ConfigLane {
         matches!(self.state, State::Flying(_))
     }
 
+    /// What that transfer holds.
+    pub(super) fn frames(&self) -> Option<&Frames> {
+        match &self.state {
+            State::Flying(flight) => Some(&flight.frames),
+            _ => None,
+        }
+    }
+
     /// Until when the agent may be silent, because what it would answer to waits behind a transfer on a slow link.
     pub(super) fn silent_until(&self) -> u64 {
         match &self.state {

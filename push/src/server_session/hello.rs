@@ -7,7 +7,7 @@ use proto::v1::{Hello, NotLeader, RetryAfter, Unsupported, Welcome};
 
 use super::config_lane::ConfigLane;
 use super::member_lane::MemberLane;
-use super::{Event, HelloFacts, Lanes, OTHER_PROTOCOL, Phase, Place, Role, ServerSession, target};
+use super::{BUSY, Event, HelloFacts, Lanes, OTHER_PROTOCOL, Phase, Place, Role, ServerSession, target};
 use crate::Version;
 use crate::fleet::Fleet;
 use crate::limits;
@@ -93,7 +93,7 @@ impl ServerSession {
                 fleet.admission().admit(cold).map(|admitted| Place { _admitted: admitted, until, used: false });
             if self.place.is_none() {
                 let ms = self.spread(now);
-                return self.farewell(ToAgent::RetryAfter(RetryAfter { ms }), "retry_after");
+                return self.farewell(ToAgent::RetryAfter(RetryAfter { ms }), BUSY);
             }
         }
         self.phase = Phase::Welcome;

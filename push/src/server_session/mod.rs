@@ -5,6 +5,7 @@
 
 mod config_lane;
 mod hello;
+pub mod measure;
 mod member_lane;
 mod types;
 

@@ -152,6 +152,8 @@ pub enum Event {
 
 /// The word of a farewell to an agent that speaks no version of the protocol that we do.
 pub const OTHER_PROTOCOL: &str = "unsupported_protocol";
+/// The word of a farewell to an agent for which admission control has no place.
+pub const BUSY: &str = "that too many are brought up at the moment";
 
 /// Why a session is over.
 #[derive(Clone, Debug, PartialEq, Eq)]

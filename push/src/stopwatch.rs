@@ -1,0 +1,85 @@
+//! An agent's part of a trace: how long a push with a trace context took it, told in its answer. Pure.
+
+use proto::v1::agent_message::Message as ToController;
+use proto::v1::controller_message::Message as FromController;
+use proto::v1::{AgentMessage, ControllerMessage, Drop, Members, Version};
+
+/// Of one stream. Time is microseconds of any clock that never goes back.
+#[derive(Debug, Default)]
+pub struct Stopwatch {
+    /// The traced transfer that is under way: its version, since when, and the trace id.
+    transfer: Option<(Option<Version>, u64, String)>,
+    /// The newest traced member message that is not acknowledged, and when the oldest one came.
+    members: Option<(u64, u64)>,
+}
+
+/// The trace id of a `traceparent` (W3C Trace Context, section 3.2).
+fn trace_id(traceparent: &str) -> Option<&str> {
+    traceparent.split('-').nth(1).filter(|id| id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+impl Stopwatch {
+    /// Looks at a message that came.
+    pub fn received(&mut self, message: &ControllerMessage, now_us: u64) {
+        match (&message.message, trace_id(&message.traceparent)) {
+            (Some(FromController::Begin(begin)), id) => {
+                self.transfer = id.map(|id| (begin.version, now_us, id.to_owned()));
+            }
+            (Some(FromController::Members(Members { seq, .. }) | FromController::Drop(Drop { seq, .. })), Some(_)) => {
+                self.members = Some((*seq, self.members.map_or(now_us, |(_, since)| since)));
+            }
+            _ => {}
+        }
+    }
+
+    /// The trace id of the transfer that is under way, for the log.
+    pub fn trace_id(&self) -> Option<&str> {
+        self.transfer.as_ref().map(|(.., id)| id.as_str())
+    }
+
+    /// Writes the time into a message that answers a traced push; any other stays as it is.
+    pub fn answer(&mut self, message: &mut AgentMessage, now_us: u64) {
+        let mut verdict = |on| self.transfer.take_if(|(version, ..)| *version == on).map(|(_, since, _)| since);
+        let since = match &message.message {
+            Some(ToController::Applied(applied)) => verdict(applied.version),
+            Some(ToController::Refused(refused)) => verdict(refused.version),
+            Some(ToController::MembersAck(ack)) => {
+                let since = self.members.map(|(_, since)| since);
+                self.members.take_if(|(seq, _)| *seq <= ack.seq);
+                since
+            }
+            _ => None,
+        };
+        message.took_us = since.map_or(0, |since| now_us.saturating_sub(since).max(1));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::{Applied, Begin, MembersAck};
+
+    use super::*;
+    use crate::wire;
+
+    #[test]
+    fn only_the_answer_to_a_traced_push_tells_a_time() {
+        let traced = format!("00-{}-{}-01", "a".repeat(32), "b".repeat(16));
+        let version = |generation| Some(Version { epoch: 1, generation });
+        let applied =
+            |generation| ToController::Applied(Applied { version: version(generation), ..Applied::default() });
+        let ack = |seq| ToController::MembersAck(MembersAck { seq });
+        for (traceparent, expected) in [(&*traced, [0, 30, 0, 30, 0]), ("", [0; 5]), ("00-two\nlines-01", [0; 5])] {
+            let mut watch = Stopwatch::default();
+            let begin = FromController::Begin(Begin { version: version(2), ..Begin::default() });
+            for push in [begin, FromController::Members(Members { seq: 1, ..Members::default() })] {
+                watch.received(&ControllerMessage { message: Some(push), traceparent: traceparent.to_owned() }, 100);
+            }
+            let told = [applied(1), applied(2), applied(2), ack(1), ack(2)].map(|answer| {
+                let mut answer = wire::to_controller(answer);
+                watch.answer(&mut answer, 130);
+                answer.took_us
+            });
+            assert_eq!(told, expected, "with {traceparent:?}");
+        }
+    }
+}
