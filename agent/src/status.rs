@@ -91,7 +91,8 @@ impl Default for Status {
         registry.register("streams", "Streams opened", status.streams.clone());
         registry.register(
             "certificate_expiration_timestamp_seconds",
-            "When the newest certificate of the agent ends, since 1970; 0 without one",
+            "When the newest certificate of the agent ends, since 1970; 0 without one. It is renewed at half of its \
+             life, so less than half of it left for some minutes means that renewal fails",
             status.certificate_ends.clone(),
         );
         registry.register_with_unit(
@@ -116,19 +117,22 @@ impl Status {
         self.ready.load(Ordering::Relaxed)
     }
 
+    /// The figures in the OpenMetrics text format, unless they cannot be written.
+    pub fn metrics(&self) -> Option<String> {
+        let mut text = String::new();
+        encode(&mut text, &self.registry.lock().unwrap_or_else(PoisonError::into_inner)).ok().map(|()| text)
+    }
+
     fn answer(&self, path: &str) -> (StatusCode, &'static str, String) {
         const TEXT: &str = "text/plain; charset=utf-8";
         match path {
             "/healthz" => (StatusCode::OK, TEXT, "ok\n".to_owned()),
             "/readyz" if self.is_ready() => (StatusCode::OK, TEXT, "ready\n".to_owned()),
             "/readyz" => (StatusCode::SERVICE_UNAVAILABLE, TEXT, "not ready\n".to_owned()),
-            "/metrics" => {
-                let mut text = String::new();
-                match encode(&mut text, &self.registry.lock().unwrap_or_else(PoisonError::into_inner)) {
-                    Ok(()) => (StatusCode::OK, "application/openmetrics-text; version=1.0.0; charset=utf-8", text),
-                    Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, TEXT, "cannot write the metrics\n".to_owned()),
-                }
-            }
+            "/metrics" => match self.metrics() {
+                Some(text) => (StatusCode::OK, "application/openmetrics-text; version=1.0.0; charset=utf-8", text),
+                None => (StatusCode::INTERNAL_SERVER_ERROR, TEXT, "cannot write the metrics\n".to_owned()),
+            },
             _ => (StatusCode::NOT_FOUND, TEXT, "there are /healthz, /readyz and /metrics\n".to_owned()),
         }
     }

@@ -10,6 +10,7 @@ use translate::{FleetName, FleetSettings, Settings};
 
 use crate::api_server::ApiServer;
 use crate::election;
+use crate::timeline::export::TraceArgs;
 use crate::watch::cluster::ClusterArgs;
 
 /// The central controller: reads manifests, works out what every proxy must do, and pushes what changed.
@@ -62,6 +63,9 @@ pub struct Args {
     /// How replicas share the work.
     #[command(flatten)]
     pub replica: ReplicaArgs,
+    /// Where traces go.
+    #[command(flatten)]
+    pub traces: TraceArgs,
 }
 
 const EXAMPLES: &str = "\

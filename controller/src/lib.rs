@@ -24,6 +24,7 @@ mod run;
 mod service;
 pub mod store;
 mod supervised;
+pub mod timeline;
 pub mod watch;
 
 pub use run::run;

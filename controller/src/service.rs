@@ -45,6 +45,7 @@ impl Service {
     pub(crate) async fn start(args: &Args, epoch: u64) -> anyhow::Result<Service> {
         let settings = args.settings();
         let hub = Arc::new(Hub::new(settings.fleets.keys().cloned(), epoch));
+        crate::timeline::export::start(&args.traces, &hub)?;
         let source = Source::open(args, hub.metrics().watch_states()).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let memory = Memory::new(&args.state, run);

@@ -111,7 +111,7 @@ impl Controller {
     }
 
     fn metrics(&self) -> String {
-        self.hub.read(|report| self.hub.metrics().text(report))
+        self.hub.metrics().text(&self.hub)
     }
 }
 

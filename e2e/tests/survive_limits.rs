@@ -88,7 +88,7 @@ async fn a_full_volume_keeps_what_it_has_and_takes_the_rest_when_there_is_room()
     let said = e2e::process::stderr(&waited);
     ensure!(waited.status.code() == Some(1), "wait says that it is live on a full volume: {}", waited.status);
     ensure!(said.contains("replica-0"), "wait does not name who lags: {said}");
-    let refusing = scene.controller_metric("scalws_controller_agents", "state=\"refusing\"").await?;
+    let refusing = scene.controller_metric("scalws_controller_agents", "state=\"refused\"").await?;
     ensure!(refusing == 1.0, "{refusing} agents are counted as refusing\n{}", scene.up.said());
     ensure!(scene.up.said().contains("the volume cannot be written"), "{}", scene.up.said());
     // A proxy that dies now comes back on what was accepted last.
@@ -100,7 +100,7 @@ async fn a_full_volume_keeps_what_it_has_and_takes_the_rest_when_there_is_room()
     scene.up.wait()?;
     let answer = get(scene.up.file().http, "late.example.com", "/").await?;
     ensure!(answer.status.is_redirection(), "the host with TLS is live: {answer:?}");
-    let refusing = scene.controller_metric("scalws_controller_agents", "state=\"refusing\"").await?;
+    let refusing = scene.controller_metric("scalws_controller_agents", "state=\"refused\"").await?;
     ensure!(refusing == 0.0, "{refusing} agents are still counted as refusing");
     scene.answered(50)?;
     drop(small);

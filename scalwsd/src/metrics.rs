@@ -81,18 +81,26 @@ impl Metrics {
     pub fn new() -> Metrics {
         let mut registry = Registry::with_prefix("scalwsd");
         let requests = Family::<Class, Counter>::default();
-        registry.register("requests", "Requests that were answered, by class of status.", requests.clone());
+        registry.register(
+            "requests",
+            "Requests that were answered, by class of status: `1xx` to `5xx`",
+            requests.clone(),
+        );
         let by_class = CLASSES.map(|code| requests.get_or_create_owned(&Class { code }));
         let reload_results = Family::<Result, Counter>::default();
-        registry.register("reloads", "Reloads of the configuration.", reload_results.clone());
+        registry.register(
+            "reloads",
+            "Reloads of the configuration: `done`, or `refused` as a whole",
+            reload_results.clone(),
+        );
         let histogram = |registry: &mut Registry, name, help, first| {
             let histogram = Histogram::new(exponential_buckets(first, 2.0, 16));
             registry.register_with_unit(name, help, Unit::Seconds, histogram.clone());
             histogram
         };
         let duration =
-            histogram(&mut registry, "request_duration", "From a request's head to the end of its answer.", 0.000_25);
-        let reload_duration = histogram(&mut registry, "reload_duration", "Time of a reload.", 0.000_05);
+            histogram(&mut registry, "request_duration", "From a request's head to the end of its answer", 0.000_25);
+        let reload_duration = histogram(&mut registry, "reload_duration", "Time of a reload", 0.000_05);
         let counter = |registry: &mut Registry, name, help| {
             let counter = Counter::<u64, AtomicU64>::default();
             registry.register(name, help, counter.clone());
@@ -108,24 +116,24 @@ impl Metrics {
             by_class,
             duration,
             reload_duration,
-            requests_active: gauge(r, "requests_active", "Requests under way."),
-            connections: counter(r, "connections", "Connections that were accepted."),
-            connections_active: gauge(r, "connections_active", "Connections that are open."),
-            handshakes_failed: counter(r, "handshakes_failed", "TLS handshakes that did not end in a connection."),
-            accept_pauses: counter(r, "accept_pauses", "Pauses in accepting, for want of descriptors or memory."),
-            rejected: counter(r, "requests_rejected", "Requests refused because they could mean two things."),
-            retries: counter(r, "upstream_retries", "Tries beyond the first."),
-            connect_errors: counter(r, "upstream_connect_errors", "Connections to members that could not be made."),
-            answers_cut: counter(r, "upstream_answers_cut", "Answers that members began and did not end."),
-            log_lines_lost: counter(r, "access_log_lines_lost", "Lines lost because the log's reader was too slow."),
+            requests_active: gauge(r, "requests_active", "Requests under way"),
+            connections: counter(r, "connections", "Connections that were accepted"),
+            connections_active: gauge(r, "connections_active", "Connections that are open"),
+            handshakes_failed: counter(r, "handshakes_failed", "TLS handshakes that did not end in a connection"),
+            accept_pauses: counter(r, "accept_pauses", "Pauses in accepting, for want of descriptors or memory"),
+            rejected: counter(r, "requests_rejected", "Requests refused because they could mean two things"),
+            retries: counter(r, "upstream_retries", "Tries beyond the first"),
+            connect_errors: counter(r, "upstream_connect_errors", "Connections to members that could not be made"),
+            answers_cut: counter(r, "upstream_answers_cut", "Answers that members began and did not end"),
+            log_lines_lost: counter(r, "access_log_lines_lost", "Lines lost because the log's reader was too slow"),
             reloads: reload_results.get_or_create_owned(&Result { result: "done" }),
             reloads_refused: reload_results.get_or_create_owned(&Result { result: "refused" }),
-            resources: gauge(r, "resources", "Resources that are loaded."),
-            not_live: gauge(r, "resources_not_live", "Resources that are loaded and not live."),
-            member_updates: counter(r, "member_updates", "Changes of member sets."),
-            tunnels_active: gauge(r, "tunnels_active", "Connections taken over by WebSocket that are open."),
-            bytes_sent: counter(r, "response_bytes", "Bytes of the bodies of answers."),
-            bytes_received: counter(r, "request_bytes", "Bytes of the bodies of requests."),
+            resources: gauge(r, "resources", "Resources that are loaded"),
+            not_live: gauge(r, "resources_not_live", "Resources that are loaded and not live"),
+            member_updates: counter(r, "member_updates", "Changes of member sets"),
+            tunnels_active: gauge(r, "tunnels_active", "Connections taken over by WebSocket that are open"),
+            bytes_sent: counter(r, "response_bytes", "Bytes of the bodies of answers"),
+            bytes_received: counter(r, "request_bytes", "Bytes of the bodies of requests"),
             registry,
         }
     }

@@ -169,7 +169,7 @@ impl Api {
             "/healthz" => Some(plain(StatusCode::OK, "ok\n")),
             "/readyz" => Some(self.ready()),
             "/metrics" => {
-                let text_of = self.hub.read(|report| self.hub.metrics().text(report));
+                let text_of = self.hub.metrics().text(&self.hub);
                 Some(text(StatusCode::OK, "application/openmetrics-text; version=1.0.0; charset=utf-8", text_of))
             }
             _ => None,

@@ -18,6 +18,7 @@ use journal::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Published};
 use push::grpc::SharedFleet;
 use push::server_session::Role;
+use push::server_session::measure::Position;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use translate::{Change, Delta, FleetName, ObjectId};
@@ -29,6 +30,7 @@ use crate::identity::declared::Declared;
 use crate::metrics::Metrics;
 use crate::pipeline::{Target, condemned, convert};
 use crate::report::{AgentNews, FleetReport, Report, Roster};
+use crate::timeline::{Passage, Timeline};
 use crate::watch::directory::FileFinding;
 
 /// How often it is looked whether an agent has fallen silent or behind.
@@ -44,6 +46,7 @@ pub struct Hub {
     revision: watch::Sender<u64>,
     declared: watch::Sender<Arc<Declared>>,
     metrics: Metrics,
+    timeline: Timeline,
     began: Instant,
 }
 
@@ -57,7 +60,10 @@ impl Hub {
     pub fn new(names: impl IntoIterator<Item = FleetName>, epoch: u64) -> Hub {
         let fleets = Fleets::new(names, epoch);
         let mut report = Report::default();
+        let metrics = Metrics::default();
+        let timeline = Timeline::new(&metrics);
         for (name, _) in fleets.all() {
+            timeline.begin_fleet(&name);
             report.begin_fleet(&name, push::Version::new(epoch, 0));
         }
         Hub {
@@ -66,7 +72,8 @@ impl Hub {
             turn: Mutex::new(()),
             revision: watch::Sender::new(0),
             declared: watch::Sender::default(),
-            metrics: Metrics::default(),
+            metrics,
+            timeline,
             began: Instant::now(),
         }
     }
@@ -107,6 +114,16 @@ impl Hub {
     /// The metrics.
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    /// The time line of changes.
+    pub fn timeline(&self) -> &Timeline {
+        &self.timeline
+    }
+
+    /// Whether this controller serves agents.
+    pub(crate) fn leads(&self) -> bool {
+        self.read(Report::leads)
     }
 
     /// Tells whenever something in the status changed.
@@ -191,7 +208,12 @@ impl Hub {
     }
 
     /// Makes the outcome of a translation the desired state of every fleet, and wakes the sessions first of all.
-    pub fn publish(&self, mut delta: Delta) {
+    pub fn publish(&self, delta: Delta) {
+        self.publish_timed(delta, None);
+    }
+
+    /// The same, of changes whose way to the agents is measured.
+    pub fn publish_timed(&self, mut delta: Delta, mut passage: Option<&mut Passage<'_>>) {
         self.tell(|report| {
             // Verdicts wait for this lock, so that none comes before its publication is known.
             let mut steps = Vec::new();
@@ -200,18 +222,22 @@ impl Hub {
                     if self.fleets.end(&name) {
                         tracing::warn!(fleet = %name, "the fleet is none any more; its agents keep what they run");
                         report.end_fleet(&name);
+                        self.timeline.end_fleet(&name);
                     }
                     continue;
                 }
                 let fleet = self.fleets.get(&name).unwrap_or_else(|| {
                     tracing::info!(fleet = %name, "a new fleet");
+                    self.timeline.begin_fleet(&name);
                     let fleet = self.fleets.begin(&name);
                     report.begin_fleet(&name, fleet.with(|fleet| fleet.version()));
                     fleet
                 });
                 let puts = fleet_delta.puts.iter().map(|resource| resource.id.clone());
                 let ids: Vec<ResourceId> = puts.chain(fleet_delta.removes.iter().cloned()).collect();
-                steps.push((name, ids, self.step(&fleet, convert::change(fleet_delta))));
+                let moved = |to| passage.iter_mut().for_each(|passage| passage.published(&name, to));
+                let step = self.step(&fleet, convert::change(fleet_delta), moved);
+                steps.push((name, ids, step));
             }
             let redrafted = report.translated(&delta);
             for (name, ids, step) in steps {
@@ -222,20 +248,27 @@ impl Hub {
             // A fleet without anything is published too, so that its agents are served.
             for (name, fleet) in self.fleets.all() {
                 if !fleet.with(|fleet| fleet.is_published()) {
-                    note(report, &name, self.step(&fleet, FleetChange::default()), BTreeSet::new());
+                    note(report, &name, self.step(&fleet, FleetChange::default(), |_| ()), BTreeSet::new());
                 }
             }
             self.fleets.all_are_known();
         });
     }
 
-    fn step(&self, fleet: &SharedFleet, mut change: FleetChange) -> Step {
+    /// `moved` hears of each lane that changed, before any session can.
+    fn step(&self, fleet: &SharedFleet, mut change: FleetChange, moved: impl FnMut(Position)) -> Step {
         let touched = change.puts.iter().map(|item| &item.key).chain(&change.removes).cloned().collect();
         let (published, condemned) = fleet.with(|fleet| {
             condemned::withhold_in(&mut change, fleet);
             // As long as nothing ever stopped a proxy, the bodies need not be read for it.
             let condemned = if fleet.condemns() { condemned::origins(&change) } else { BTreeMap::new() };
-            (fleet.publish(change), condemned)
+            let lanes = |fleet: &Fleet| {
+                [Position::Configuration(fleet.version()), Position::Members(fleet.members().version())]
+            };
+            let before = lanes(fleet);
+            let published = fleet.publish(change);
+            lanes(fleet).into_iter().filter(|position| !before.contains(position)).for_each(moved);
+            (published, condemned)
         });
         fleet.wake();
         Step { at_us: self.now_us(), published, touched, condemned }
@@ -259,7 +292,7 @@ impl Hub {
             tracing::error!(
                 fleet = %name, resources = keys.join(" "), "these stopped a proxy; they answer 503 until their objects change"
             );
-            note(report, name, self.step(&fleet, change), BTreeSet::new());
+            note(report, name, self.step(&fleet, change, |_| ()), BTreeSet::new());
             if let Some(fleet) = report.fleet_mut(name) {
                 fleet.stopped.extend(keys.into_iter().map(|key| (key, agent.to_owned())));
             }
@@ -270,9 +303,7 @@ impl Hub {
     /// Takes in news of an agent.
     pub fn news(&self, name: &FleetName, agent: &str, news: AgentNews) {
         let now = self.now_us();
-        if let Some(lag_us) = self.tell(|report| report.news(name, agent, now, news)) {
-            self.metrics.lag(Duration::from_micros(lag_us));
-        }
+        self.tell(|report| report.news(name, agent, now, news));
     }
 
     /// What an agent of each fleet must have for everything published so far to be live.

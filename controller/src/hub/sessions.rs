@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use push::grpc::server::{Hub as SessionHub, Lane, Welcome};
 use push::identity::AgentIdentity;
+use push::server_session::measure::{Push, Remark};
 use push::server_session::{Close, Event, OTHER_PROTOCOL, Role};
 use push::{Version, limits};
 use tokio::sync::watch;
@@ -16,6 +17,7 @@ use crate::identity::Membership;
 use crate::leadership::Lead;
 use crate::pipeline::convert;
 use crate::report::{AgentNews, Refusal};
+use crate::timeline::FleetLine;
 
 /// What the sessions of all fleets share.
 #[derive(Debug)]
@@ -76,6 +78,8 @@ impl Sessions {
 pub struct Place {
     fleet: FleetName,
     agent: String,
+    /// None while it waits for the first world to say whether its fleet is one.
+    line: Option<Arc<FleetLine>>,
 }
 
 impl SessionHub for Sessions {
@@ -88,7 +92,11 @@ impl SessionHub for Sessions {
         let name = convert::fleet_name(&agent.fleet);
         let fleet = self.hub.fleet_to_serve(&name)?;
         let agent = if agent.pod.is_empty() { &agent.uid } else { &agent.pod }.clone();
-        Some(Welcome { fleet, name: agent.clone(), place: Place { fleet: name, agent } })
+        Some(Welcome {
+            fleet,
+            name: agent.clone(),
+            place: Place { line: self.hub.timeline().fleet(&name), fleet: name, agent },
+        })
     }
 
     fn may_stay(&self, agent: &AgentIdentity) -> bool {
@@ -104,7 +112,10 @@ impl SessionHub for Sessions {
     }
 
     fn event(&self, agent: &AgentIdentity, place: &Place, session: u64, event: Event) {
-        let Place { fleet, agent: name } = place;
+        let Place { fleet, agent: name, line } = place;
+        if let Some(line) = line {
+            line.event(session, name, &event);
+        }
         let tell = |news: AgentNews| self.hub.news(fleet, name, news);
         match event {
             Event::Hello(facts) => {
@@ -146,6 +157,16 @@ impl SessionHub for Sessions {
     fn heartbeat_ms(&self) -> u64 {
         let (shortest, longest) = limits::HEARTBEAT_RANGE_MS;
         self.lead.heartbeat_ms.unwrap_or(limits::HEARTBEAT_MS).clamp(shortest, longest)
+    }
+
+    fn pushing(&self, place: &Place, session: u64, push: Push) -> Option<String> {
+        place.line.as_ref()?.pushing(session, push)
+    }
+
+    fn remark(&self, place: &Place, session: u64, remark: Remark) {
+        if let Some(line) = &place.line {
+            line.remark(session, remark);
+        }
     }
 
     fn sent(&self, lane: Lane, bytes: usize) {

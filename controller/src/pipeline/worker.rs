@@ -18,7 +18,7 @@ use super::translator::{Translator, subject};
 use crate::hub::Hub;
 use crate::identity::declared::Declared;
 use crate::store::{Gates, Memory};
-use crate::watch::{Batch, Source};
+use crate::watch::{Batch, Seen, Source};
 
 /// What a scan led to.
 #[derive(Clone, Debug)]
@@ -181,11 +181,12 @@ impl Worker {
     /// When the kernel refuses to wait, which only a bug explains.
     pub fn run(mut self) -> std::io::Result<()> {
         let first = self.source.begin(Instant::now());
-        self.take(first);
+        self.take(first, self.began);
         loop {
             self.wait()?;
-            let batches = self.source.step(Instant::now())?;
-            self.take(batches);
+            let woke = Instant::now();
+            let batches = self.source.step(woke)?;
+            self.take(batches, woke);
             loop {
                 match self.commands.try_recv() {
                     Ok(command) => self.obey(command),
@@ -207,8 +208,9 @@ impl Worker {
 
     /// Asks the source for everything that it has now, and gives the ticket.
     fn ask(&mut self, part: Option<&str>) -> u64 {
-        let (batch, ticket) = self.source.ask(Instant::now(), part);
-        self.take(batch);
+        let asked = Instant::now();
+        let (batch, ticket) = self.source.ask(asked, part);
+        self.take(batch, asked);
         ticket
     }
 
@@ -254,7 +256,7 @@ impl Worker {
             Command::CatchUp(answer) => self.waiting.push(Waiting::CatchUp(answer)),
             Command::Confirm(answer) => {
                 let passed = self.gates.confirm();
-                self.publish(passed);
+                self.publish(passed, Seen::at(Instant::now()));
                 let _ = answer.send(self.outcome());
             }
             Command::Debug(view, answer) => {
@@ -270,26 +272,33 @@ impl Worker {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Takes in what the source tells, as one step.
-    fn take(&mut self, batches: impl IntoIterator<Item = Batch>) {
+    /// Takes in what the source tells that was asked at this moment, as one step.
+    fn take(&mut self, batches: impl IntoIterator<Item = Batch>, asked: Instant) {
         let now = self.now_ms();
         let mut passed = Vec::new();
-        for Batch { part, observed, listed, findings } in batches {
+        let mut oldest = Seen::at(asked);
+        for Batch { part, observed, listed, findings, seen } in batches {
+            let before = passed.len();
             passed.extend(self.gates.observed(part, observed));
             passed.extend(listed.map(|listing| self.gates.listed(now, part, listing)).unwrap_or_default());
+            if let Some(seen) = seen.filter(|_| passed.len() > before) {
+                oldest = oldest.with(seen);
+            }
             if !findings.is_empty() {
                 self.hub.files(findings);
             }
         }
-        self.publish(passed);
+        self.publish(passed, oldest);
     }
 
     /// Publishes what passed the gate; the first time also when that is nothing.
-    fn publish(&mut self, passed: Vec<Change>) {
+    fn publish(&mut self, passed: Vec<Change>, seen: Seen) {
         self.hub.set_held(self.gates.held());
         if !self.gates.is_open() || (passed.is_empty() && self.published) {
             return;
         }
+        // The first world is no change, and what a follower publishes reaches nobody.
+        let timed = self.published && self.hub.leads();
         if !self.published {
             self.published = true;
             // Before anything is published, so that a controller that dies right after it remembers.
@@ -298,9 +307,10 @@ impl Worker {
             }
         }
         let outcome = self.translator.apply(passed);
+        let mut passage = timed.then(|| self.hub.timeline().translated(seen, &outcome.applied));
         self.hub.changed(&outcome.applied, &outcome.faults);
         for delta in outcome.deltas {
-            self.hub.publish(delta);
+            self.hub.publish_timed(delta, passage.as_mut());
         }
         let kinds = outcome.applied.iter().filter_map(subject);
         if !self.declared || kinds.into_iter().any(|object| Declared::depends_on(object.kind())) {

@@ -1,6 +1,7 @@
 //! What a source of objects tells the store, whatever the source is.
 
 use std::path::PathBuf;
+use std::time::{Duration, Instant, SystemTime};
 
 use translate::Change;
 use translate::manifest::FileFinding;
@@ -16,6 +17,36 @@ pub struct Batch {
     pub listed: Option<Listing>,
     /// Files or objects whose findings changed; no findings means that it is fine or gone.
     pub findings: Vec<(PathBuf, Vec<FileFinding>)>,
+    /// When it came, if that was before the source was asked.
+    pub seen: Option<Seen>,
+}
+
+/// When a change was seen.
+#[derive(Clone, Copy, Debug)]
+pub struct Seen {
+    /// The moment.
+    pub at: Instant,
+    /// How long at least it had been written by then, where the object tells.
+    pub after_write: Option<Duration>,
+}
+
+impl Seen {
+    /// At this moment, with nothing known of its write.
+    pub fn at(at: Instant) -> Seen {
+        Seen { at, after_write: None }
+    }
+
+    /// At this moment and time of day, written in this second since 1970. An API server tells whole seconds, so only what lies
+    /// beyond the end of that second is known to be delay.
+    pub(super) fn written(at: Instant, time: SystemTime, second: Option<u32>) -> Seen {
+        let end = second.map(|second| SystemTime::UNIX_EPOCH + Duration::from_secs(u64::from(second) + 1));
+        Seen { at, after_write: end.map(|end| time.duration_since(end).unwrap_or_default()) }
+    }
+
+    /// Of changes that go on together the oldest counts.
+    pub(crate) fn with(self, other: Seen) -> Seen {
+        Seen { at: self.at.min(other.at), after_write: self.after_write.max(other.after_write) }
+    }
 }
 
 /// What a list of the source, or of a part of it, showed to be different from what was known.

@@ -5,5 +5,5 @@ pub mod cluster;
 pub mod directory;
 mod source;
 
-pub use batch::{Batch, Listing};
+pub use batch::{Batch, Listing, Seen};
 pub use source::Source;

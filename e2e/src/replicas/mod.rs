@@ -35,7 +35,7 @@ pub const CONTROLLERS: u8 = 3;
 /// Where the endpoint that nobody changes answers: an address of the control plane's own network.
 const STILL_ENDPOINT: &str = "198.51.100.20";
 /// The port of the proxy; the endpoint has 8080 on an address of its own.
-pub(super) const HTTP: u16 = 8088;
+pub const HTTP: u16 = 8088;
 /// How long anything may take that is not a fault.
 const LIMIT: Duration = Duration::from_secs(60);
 

@@ -2,7 +2,7 @@
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use tokio::sync::{mpsc, watch};
 
@@ -13,6 +13,7 @@ use super::state::{Place, WatchStates};
 use super::stream::{Answer, Lane};
 use super::talk::{Moment, Out, Pace, RequestId, Standing};
 use crate::api_server::Connections;
+use crate::watch::Seen;
 
 /// What one watch tells the source.
 #[derive(Debug)]
@@ -21,6 +22,8 @@ pub(super) struct News {
     pub(super) scope: usize,
     /// What came, in order.
     pub(super) outs: Vec<Out>,
+    /// When.
+    pub(super) seen: Seen,
 }
 
 /// What one watch needs.
@@ -67,10 +70,12 @@ impl Follower {
         let mut heard = Instant::now();
         let mut told: Option<(Standing, Option<Class>)> = None;
         let (mut lane, mut look): (Sent, Sent) = (None, None);
+        let mut events_came = None;
         loop {
-            let outs = kind.take();
+            let (outs, at) = (kind.take(), events_came.take().unwrap_or_else(Instant::now));
             if !outs.is_empty() {
-                if self.news.send(News { scope: self.number, outs }).await.is_err() {
+                let seen = Seen::written(at, SystemTime::now() - at.elapsed(), kind.take_written());
+                if self.news.send(News { scope: self.number, outs, seen }).await.is_err() {
                     return;
                 }
                 // It fails only when the pipeline is gone.
@@ -91,6 +96,7 @@ impl Follower {
                     match &answer {
                         Answer::Failed(failure) if failure.class == Class::Silent => self.connections.leave(),
                         Answer::Failed(_) => {}
+                        Answer::Events(_, came) => (heard, events_came) = (*came, Some(*came)),
                         _ => heard = Instant::now(),
                     }
                     self.take(&mut kind, answer, &mut lane);
@@ -106,7 +112,7 @@ impl Follower {
                             }
                             kind.look_failed(moment, &failure);
                         }
-                        Answer::Opened | Answer::Events(_) | Answer::Items(_) | Answer::Ended => {}
+                        Answer::Opened | Answer::Events(..) | Answer::Items(_) | Answer::Ended => {}
                     }
                 }
                 () = sleep => kind.tick(self.moment()),
@@ -147,7 +153,7 @@ impl Follower {
         let moment = self.moment();
         match answer {
             Answer::Opened => kind.opened(),
-            Answer::Events(events) => kind.events(moment, events),
+            Answer::Events(events, _) => kind.events(moment, events),
             Answer::Items(page) => {
                 *lane = None;
                 kind.page(moment, page.objects, page.version, page.continues);

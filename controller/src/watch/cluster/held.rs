@@ -17,6 +17,8 @@ pub struct Item {
     pub uid: Uid,
     /// Its resourceVersion.
     pub version: Version,
+    /// The newest time in its `managedFields`, in seconds since 1970.
+    pub written: Option<u32>,
     /// The object; or why it is none that can be read.
     pub object: Result<Arc<Object>, String>,
 }
@@ -36,6 +38,7 @@ pub struct Trace {
 struct Held {
     uid: Uid,
     version: Version,
+    written: Option<u32>,
     /// The last good state. It is the one in the world, so it costs nothing here.
     object: Option<Arc<Object>>,
     /// Why the present state cannot be read.
@@ -54,6 +57,8 @@ pub struct Store {
     /// Everything up to here is known: of an object that is not held nothing older counts.
     floor: Version,
     changes: Vec<Change>,
+    /// When the oldest of them was written.
+    written: Option<u32>,
     findings: BTreeMap<NamespacedName, Option<String>>,
 }
 
@@ -67,6 +72,7 @@ impl Store {
             ended: BTreeMap::new(),
             floor: Version::default(),
             changes: Vec::new(),
+            written: None,
             findings: BTreeMap::new(),
         }
     }
@@ -101,6 +107,11 @@ impl Store {
         std::mem::take(&mut self.changes)
     }
 
+    /// When the oldest change of an event since the last call was written, in seconds since 1970, if any tells.
+    pub(super) fn take_written(&mut self) -> Option<u32> {
+        self.written.take()
+    }
+
     /// Objects that cannot be read, with the reason, and those of which that is no longer so, since the last call.
     pub fn take_findings(&mut self) -> Vec<(NamespacedName, Option<String>)> {
         std::mem::take(&mut self.findings).into_iter().collect()
@@ -121,7 +132,13 @@ impl Store {
         self.ended.remove(&item.key);
         let (key, new) = self.next(item);
         let old = self.held.remove(&key);
-        self.differ(&key, old.as_ref(), Some(&new)).into_iter().for_each(|change| self.changes.push(change));
+        if let Some(change) = self.differ(&key, old.as_ref(), Some(&new)) {
+            self.changes.push(change);
+            // Some writes leave the times as they are, the removal of a field for one: those are of an earlier write.
+            if new.written > old.and_then(|old| old.written) {
+                self.written = self.written.into_iter().chain(new.written).min();
+            }
+        }
         self.held.insert(key, new);
     }
 
@@ -188,7 +205,7 @@ impl Store {
 
     /// The state that an item makes of what is held.
     fn next(&self, item: Item) -> (NamespacedName, Held) {
-        let Item { key, uid, version, object } = item;
+        let Item { key, uid, version, written, object } = item;
         let old = self.held.get(&key);
         let (object, fault) = match object {
             // One copy for all that hold it.
@@ -202,7 +219,7 @@ impl Store {
                 (last, Some(why.into_boxed_str()))
             }
         };
-        (key, Held { uid, version, object, fault })
+        (key, Held { uid, version, written, object, fault })
     }
 
     /// What the world has to be told, and what people have to.

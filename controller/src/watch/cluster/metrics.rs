@@ -8,10 +8,10 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::{Registry, Unit};
 
 use super::state::{WatchState, WatchStates};
 use super::talk::Standing;
+use crate::metrics::Table;
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct KindLabels {
@@ -31,7 +31,7 @@ struct ReasonLabels {
 }
 
 /// The metrics of all watches.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct WatchMetrics {
     watches: Family<StateLabels, Gauge>,
     objects: Family<KindLabels, Gauge>,
@@ -71,23 +71,19 @@ fn raise(counter: &Counter, to: u64) {
 }
 
 impl WatchMetrics {
-    /// Registers them.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register("watches", "Watches of the API server by state", self.watches.clone());
-        registry.register("watch_objects", "Objects that the API server has", self.objects.clone());
-        registry.register("watch_lists", "Lists that were read to their end", self.lists.clone());
-        registry.register(
-            "watch_comparisons",
-            "Comparisons of uids and versions with the API server that found no difference",
-            self.comparisons.clone(),
-        );
-        registry.register("watch_restarts", "Watches and lists that ended, by reason", self.restarts.clone());
-        registry.register_with_unit(
-            "watch_silence",
-            "Since the API server said something last, of the most silent watch",
-            Unit::Seconds,
-            self.silence.clone(),
-        );
+    /// Declares them.
+    pub fn new(table: &mut Table) -> WatchMetrics {
+        WatchMetrics {
+            watches: table.add("watches", &["kind", "state"], "Watches of the API server: `listing`, `watching`, `waiting` (something failed and is tried again; what \
+                 was known stays in force) or `absent` (the kind is not served, and looked for again). None with a folder", Family::default()),
+            objects: table.add("watch_objects", &["kind"], "Objects that the API server has, readable or not", Family::default()),
+            lists: table.add("watch_lists", &["kind"], "Lists that were read to their end; more than one a watch means that it had to begin anew", Family::default()),
+            comparisons: table.add("watch_comparisons", &["kind"], "Comparisons of uids and versions with the API server that found no difference", Family::default()),
+            restarts: table.add("watch_restarts", &["kind", "reason"], "Watches and lists that ended: `ended` (properly), `expired` (410), `forbidden` (403), `not_served` (404), \
+                 `busy` (429), `refused` (any other status), `unreachable`, `broken` (cut or no sense), `silent`, `differs` \
+                 (a comparison found what no event had told)", Family::default()),
+            silence: table.add("watch_silence_seconds", &["kind"], "Since the API server said something last, of the most silent watch of the kind", Family::default()),
+        }
     }
 
     /// Brings them to what is now.

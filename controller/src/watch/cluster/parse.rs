@@ -5,6 +5,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -36,6 +37,15 @@ struct Metadata<'a> {
     continues: Option<Cow<'a, str>>,
     #[serde(borrow, default)]
     annotations: Option<Marks<'a>>,
+    #[serde(borrow, default, rename = "managedFields")]
+    writers: Option<Vec<Writer<'a>>>,
+}
+
+/// An entry of `managedFields`.
+#[derive(Deserialize)]
+struct Writer<'a> {
+    #[serde(borrow, default)]
+    time: Option<Cow<'a, str>>,
 }
 
 /// The one annotation that matters here.
@@ -121,7 +131,7 @@ pub(super) fn items(form: &Form, body: &[u8]) -> Result<Page<Item>, Failure> {
 
 /// A page of uids and versions.
 pub(super) fn traces(body: &[u8]) -> Result<Page<Trace>, Failure> {
-    page(body, |raw| trace(raw.get()))
+    page(body, |raw| trace(metadata(raw.get())?))
 }
 
 /// A line of a watch.
@@ -130,7 +140,7 @@ pub(super) fn event(form: &Form, line: &[u8]) -> Result<Event, Failure> {
     let object = line.object.get();
     match &*line.event {
         "ADDED" | "MODIFIED" => item(form, object).map(Event::Put),
-        "DELETED" => trace(object).map(Event::Gone),
+        "DELETED" => trace(metadata(object)?).map(Event::Gone),
         "BOOKMARK" => {
             let head: Head<'_> = serde_json::from_str(object).map_err(|error| broken("a bookmark", &error))?;
             let initial_end = head.metadata.annotations.and_then(|marks| marks.initial_end).as_deref() == Some("true");
@@ -152,9 +162,11 @@ pub(super) fn failure(code: u16, retry_after_s: Option<u64>, body: &[u8]) -> Fai
     Failure::of_status(code, retry_after_s.or(details), &said)
 }
 
-fn trace(json: &str) -> Result<Trace, Failure> {
-    let head: Head<'_> = serde_json::from_str(json).map_err(|error| broken("an object", &error))?;
-    let Metadata { name, namespace, uid, version, .. } = head.metadata;
+fn metadata(json: &str) -> Result<Metadata<'_>, Failure> {
+    serde_json::from_str(json).map(|Head { metadata }| metadata).map_err(|error| broken("an object", &error))
+}
+
+fn trace(Metadata { name, namespace, uid, version, .. }: Metadata<'_>) -> Result<Trace, Failure> {
     if name.is_empty() {
         return Err(Failure::new(Class::Broken, "an object without a name"));
     }
@@ -166,9 +178,12 @@ fn trace(json: &str) -> Result<Trace, Failure> {
 }
 
 fn item(form: &Form, json: &str) -> Result<Item, Failure> {
-    let Trace { key, uid, version } = trace(json)?;
+    let metadata = metadata(json)?;
+    let times = metadata.writers.iter().flatten().filter_map(|writer| writer.time.as_ref()?.parse::<Timestamp>().ok());
+    let written = times.max().and_then(|time| u32::try_from(time.as_second()).ok());
+    let Trace { key, uid, version } = trace(metadata)?;
     let object = object(form, json)?;
-    Ok(Item { key, uid, version, object })
+    Ok(Item { key, uid, version, written, object })
 }
 
 /// The object; or why what the server holds cannot be read.
@@ -241,6 +256,21 @@ mod tests {
 
     fn form(kind: &'static str) -> Form {
         Form { kind, api_version: "v1".to_owned() }
+    }
+
+    #[test]
+    fn a_change_was_written_at_the_newest_managed_time_unless_that_did_not_move() {
+        let mut store = super::super::held::Store::new("ConfigMap");
+        let told = [(1, "10"), (2, "10"), (3, "42"), (4, "no time")].map(|(version, second)| {
+            let times = ["05", second].map(|second| serde_json::json!({"time": format!("1970-01-01T00:00:{second}Z")}));
+            let version = format!("{version}");
+            let metadata =
+                serde_json::json!({"name": "a", "namespace": "n", "resourceVersion": version, "managedFields": times});
+            let object = serde_json::json!({"metadata": metadata, "data": {"a": version}});
+            store.put(item(&form("ConfigMap"), &object.to_string()).unwrap());
+            store.take_written()
+        });
+        assert_eq!(told, [Some(10), None, Some(42), None]);
     }
 
     #[test]

@@ -110,6 +110,7 @@ impl Cluster {
     ) -> io::Result<Cluster> {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (sender, news) = mpsc::channel(NEWS);
+        states.set_queue(&sender);
         let began = Instant::now();
         let mut tasks = JoinSet::new();
         let mut followed = Vec::new();
@@ -155,9 +156,9 @@ impl Cluster {
         // Nothing to read is no error: somebody else woke the pipeline.
         let _ = rustix::io::read(&self.wake, &mut count);
         let mut batches = Vec::new();
-        while let Ok(News { scope, outs }) = self.news.try_recv() {
+        while let Ok(News { scope, outs, seen }) = self.news.try_recv() {
             for out in outs {
-                batches.extend(self.batch(scope, out));
+                batches.extend(self.batch(scope, out).map(|batch| Batch { seen: Some(seen), ..batch }));
             }
         }
         match self.tasks.try_join_next() {

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
+use tokio::sync::mpsc::{Sender, WeakSender};
+
+use super::follow::News;
 use super::kind::KindWatch;
 use super::talk::{Counts, Standing};
 
@@ -30,7 +33,11 @@ pub type Place = (&'static str, String);
 
 /// All watches.
 #[derive(Debug, Default)]
-pub struct WatchStates(Mutex<BTreeMap<Place, WatchState>>);
+pub struct WatchStates {
+    watches: Mutex<BTreeMap<Place, WatchState>>,
+    /// Their way to the pipeline.
+    queue: OnceLock<WeakSender<News>>,
+}
 
 impl WatchStates {
     /// There will be a watch: until it says something of itself, nothing was listed.
@@ -43,7 +50,7 @@ impl WatchStates {
             counts: Counts::default(),
             heard: Instant::now(),
         };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(place, state);
+        self.watches.lock().unwrap_or_else(PoisonError::into_inner).insert(place, state);
     }
 
     pub(super) fn set(&self, place: &Place, watch: &KindWatch, heard: Instant) {
@@ -55,12 +62,21 @@ impl WatchStates {
             counts: watch.counts().clone(),
             heard,
         };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(place.clone(), state);
+        self.watches.lock().unwrap_or_else(PoisonError::into_inner).insert(place.clone(), state);
+    }
+
+    pub(super) fn set_queue(&self, queue: &Sender<News>) {
+        self.queue.get_or_init(|| queue.downgrade());
+    }
+
+    /// How many batches of events wait for the pipeline.
+    pub fn waiting(&self) -> usize {
+        self.queue.get().and_then(WeakSender::upgrade).map_or(0, |queue| queue.max_capacity() - queue.capacity())
     }
 
     /// All of them as they are now; none for a source without watches.
     pub fn all(&self) -> BTreeMap<Place, WatchState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.watches.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// A line for each watch that has not listed, or that waits, with the reason.

@@ -1,7 +1,7 @@
 //! Sends one request to the API server and gives what comes of it, piece by piece; dropping it gives the request up.
 
 use std::error::Error as _;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{Request as HttpRequest, Response, header};
@@ -37,8 +37,8 @@ const LONGEST_FAILURE: usize = 64 * 1024;
 pub(super) enum Answer {
     /// The server has begun to answer a watch.
     Opened,
-    /// Events.
-    Events(Vec<Event>),
+    /// Events, and when their last byte came.
+    Events(Vec<Event>, Instant),
     /// A page of objects.
     Items(Page<Item>),
     /// A page of uids and versions.
@@ -187,6 +187,7 @@ async fn follow(
     let mut looked = 0;
     while let Some(bytes) = piece(&mut body, if initial { QUIET.min(silence) } else { silence }).await? {
         read.extend_from_slice(&bytes);
+        let came = Instant::now();
         let mut events = Vec::new();
         let mut begin = 0;
         let mut failure = None;
@@ -208,7 +209,7 @@ async fn follow(
         read.drain(..begin);
         looked = read.len();
         if !events.is_empty() {
-            sender.send(Answer::Events(events)).await.map_err(gone)?;
+            sender.send(Answer::Events(events, came)).await.map_err(gone)?;
         }
         if let Some(failure) = failure {
             return Err(failure);

@@ -339,6 +339,11 @@ impl KindWatch {
         }
     }
 
+    /// When the oldest change that events brought since the last call was written, in seconds since 1970, if any tells.
+    pub(super) fn take_written(&mut self) -> Option<u32> {
+        self.store.take_written()
+    }
+
     fn flush(&mut self) {
         let changes = self.store.take_changes();
         if !changes.is_empty() {

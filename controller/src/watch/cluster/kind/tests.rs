@@ -51,7 +51,13 @@ fn object(name: u8, state: &State) -> Arc<Object> {
 
 fn item(name: u8, state: &State) -> Item {
     let object = if state.readable { Ok(object(name, state)) } else { Err("unreadable".to_owned()) };
-    Item { key: key(name), uid: Uid::from(&*state.uid.to_string()), version: Version::Number(state.version), object }
+    Item {
+        written: None,
+        key: key(name),
+        uid: Uid::from(&*state.uid.to_string()),
+        version: Version::Number(state.version),
+        object,
+    }
 }
 
 fn trace(name: u8, uid: u64, version: u64) -> Trace {

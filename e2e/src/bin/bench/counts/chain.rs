@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use controller::hub::Hub;
 use controller::pipeline::{Outcome, Translator};
+use controller::watch::Seen;
 use controller::watch::directory::Directory;
 use e2e::swarm::world::World;
 use prost::Message;
@@ -72,8 +73,9 @@ fn stage_translate(translator: &mut Translator, changes: Vec<Change>) -> Outcome
 
 #[inline(never)]
 fn stage_publish(hub: &Hub, outcome: Outcome) {
+    let mut passage = hub.timeline().translated(Seen::at(Instant::now()), &outcome.applied);
     hub.changed(&outcome.applied, &outcome.faults);
-    outcome.deltas.into_iter().for_each(|delta| hub.publish(delta));
+    outcome.deltas.into_iter().for_each(|delta| hub.publish_timed(delta, Some(&mut passage)));
 }
 
 #[inline(never)]

@@ -1,0 +1,120 @@
+//! Sends traces that are over to an OpenTelemetry collector. It fetches them at its own pace: nothing waits for it.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use anyhow::Context;
+use opentelemetry::KeyValue;
+use opentelemetry_otlp::{SpanExporter, WithExportConfig};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
+
+use super::spans::Spans;
+use crate::hub::Hub;
+
+/// How often traces that are over are looked for.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// How long the collector may take for one request.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// No further trace joins a request with so many spans: it stays far below the 4 MiB that gRPC servers take.
+const BATCH: usize = 1_024;
+
+/// Where traces go, and how many.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Traces")]
+pub struct TraceArgs {
+    /// Send traces of changes to this OpenTelemetry collector, by OTLP over gRPC: http://HOST:4317. Without it nothing is traced.
+    #[arg(long, value_name = "URL", value_parser = endpoint)]
+    pub trace_endpoint: Option<String>,
+    /// The share of changes that is traced, from 0 to 1.
+    #[arg(long, value_name = "RATIO", default_value_t = 0.1, requires = "trace_endpoint", value_parser = ratio)]
+    pub trace_sample_ratio: f64,
+}
+
+fn endpoint(text: &str) -> Result<String, &'static str> {
+    match text.parse::<http::Uri>() {
+        Ok(uri) if uri.scheme_str() == Some("http") && uri.path() == "/" && !text.contains('@') => Ok(text.to_owned()),
+        _ => {
+            Err("give http://HOST:PORT of a collector's gRPC receiver; for TLS, let a collector nearby pass traces on")
+        }
+    }
+}
+
+fn ratio(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)).ok_or("give a number from 0 (none) to 1 (all)")
+}
+
+/// Traces from now on if a collector is named, on the runtime that it is called in.
+///
+/// # Errors
+/// When `OTEL_EXPORTER_OTLP_*` in the environment asks for what cannot be done.
+pub(crate) fn start(args: &TraceArgs, hub: &Arc<Hub>) -> anyhow::Result<()> {
+    let Some(endpoint) = &args.trace_endpoint else { return Ok(()) };
+    let exporter = |resource: Resource| {
+        let built = SpanExporter::builder().with_tonic().with_endpoint(endpoint).with_timeout(TIMEOUT).build();
+        let mut exporter = built.with_context(|| format!("--trace-endpoint {endpoint}"))?;
+        exporter.set_resource(&resource);
+        anyhow::Ok(exporter)
+    };
+    let version = KeyValue::new("service.version", env!("CARGO_PKG_VERSION"));
+    let controller =
+        exporter(Resource::builder().with_service_name("scalws-controller").with_attribute(version).build())?;
+    // What the environment says of this process is not true of agents.
+    let agent = exporter(Resource::builder_empty().with_service_name("scalws-agent").build())?;
+    hub.timeline().sampled.get_or_init(|| args.trace_sample_ratio);
+    tokio::spawn(run(Arc::clone(hub), endpoint.clone(), controller, agent));
+    Ok(())
+}
+
+async fn run(hub: Arc<Hub>, endpoint: String, controller: SpanExporter, agent: SpanExporter) {
+    let (exported, failed) = (hub.metrics().traces("exported"), hub.metrics().traces("failed"));
+    let (timeline, mut failing) = (hub.timeline(), false);
+    loop {
+        let now_us = timeline.clock.now_us();
+        let zero = SystemTime::now() - Duration::from_micros(now_us);
+        let (mut spans, mut traces) = (Spans::default(), 0);
+        while spans.controller.len() < BATCH
+            && let Some(trace) = timeline.take_trace(now_us)
+        {
+            spans.add(trace, zero);
+            traces += 1;
+        }
+        let more = spans.controller.len() >= BATCH;
+        if traces > 0 {
+            let sent = tokio::try_join!(send(&controller, spans.controller), send(&agent, spans.agent));
+            match (&sent, std::mem::replace(&mut failing, sent.is_err())) {
+                (Err(error), false) => tracing::warn!(endpoint, %error, "the collector takes no traces; they are lost"),
+                (Ok(_), true) => tracing::info!(endpoint, "the collector takes traces again"),
+                _ => {}
+            }
+            if failing { &failed } else { &exported }.inc_by(traces);
+        }
+        if !more {
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+}
+
+async fn send(exporter: &SpanExporter, spans: Vec<SpanData>) -> anyhow::Result<()> {
+    if spans.is_empty() {
+        return Ok(());
+    }
+    // The exporter's own limit does not hold while it connects.
+    Ok(tokio::time::timeout(TIMEOUT, exporter.export(spans)).await.context("no answer in time")??)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_cannot_work_is_refused_at_the_start() {
+        assert!(endpoint("http://collector.monitoring:4317").is_ok());
+        for wrong in
+            ["collector:4317", "https://collector", "http://collector:4318/v1/traces", "http://me:secret@collector"]
+        {
+            assert!(endpoint(wrong).is_err(), "{wrong}");
+        }
+        assert_eq!(["0", "1", "10", "NaN"].map(|text| ratio(text).is_ok()), [true, true, false, false]);
+    }
+}
