@@ -1,9 +1,11 @@
 //! What is said about objects of the Gateway API: honestly, that they are not served yet.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::objects::{GatewayObject, GatewayObjectSpec, Object};
+use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, Object};
 use crate::outcome::{Condition, Draft, Finding, Served, reasons};
+use crate::world::World;
 
 const REASON: &str = "NotSupportedYet";
 const MESSAGE: &str = "the Gateway API is not served yet; use an Ingress";
@@ -13,7 +15,7 @@ pub(crate) fn draft(object: &Object) -> Option<Arc<Draft>> {
     let Object::Gateway(object) = object else { return None };
     let conditions = match (&object.spec, object.parents()) {
         (GatewayObjectSpec::Gateway(_), _) => vec![refused(None)],
-        (_, Some(parents)) => parents.iter().map(|parent| refused(Some(name(object, parent)))).collect(),
+        (_, Some(parents)) => parents.iter().map(|parent| refused(Some(object.parent_name(parent)))).collect(),
         _ => return None,
     };
     // A route without a parent has no place for a condition: it must not look as if it were served.
@@ -26,9 +28,31 @@ fn refused(parent: Option<String>) -> Condition {
     Condition { kind: "Accepted", status: false, reason: REASON, message: MESSAGE.to_owned(), parent }
 }
 
-/// `namespace/gateway#section`.
-fn name(route: &GatewayObject, parent: &gateway_types::ParentReference) -> String {
-    let namespace = parent.namespace.as_deref().unwrap_or(route.metadata.namespace());
-    let section = parent.section_name.as_ref().map_or(String::new(), |section| format!("#{section}"));
-    format!("{namespace}/{}{section}", parent.name)
+impl GatewayObject {
+    /// A parent of this route as [`Condition::parent`] names it: `namespace/gateway#section`.
+    pub fn parent_name(&self, parent: &gateway_types::ParentReference) -> String {
+        let namespace = parent.namespace.as_deref().unwrap_or(self.metadata.namespace());
+        let section = parent.section_name.as_ref().map_or(String::new(), |section| format!("#{section}"));
+        format!("{namespace}/{}{section}", parent.name)
+    }
+}
+
+impl World {
+    /// The Gateways whose class names us as its controller. They change only with Gateways and GatewayClasses.
+    pub fn our_gateways(&self) -> BTreeSet<NamespacedName> {
+        let classes = self.classes().filter_map(|class| match class {
+            Object::Gateway(GatewayObject { metadata, spec: GatewayObjectSpec::GatewayClass(spec) }) => {
+                (spec.controller_name == gateway_types::GATEWAY_CONTROLLER).then(|| metadata.name())
+            }
+            _ => None,
+        });
+        let classes: BTreeSet<&str> = classes.collect();
+        let gateways = self.gateway_objects().filter_map(|object| match &**object {
+            Object::Gateway(GatewayObject { metadata, spec: GatewayObjectSpec::Gateway(spec) }) => {
+                classes.contains(&*spec.gateway_class_name).then(|| metadata.key.clone())
+            }
+            _ => None,
+        });
+        gateways.collect()
+    }
 }

@@ -27,6 +27,7 @@ mod output;
 mod parse;
 mod pem;
 mod plain;
+mod reached;
 mod stages;
 mod table;
 mod tls;
@@ -41,4 +42,5 @@ pub use outcome::{
     reasons,
 };
 pub use plain::translate;
+pub use reached::Addresses;
 pub use world::{BUILTIN_CLASS, Change, FleetName, FleetSettings, INGRESS_CONTROLLER, Settings, World};

@@ -85,56 +85,67 @@ impl Finding {
 /// The most findings of one object; an object with ten thousand faults is mended by its first ones.
 pub(crate) const FINDINGS_MAX: usize = 100;
 
-/// The reasons of findings.
-pub mod reasons {
+/// Declares the reasons together with their list, so that none is missing from it.
+macro_rules! reasons {
+    ($($(#[$meaning:meta])* $name:ident = $word:literal;)*) => {
+        /// The reasons of findings.
+        pub mod reasons {
+            $($(#[$meaning])* pub const $name: &str = $word;)*
+            /// All of them.
+            pub const ALL: &[&str] = &[$($name),*];
+        }
+    };
+}
+
+reasons! {
     /// There are more findings than are listed.
-    pub const MORE: &str = "MoreFindings";
+    MORE = "MoreFindings";
     /// No class names the fleet, so it serves nothing.
-    pub const NO_CLASS: &str = "NoClass";
+    NO_CLASS = "NoClass";
     /// The command line says which ports the proxies listen on, not the ProxyFleet.
-    pub const LISTENERS_FIXED: &str = "ListenersFixed";
+    LISTENERS_FIXED = "ListenersFixed";
     /// Nothing of the object is served.
-    pub const REJECTED: &str = "Rejected";
+    REJECTED = "Rejected";
     /// A host belongs to another namespace.
-    pub const HOST_CONFLICT: &str = "HostConflict";
+    HOST_CONFLICT = "HostConflict";
     /// An older Ingress has the path.
-    pub const PATH_CONFLICT: &str = "PathConflict";
+    PATH_CONFLICT = "PathConflict";
     /// A host is no DNS name.
-    pub const HOST_INVALID: &str = "HostInvalid";
+    HOST_INVALID = "HostInvalid";
     /// A path cannot be matched as it is written.
-    pub const PATH_INVALID: &str = "PathInvalid";
+    PATH_INVALID = "PathInvalid";
     /// A host has more paths in one Ingress than travel in one resource.
-    pub const TOO_LARGE: &str = "TooLarge";
+    TOO_LARGE = "TooLarge";
     /// The Service does not exist.
-    pub const SERVICE_NOT_FOUND: &str = "ServiceNotFound";
+    SERVICE_NOT_FOUND = "ServiceNotFound";
     /// The Service has no such port.
-    pub const PORT_NOT_FOUND: &str = "PortNotFound";
+    PORT_NOT_FOUND = "PortNotFound";
     /// The port was found by the port of the pods, not by that of the Service.
-    pub const PORT_BY_TARGET: &str = "PortByTarget";
+    PORT_BY_TARGET = "PortByTarget";
     /// The name of an ExternalName Service must not be reached.
-    pub const EXTERNAL_NAME_REFUSED: &str = "ExternalNameRefused";
+    EXTERNAL_NAME_REFUSED = "ExternalNameRefused";
     /// A backend that is no Service.
-    pub const RESOURCE_BACKEND: &str = "ResourceBackendUnsupported";
+    RESOURCE_BACKEND = "ResourceBackendUnsupported";
     /// Endpoints at addresses that must not be reached are left out.
-    pub const ENDPOINT_REFUSED: &str = "EndpointRefused";
+    ENDPOINT_REFUSED = "EndpointRefused";
     /// Slices of the Service have no port of that name.
-    pub const ENDPOINT_PORT_MISMATCH: &str = "EndpointPortMismatch";
+    ENDPOINT_PORT_MISMATCH = "EndpointPortMismatch";
     /// The Secret of a certificate does not exist.
-    pub const SECRET_MISSING: &str = "SecretMissing";
+    SECRET_MISSING = "SecretMissing";
     /// The Secret holds no usable certificate and key.
-    pub const CERTIFICATE_INVALID: &str = "CertificateInvalid";
+    CERTIFICATE_INVALID = "CertificateInvalid";
     /// The certificate does not cover the host.
-    pub const CERTIFICATE_MISMATCH: &str = "CertificateMismatch";
+    CERTIFICATE_MISMATCH = "CertificateMismatch";
     /// The host is served with the certificate of an older Ingress.
-    pub const CERTIFICATE_CONFLICT: &str = "CertificateConflict";
+    CERTIFICATE_CONFLICT = "CertificateConflict";
     /// No Secret covers the host; it is served with the default certificate.
-    pub const CERTIFICATE_DEFAULT: &str = "CertificateDefault";
+    CERTIFICATE_DEFAULT = "CertificateDefault";
     /// Plain http is redirected although the Ingress itself has no TLS.
-    pub const REDIRECTED: &str = "RedirectedToHttps";
+    REDIRECTED = "RedirectedToHttps";
     /// An annotation that is known but not supported yet has no effect.
-    pub const ANNOTATION_IGNORED: &str = "AnnotationIgnored";
+    ANNOTATION_IGNORED = "AnnotationIgnored";
     /// An annotation has a value that cannot be read.
-    pub const ANNOTATION_INVALID: &str = "AnnotationInvalid";
+    ANNOTATION_INVALID = "AnnotationInvalid";
 }
 
 /// How much of an object is served.

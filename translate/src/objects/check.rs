@@ -212,5 +212,10 @@ pub(super) fn proxy_fleet(object: &ProxyFleet) -> Result<(), Fault> {
         let why = "must be a DNS label: at most 63 of a-z, 0-9 and '-', which neither begins nor ends it";
         return fault("spec.workload.name", &workload.name, why);
     }
+    for (at, address) in object.spec.addresses.iter().enumerate() {
+        if address.parse::<std::net::IpAddr>().is_err() && !is_subdomain(address) {
+            return fault(format!("spec.addresses[{at}]"), address, "must be an IP address or a DNS name in lower case");
+        }
+    }
     Ok(())
 }

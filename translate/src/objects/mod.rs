@@ -30,7 +30,7 @@ pub use proxy_fleet::{
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub use service::{
     AddressType, Endpoint, EndpointConditions, EndpointPort, EndpointSlice, IntOrString, Service, ServicePort,
-    ServiceSpec, TargetRef,
+    ServiceSpec, ServiceStatus, LoadBalancerIngress, LoadBalancerStatus, TargetRef,
 };
 
 /// One object of the cluster.

@@ -45,6 +45,22 @@ pub struct ProxyFleetSpec {
         ]),
     )]
     pub listeners: Option<Vec<FleetListener>>,
+    /// The Service, in the namespace of the ProxyFleet, by which the proxies are reached. Its addresses are written into the status
+    /// of the Ingresses that the fleet serves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(min = 1, max = 63), regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    pub service_name: Option<String>,
+    /// IP addresses or DNS names to write there instead of those of the Service.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 16),
+        inner(length(min = 1, max = 253)),
+        extend("x-kubernetes-list-type" = "set", "x-kubernetes-validations" = [{
+            "rule": "self.all(a, isIP(a) || a.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$'))",
+            "message": "each must be an IP address or a DNS name in lower case",
+        }]),
+    )]
+    pub addresses: Vec<String>,
 }
 
 /// A workload of apps/v1.

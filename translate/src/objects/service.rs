@@ -15,6 +15,37 @@ pub struct Service {
     /// What it offers.
     #[serde(default, deserialize_with = "or_default")]
     pub spec: ServiceSpec,
+    /// What it was given.
+    #[serde(default, deserialize_with = "or_default")]
+    pub status: ServiceStatus,
+}
+
+/// `Service.status`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceStatus {
+    /// Its load balancer.
+    #[serde(default, deserialize_with = "or_default")]
+    pub load_balancer: LoadBalancerStatus,
+}
+
+/// `Service.status.loadBalancer`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct LoadBalancerStatus {
+    /// Where it takes traffic.
+    #[serde(default, deserialize_with = "or_default")]
+    pub ingress: Box<[LoadBalancerIngress]>,
+}
+
+/// Where a load balancer takes traffic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct LoadBalancerIngress {
+    /// Its IP address, or empty.
+    #[serde(default, deserialize_with = "or_default")]
+    pub ip: String,
+    /// Its DNS name, or empty.
+    #[serde(default, deserialize_with = "or_default")]
+    pub hostname: String,
 }
 
 /// `Service.spec`.
@@ -33,6 +64,12 @@ pub struct ServiceSpec {
     /// `None` for headless Services.
     #[serde(default, rename = "clusterIP", deserialize_with = "or_default")]
     pub cluster_ip: String,
+    /// The same, of each IP family.
+    #[serde(default, rename = "clusterIPs", deserialize_with = "or_default")]
+    pub cluster_ips: Box<[String]>,
+    /// Addresses that somebody routes to the nodes for it.
+    #[serde(default, rename = "externalIPs", deserialize_with = "or_default")]
+    pub external_ips: Box<[String]>,
 }
 
 /// A port of a Service.
