@@ -29,6 +29,8 @@ controller:
   watchNamespaces: []
   # Whether the objects of the Gateway API are read. Its definitions may be missing.
   gatewayApi: true
+  # How many statuses and Events are written in a second, at most. A new Ingress takes two writes; serving it waits for neither.
+  statusRate: 50
   nodeSelector: {}
   tolerations: []
   # Further arguments of scalws-controller.
@@ -57,6 +59,8 @@ fleet:
     externalTrafficPolicy: Local
     annotations: {}
     ports: {http: 80, https: 443}
+  # IP addresses or DNS names for the status of Ingresses, instead of those of the Service.
+  addresses: []
   # How long a proxy that ends goes on to take connections, until load balancers have noticed, and then to finish what is open.
   drain: {delaySeconds: 10, timeoutSeconds: 30}
   # Memory that holds configuration and keys. It counts as memory of the pod: about 1 KiB for each route, kept twice while it is written anew.

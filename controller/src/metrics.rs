@@ -19,6 +19,7 @@ use table::Series;
 pub use table::{Row, Table};
 
 use crate::hub::Hub;
+use crate::report::write_back::StatusMetrics;
 use crate::watch::cluster::{WatchMetrics, WatchStates};
 
 const ENROLMENTS: &str = "Enrolments of agents: `enrolled`; with join tokens `refused`; with tokens of pods the reason: \
@@ -69,6 +70,7 @@ pub struct Metrics {
     certificate_ends: Gauge,
     state_failures: Counter,
     traces: Series<Counter, 1>,
+    statuses: StatusMetrics,
     watches: WatchMetrics,
     watch_states: Arc<WatchStates>,
     process: Process,
@@ -121,6 +123,7 @@ impl Default for Metrics {
                  traces were waiting)",
                 Counter::default,
             ),
+            statuses: StatusMetrics::new(&mut table),
             watches: WatchMetrics::new(&mut table),
             watch_states: Arc::default(),
             process: Process::new(&mut table),
@@ -180,6 +183,11 @@ impl Metrics {
     /// Notes whether this controller leads.
     pub fn leading(&self, leads: bool) {
         self.leader.set(i64::from(leads));
+    }
+
+    /// Those of the writer of statuses.
+    pub(crate) fn statuses(&self) -> &StatusMetrics {
+        &self.statuses
     }
 
     /// How it stands with the watches of an API server; a folder has none.

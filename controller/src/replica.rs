@@ -28,7 +28,7 @@ use crate::identity::pod_redeemer::PodRedeemer;
 use crate::identity::presence::Presence;
 use crate::identity::{Membership, pod_watch, running};
 use crate::leadership::{self, Lead};
-use crate::report::fleet_status;
+use crate::report::write_back::Writer;
 use crate::service::Service;
 
 /// How long giving the Lease back may take when we are asked to stop.
@@ -106,14 +106,21 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         lease_duration,
         Arc::clone(&step_down),
     );
+    let instance = settings.identity.as_str().into();
     let elector = Elector::new(settings);
     let term = Arc::new(Term::none());
     // Connections of its own, and nothing waits for it.
     let statuses = match args.source {
         SourceKind::Cluster => {
-            let (hub, client) = (Arc::clone(&service.hub), args.api_server.client().await?);
-            let statuses = fleet_status::run(hub, role.subscribe(), Arc::clone(&term), client);
-            Some(AbortOnDropHandle::new(tokio::spawn(statuses)))
+            let writer = Writer {
+                hub: Arc::clone(&service.hub),
+                term: Arc::clone(&term),
+                connections: args.api_server.connections().await?,
+                instance,
+                namespaces: args.cluster.settings().namespaces,
+                rate: args.cluster.status_rate,
+            };
+            Some(AbortOnDropHandle::new(tokio::spawn(writer.run(role.subscribe()))))
         }
         SourceKind::Directory => None,
     };

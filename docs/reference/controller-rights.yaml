@@ -1,4 +1,4 @@
-# The rights of a controller with `--source cluster`, and no others: it reads what it translates, writes the status of ProxyFleets, and
+# The rights of a controller with `--source cluster`, and no others: it reads what it translates, writes statuses and Events, and
 # one Lease says who leads.
 # `kubectl apply -f` it as it is; e2e/tests/in_cluster.rs runs a controller with nothing else.
 apiVersion: v1
@@ -13,7 +13,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: scalws-controller}
 rules:
-- apiGroups: [""]
+- apiGroups: [""] # what routes lead to and where fleets are reached, certificates, authorities of backends, labels of namespaces
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
 - apiGroups: [""] # --enrolment pod-token: whether an agent's pod is there, and goes on to be; no more than its metadata is watched
@@ -25,21 +25,30 @@ rules:
 - apiGroups: [authentication.k8s.io] # --enrolment pod-token: whose token an agent presents
   resources: [tokenreviews]
   verbs: [create]
-- apiGroups: [discovery.k8s.io]
+- apiGroups: [discovery.k8s.io] # the addresses that requests go to
   resources: [endpointslices]
   verbs: [list, watch]
 - apiGroups: [networking.k8s.io] # not with --ingress=false
   resources: [ingresses, ingressclasses]
   verbs: [list, watch]
-- apiGroups: [scalws.io]
+- apiGroups: [scalws.io] # which fleets there are
   resources: [proxyfleets]
-  verbs: [get, list, watch]
-- apiGroups: [scalws.io]
+  verbs: [list, watch]
+- apiGroups: [scalws.io] # what the proxies of a fleet run
   resources: [proxyfleets/status]
   verbs: [patch]
 - apiGroups: [gateway.networking.k8s.io] # not with --gateway-api=false
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
+- apiGroups: [networking.k8s.io] # the addresses of Ingresses of our classes. Their spec and metadata cannot be written with this
+  resources: [ingresses/status]
+  verbs: [patch]
+- apiGroups: [gateway.networking.k8s.io] # conditions of Gateways of our classes, and our entries among the parents of routes
+  resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
+  verbs: [patch]
+- apiGroups: [events.k8s.io] # Events for the owners of objects. A new leader lists ours once, so that it repeats none
+  resources: [events]
+  verbs: [create, list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -52,7 +61,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: scalws-controller, namespace: scalws}
 rules:
-- apiGroups: [coordination.k8s.io]
+- apiGroups: [coordination.k8s.io] # who leads
   resources: [leases]
   resourceNames: [scalws-controller]
   verbs: [get, update]

@@ -28,8 +28,8 @@ pub(crate) struct Options {
 
 /// The test binaries of e2e whose names begin with this, ...
 const PREFIX: &str = "survive_";
-/// ... and those at a real API server that have a longer form: several controllers, and lost events.
-const AT_AN_API_SERVER: [&str; 2] = ["failover", "lost_events"];
+/// ... and those at a real API server that have a longer form: several controllers, lost events, and a storm of statuses.
+const AT_AN_API_SERVER: [&str; 3] = ["failover", "lost_events", "status_writes"];
 /// The one that mixes all.
 const SOAK: &str = "survive_soak";
 
@@ -39,9 +39,8 @@ fn suites() -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        if let Some(name) =
-            name.strip_suffix(".rs").filter(|name| name.starts_with(PREFIX) || AT_AN_API_SERVER.contains(name))
-        {
+        let name = name.trim_end_matches(".rs");
+        if name.starts_with(PREFIX) || AT_AN_API_SERVER.contains(&name) {
             names.push(name.to_owned());
         }
     }

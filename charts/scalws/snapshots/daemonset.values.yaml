@@ -1,5 +1,6 @@
 # A proxy on every node, reached at the nodes' ports, without policies.
 fleet:
+  addresses: [192.0.2.1, edge.example.com]
   kind: DaemonSet
   service: {type: NodePort, externalTrafficPolicy: Cluster}
   ingressClass: {name: edge, default: true}

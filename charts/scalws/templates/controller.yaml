@@ -45,6 +45,7 @@ spec:
         - --lease-duration={{ .Values.controller.lease.duration }}
         - --renew-deadline={{ .Values.controller.lease.renewDeadline }}
         - --retry-period={{ .Values.controller.lease.retryPeriod }}
+        - --status-rate={{ .Values.controller.statusRate }}
         - --advertise=$(POD_IP)
         - --state=/var/lib/scalws
         - --socket=/run/scalws/controller.sock

@@ -9,6 +9,10 @@ metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   workload: {kind: {{ .Values.fleet.kind }}, name: {{ $name }}}
+  serviceName: {{ $name }}
+  {{- with .Values.fleet.addresses }}
+  addresses: {{ toJson . }}
+  {{- end }}
   listeners:
   - {name: http, port: {{ .Values.fleet.ports.http }}, protocol: HTTP}
   - {name: https, port: {{ .Values.fleet.ports.https }}, protocol: HTTPS}

@@ -4,6 +4,7 @@
 
 mod fleets;
 pub mod sessions;
+mod stored;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -171,7 +172,7 @@ impl Hub {
     }
 
     /// Changes the report and tells who waits.
-    fn tell<T>(&self, change: impl FnOnce(&mut Report) -> T) -> T {
+    pub(crate) fn tell<T>(&self, change: impl FnOnce(&mut Report) -> T) -> T {
         let mut report = self.report();
         let value = change(&mut report);
         let revision = report.revision();
@@ -293,6 +294,7 @@ impl Hub {
                 fleet = %name, resources = keys.join(" "), "these stopped a proxy; they answer 503 until their objects change"
             );
             note(report, name, self.step(&fleet, change, |_| ()), BTreeSet::new());
+            report.touch_users(name, &keys);
             if let Some(fleet) = report.fleet_mut(name) {
                 fleet.stopped.extend(keys.into_iter().map(|key| (key, agent.to_owned())));
             }

@@ -275,9 +275,10 @@ impl Worker {
     /// Takes in what the source tells that was asked at this moment, as one step.
     fn take(&mut self, batches: impl IntoIterator<Item = Batch>, asked: Instant) {
         let now = self.now_ms();
-        let mut passed = Vec::new();
+        let (mut passed, mut versions) = (Vec::new(), Vec::new());
         let mut oldest = Seen::at(asked);
-        for Batch { part, observed, listed, findings, seen } in batches {
+        for Batch { part, observed, listed, findings, stored, seen } in batches {
+            versions.extend(stored);
             let before = passed.len();
             passed.extend(self.gates.observed(part, observed));
             passed.extend(listed.map(|listing| self.gates.listed(now, part, listing)).unwrap_or_default());
@@ -289,6 +290,7 @@ impl Worker {
             }
         }
         self.publish(passed, oldest);
+        self.hub.set_stored(&versions, self.translator.world());
     }
 
     /// Publishes what passed the gate; the first time also when that is nothing.
@@ -312,11 +314,12 @@ impl Worker {
         for delta in outcome.deltas {
             self.hub.publish_timed(delta, passage.as_mut());
         }
-        let kinds = outcome.applied.iter().filter_map(subject);
-        if !self.declared || kinds.into_iter().any(|object| Declared::depends_on(object.kind())) {
+        let changed: Vec<_> = outcome.applied.iter().filter_map(subject).collect();
+        if !self.declared || changed.iter().any(|object| Declared::depends_on(object.kind())) {
             self.declared = true;
             self.hub.declare(Declared::of(self.translator.world()));
         }
+        self.hub.settle(changed, self.translator.world());
     }
 
     fn outcome(&self) -> Scan {

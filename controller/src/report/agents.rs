@@ -283,6 +283,9 @@ impl Report {
                 let old = std::mem::replace(&mut agent.not_live, new);
                 if old != agent.not_live {
                     agent.mended_us = now_us;
+                    let news = agent.not_live.iter().filter(|(resource, entry)| old.get(*resource) != Some(entry));
+                    let resources: Vec<_> = news.map(|(resource, _)| resource.clone()).collect();
+                    self.touch_users(name, &resources);
                     self.log_not_live(name, agent_name, &old);
                 }
                 self.log_landed(name, now_us);

@@ -157,7 +157,11 @@ impl Report {
             conditions: conditions.collect(),
             events: self.events(object),
             listeners: BTreeMap::new(),
-            addresses: Vec::new(),
+            addresses: self
+                .addresses_of(object)
+                .filter(|_| self.served(object) != Served::Refused)
+                .unwrap_or_default()
+                .to_vec(),
             served: Some(self.served(object)),
             liveness: self.liveness(object, desired, now_us),
         }

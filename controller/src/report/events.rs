@@ -2,10 +2,16 @@
 
 use journal::admin::codes;
 use status::{Event, EventType};
-use translate::{ObjectId, Served, Severity};
+use translate::{FleetName, ObjectId, Served, Severity};
 
 use super::Report;
 
+/// Every proxy serves a generation. Only written: the status API has the figures of the moment.
+pub(super) const LIVE: &str = "Live";
+/// Some do, and the others are late. Only written too.
+pub(super) const PARTLY_LIVE: &str = "PartlyLive";
+/// The Service of a ProxyFleet has no address to give to Ingresses.
+const NO_ADDRESS: &str = "NoAddress";
 /// A proxy cannot serve a resource of the object.
 const NOT_LIVE: &str = "NotLive";
 /// A resource of the object killed a proxy.
@@ -40,6 +46,13 @@ impl Report {
             let message =
                 format!("a fault of the controller: it cannot translate this version, so {stays}; please report it");
             events.push(Event { kind: EventType::Warning, reason: reason.to_owned(), message });
+        }
+        if object.kind() == "ProxyFleet"
+            && let Some(Err(why)) =
+                self.subjects.addresses.get(&FleetName::new(&object.key().namespace, &object.key().name))
+        {
+            let message = format!("spec.serviceName: {why}");
+            events.push(Event { kind: EventType::Normal, reason: NO_ADDRESS.to_owned(), message });
         }
         events.extend(self.file_events(object));
         events.extend(self.not_live(object));
@@ -100,5 +113,22 @@ impl Report {
             }
         }
         events
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::watch::cluster::UNREADABLE;
+
+    #[test]
+    fn the_reference_explains_every_reason_and_no_other() {
+        let (_, table) = include_str!("../../../docs/reference/events.md").split_once("## Reasons").unwrap();
+        let explained = table.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+        let own = [LIVE, PARTLY_LIVE, NO_ADDRESS, NOT_LIVE, CONDEMNED, FAULT, UNREADABLE];
+        let reasons: BTreeSet<_> = translate::reasons::ALL.iter().copied().chain(own).collect();
+        assert_eq!(explained.collect::<BTreeSet<_>>(), reasons);
     }
 }

@@ -123,7 +123,7 @@ impl Report {
     }
 
     /// Whether all of the newest version of an object is in the configuration.
-    fn is_whole(&self, object: &ObjectId) -> bool {
+    pub(super) fn is_whole(&self, object: &ObjectId) -> bool {
         self.served(object) == Served::Full && !self.faults.contains(object) && !self.files_about.contains_key(object)
     }
 

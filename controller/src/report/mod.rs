@@ -5,7 +5,6 @@
 mod agents;
 mod document;
 mod events;
-pub(crate) mod fleet_status;
 mod health;
 mod liveness;
 mod marks;
@@ -13,6 +12,8 @@ mod objects;
 mod proxy_fleets;
 mod roster;
 mod stream;
+mod subjects;
+pub(crate) mod write_back;
 pub mod writer;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -109,6 +110,8 @@ pub struct Report {
     reviewed_us: u64,
     /// Whether proxies of each namespace are told whom to trust.
     trust: Told,
+    /// What is needed to write statuses.
+    subjects: subjects::Subjects,
     held: Option<String>,
     /// The stream that ended last did so because its agent did not answer.
     lost_in_silence: bool,
@@ -208,6 +211,7 @@ impl Report {
         for change in changes {
             let Some(id) = crate::pipeline::subject(change) else { continue };
             self.faults.remove(&id);
+            self.subjects.changes(&id);
             if !self.objects_by_kind.contains_key(id.kind()) {
                 self.objects_by_kind.insert(id.kind().to_owned(), 0);
             }
@@ -243,6 +247,7 @@ impl Report {
                 Some(draft) => self.drafts.insert(reference.clone(), Arc::clone(draft)),
                 None => self.drafts.remove(reference),
             };
+            self.subjects.touch(reference);
             self.relink(reference, old.as_deref(), draft.as_deref());
             if draft.as_deref().is_some_and(objects::has_warning) {
                 self.warned.insert(reference.clone());

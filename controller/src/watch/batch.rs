@@ -1,10 +1,13 @@
 //! What a source of objects tells the store, whatever the source is.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use translate::Change;
 use translate::manifest::FileFinding;
+use translate::{Change, ObjectId};
+
+use super::cluster::Stored;
 
 /// What a source tells the store.
 #[derive(Debug, Default)]
@@ -17,6 +20,8 @@ pub struct Batch {
     pub listed: Option<Listing>,
     /// Files or objects whose findings changed; no findings means that it is fine or gone.
     pub findings: Vec<(PathBuf, Vec<FileFinding>)>,
+    /// What an API server has now of objects that are told their status; none for those that are gone.
+    pub stored: Vec<(ObjectId, Option<Arc<Stored>>)>,
     /// When it came, if that was before the source was asked.
     pub seen: Option<Seen>,
 }

@@ -1,5 +1,6 @@
 //! A real Kubernetes of a test's own, in namespaces that nothing else is in; `cargo xtask cluster build` builds its programs.
 
+pub mod audit;
 mod connection;
 mod control_plane;
 mod here;

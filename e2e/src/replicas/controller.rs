@@ -143,6 +143,11 @@ impl Replica {
         Ok(())
     }
 
+    /// Its further arguments from the next start on.
+    pub fn set_more(&mut self, more: Vec<String>) {
+        self.common.more = more;
+    }
+
     fn pid(&self) -> Result<Pid> {
         Pid::from_raw(i32::try_from(self.process()?)?).context("no process")
     }

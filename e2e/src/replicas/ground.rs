@@ -44,7 +44,20 @@ impl Ground {
     /// # Errors
     /// When a part does not come up.
     pub fn start(what: &str, agents: usize, times: [&str; 3]) -> Result<Option<Ground>> {
-        let Some(plane) = ControlPlane::start(what, &cluster::Settings::default())? else { return Ok(None) };
+        Ground::start_with(what, agents, times, &cluster::Settings::default())
+    }
+
+    /// The same, on a control plane with these settings.
+    ///
+    /// # Errors
+    /// As [`Ground::start`].
+    pub fn start_with(
+        what: &str,
+        agents: usize,
+        times: [&str; 3],
+        settings: &cluster::Settings,
+    ) -> Result<Option<Ground>> {
+        let Some(plane) = ControlPlane::start(what, settings)? else { return Ok(None) };
         plane.enter()?;
         // After the move, so that its threads are there too.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;

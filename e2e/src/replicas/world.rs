@@ -208,8 +208,11 @@ impl World {
         self.send(Method::PATCH, path, "application/merge-patch+json", patch).await
     }
 
-    /// Sends it until the API server says yes or no.
-    async fn send(&self, method: Method, path: &str, kind: &str, body: &Value) -> Result<()> {
+    /// Sends a request, whose content type is `kind`, until the API server says yes or no.
+    ///
+    /// # Errors
+    /// When it says no, or nothing for a minute.
+    pub async fn send(&self, method: Method, path: &str, kind: &str, body: &Value) -> Result<()> {
         let end = Instant::now() + WRITE;
         loop {
             let request = Request::builder().method(&method).uri(path).header(http::header::CONTENT_TYPE, kind);
@@ -218,6 +221,7 @@ impl World {
                 Ok(Ok(_)) => return Ok(()),
                 // It is there: a request before was done, and its answer was lost.
                 Ok(Err(kube::Error::Api(status))) if status.code == 409 && method == Method::POST => return Ok(()),
+                Ok(Err(kube::Error::Api(status))) if status.code == 404 && method == Method::DELETE => return Ok(()),
                 Ok(Err(kube::Error::Api(status))) if (400..500).contains(&status.code) && status.code != 429 => {
                     bail!("{method} {path}: {status:?}")
                 }

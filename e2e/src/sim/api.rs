@@ -103,7 +103,7 @@ impl Api {
 
 fn item(stored: &Stored) -> Item {
     let Trace { key, uid, version } = trace(&stored.object, stored.uid, stored.version);
-    Item { key, uid, version, written: None, object: Ok(Arc::clone(&stored.object)) }
+    Item { key, uid, version, written: None, stored: None, object: Ok(Arc::clone(&stored.object)) }
 }
 
 fn trace(object: &Object, uid: u64, version: u64) -> Trace {

@@ -54,7 +54,7 @@ impl Pipeline {
                     passed.extend(self.gates.listed(own_ms, part, Listing { changes, objects, missing }));
                 }
                 Out::Findings(findings) => panic!("every object of the simulation can be read: {findings:?}"),
-                Out::Agreed(_) => {}
+                Out::Stored(_) | Out::Agreed(_) => {}
             }
         }
         self.publish(passed)

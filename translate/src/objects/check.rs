@@ -214,7 +214,11 @@ pub(super) fn proxy_fleet(object: &ProxyFleet) -> Result<(), Fault> {
     }
     for (at, address) in object.spec.addresses.iter().enumerate() {
         if address.parse::<std::net::IpAddr>().is_err() && !is_subdomain(address) {
-            return fault(format!("spec.addresses[{at}]"), address, "must be an IP address or a DNS name in lower case");
+            return fault(
+                format!("spec.addresses[{at}]"),
+                address,
+                "must be an IP address or a DNS name in lower case",
+            );
         }
     }
     Ok(())

@@ -29,8 +29,8 @@ pub use proxy_fleet::{
 };
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub use service::{
-    AddressType, Endpoint, EndpointConditions, EndpointPort, EndpointSlice, IntOrString, Service, ServicePort,
-    ServiceSpec, ServiceStatus, LoadBalancerIngress, LoadBalancerStatus, TargetRef,
+    AddressType, Endpoint, EndpointConditions, EndpointPort, EndpointSlice, IntOrString, LoadBalancerIngress,
+    LoadBalancerStatus, Service, ServicePort, ServiceSpec, ServiceStatus, TargetRef,
 };
 
 /// One object of the cluster.

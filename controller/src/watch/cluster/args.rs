@@ -1,12 +1,14 @@
 //! The arguments about an API server as the source.
 
+use std::num::NonZeroU16;
+
 use clap::ArgAction;
 
 use super::kinds::Family;
 use super::selector::Selector;
 use super::{KINDS, Kind, KindWatchSettings};
 
-/// What of the cluster is read.
+/// What of the cluster is read, and how fast it is written to.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "With --source cluster")]
 pub struct ClusterArgs {
@@ -25,6 +27,9 @@ pub struct ClusterArgs {
     /// Whether the kinds of the Gateway API are read.
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
     pub gateway_api: bool,
+    /// How many statuses and Events the leader writes in a second, at most. The status of ProxyFleets has a limit of its own.
+    #[arg(long, value_name = "N", default_value = "50")]
+    pub status_rate: NonZeroU16,
 }
 
 /// The name of a namespace: a label of DNS (RFC 1123).

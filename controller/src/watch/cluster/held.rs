@@ -6,6 +6,7 @@ use std::sync::Arc;
 use config::ObjectRef;
 use translate::{Change, NamespacedName, Object};
 
+use super::stored::Stored;
 use super::version::{Uid, Version};
 
 /// A state of an object, as an API server tells it.
@@ -21,6 +22,8 @@ pub struct Item {
     pub written: Option<u32>,
     /// The object; or why it is none that can be read.
     pub object: Result<Arc<Object>, String>,
+    /// What is needed to write its status, of kinds that are told one.
+    pub stored: Option<Arc<Stored>>,
 }
 
 /// The end of an object, or its state without its contents.
@@ -43,6 +46,7 @@ struct Held {
     object: Option<Arc<Object>>,
     /// Why the present state cannot be read.
     fault: Option<Box<str>>,
+    stored: Option<Arc<Stored>>,
 }
 
 /// The objects of one kind, or of one kind in one namespace.
@@ -60,6 +64,7 @@ pub struct Store {
     /// When the oldest of them was written.
     written: Option<u32>,
     findings: BTreeMap<NamespacedName, Option<String>>,
+    stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
 }
 
 impl Store {
@@ -74,6 +79,7 @@ impl Store {
             changes: Vec::new(),
             written: None,
             findings: BTreeMap::new(),
+            stored: Vec::new(),
         }
     }
 
@@ -115,6 +121,11 @@ impl Store {
     /// Objects that cannot be read, with the reason, and those of which that is no longer so, since the last call.
     pub fn take_findings(&mut self) -> Vec<(NamespacedName, Option<String>)> {
         std::mem::take(&mut self.findings).into_iter().collect()
+    }
+
+    /// New versions and ends of objects that are told their status, since the last call.
+    pub fn take_stored(&mut self) -> Vec<(NamespacedName, Option<Arc<Stored>>)> {
+        std::mem::take(&mut self.stored)
     }
 
     /// An event: an object is so now. What is older than what is known changes nothing.
@@ -205,7 +216,7 @@ impl Store {
 
     /// The state that an item makes of what is held.
     fn next(&self, item: Item) -> (NamespacedName, Held) {
-        let Item { key, uid, version, written, object } = item;
+        let Item { key, uid, version, written, object, mut stored } = item;
         let old = self.held.get(&key);
         let (object, fault) = match object {
             // One copy for all that hold it.
@@ -219,11 +230,17 @@ impl Store {
                 (last, Some(why.into_boxed_str()))
             }
         };
-        (key, Held { uid, version, written, object, fault })
+        if let Some(stored) = stored.as_mut().filter(|_| fault.is_none()) {
+            Arc::make_mut(stored).object.clone_from(&object);
+        }
+        (key, Held { uid, version, written, object, fault, stored })
     }
 
     /// What the world has to be told, and what people have to.
     fn differ(&mut self, key: &NamespacedName, old: Option<&Held>, new: Option<&Held>) -> Option<Change> {
+        if old.iter().chain(&new).any(|held| held.stored.is_some()) {
+            self.stored.push((key.clone(), new.and_then(|held| held.stored.clone())));
+        }
         let (was, is) = (old.and_then(|held| held.fault.as_ref()), new.and_then(|held| held.fault.as_ref()));
         if was != is {
             self.findings.insert(key.clone(), is.map(|why| why.to_string()));

@@ -14,6 +14,7 @@ use translate::{NamespacedName, Object};
 
 use super::failure::{Class, Failure};
 use super::held::{Item, Trace};
+use super::stored::Stored;
 use super::talk::Event;
 use super::version::{Uid, Version};
 
@@ -183,7 +184,8 @@ fn item(form: &Form, json: &str) -> Result<Item, Failure> {
     let written = times.max().and_then(|time| u32::try_from(time.as_second()).ok());
     let Trace { key, uid, version } = trace(metadata)?;
     let object = object(form, json)?;
-    Ok(Item { key, uid, version, written, object })
+    let stored = Stored::is_kept_of(form.kind).then(|| Stored::read(&form.api_version, json)).flatten().map(Arc::new);
+    Ok(Item { key, uid, version, written, object, stored })
 }
 
 /// The object; or why what the server holds cannot be read.

@@ -9,8 +9,8 @@ use std::time::Instant;
 use rustix::event::{EventfdFlags, eventfd};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use translate::NamespacedName;
 use translate::manifest::FileFinding;
+use translate::{NamespacedName, ObjectId};
 
 use super::follow::{Follower, News};
 use super::held::reference;
@@ -28,7 +28,7 @@ const NEWS: usize = 64;
 /// may stay, whoever is none any more loses its stream within 10 s, also when that was told on a dead connection.
 const BRIEF_S: u32 = 5;
 /// The reason of findings about objects that cannot be read.
-const UNREADABLE: &str = "ObjectUnreadable";
+pub const UNREADABLE: &str = "ObjectUnreadable";
 
 /// What of a cluster is followed, and how.
 #[derive(Clone, Debug)]
@@ -175,6 +175,10 @@ impl Cluster {
             Out::Findings(findings) => {
                 let findings = findings.into_iter().map(|(key, why)| finding(part, &key, why)).collect();
                 Some(Batch { part, findings, ..Batch::default() })
+            }
+            Out::Stored(stored) => {
+                let stored = stored.into_iter().map(|(key, stored)| (ObjectId::new(part, key), stored)).collect();
+                Some(Batch { part, stored, ..Batch::default() })
             }
             Out::Agreed(ticket) => {
                 followed.agreed = ticket;

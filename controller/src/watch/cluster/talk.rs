@@ -1,10 +1,12 @@
 //! What a watch of a kind wants, hears and gives, and the times it keeps.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use translate::{Change, NamespacedName};
 
 use super::held::{Item, Trace};
+use super::stored::Stored;
 use super::version::Version;
 
 /// The times of a watch, in milliseconds unless said otherwise. Each is spread, so that kinds and replicas do not come at once.
@@ -97,6 +99,8 @@ pub enum Out {
     },
     /// Objects that cannot be read, and why; without a reason it is over.
     Findings(Vec<(NamespacedName, Option<String>)>),
+    /// New versions and ends of objects that are told their status, also where nothing else of them changed.
+    Stored(Vec<(NamespacedName, Option<Arc<Stored>>)>),
     /// Everything that the API server had when this was asked for has come out before.
     Agreed(u64),
 }

@@ -353,6 +353,10 @@ impl KindWatch {
         if !findings.is_empty() {
             self.outs.push(Out::Findings(findings));
         }
+        let stored = self.store.take_stored();
+        if !stored.is_empty() {
+            self.outs.push(Out::Stored(stored));
+        }
     }
 
     /// A watch ended properly.

@@ -53,6 +53,7 @@ fn item(name: u8, state: &State) -> Item {
     let object = if state.readable { Ok(object(name, state)) } else { Err("unreadable".to_owned()) };
     Item {
         written: None,
+        stored: None,
         key: key(name),
         uid: Uid::from(&*state.uid.to_string()),
         version: Version::Number(state.version),
@@ -151,6 +152,7 @@ impl World {
                     }
                     continue;
                 }
+                Out::Stored(_) => Vec::new(),
                 Out::Agreed(ticket) => {
                     assert!(ticket > self.agreed, "a ticket is answered once");
                     self.agreed = ticket;

@@ -1,0 +1,178 @@
+//! From the status that is there to the merge patch (RFC 7386) that makes it true; none when it is. Pure.
+//!
+//! A merge patch replaces a list as a whole, so entries of others are written back as they are. The precondition of the write makes
+//! that safe.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use gateway_types::{GATEWAY_CONTROLLER, GROUP, ParentReference};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use translate::objects::{GatewayObject, ProxyFleetStatus};
+use translate::{Condition, NamespacedName};
+
+/// The condition of a ProxyFleet that is ours also when we have nothing to say in it: it goes with `--trust-configmap`.
+const OPTIONAL: &str = "TrustPublished";
+
+/// What an Ingress is to us.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Claim<'a> {
+    /// It is served, by a fleet with these addresses.
+    Served(&'a [String]),
+    /// It is refused, and a fleet with these addresses answers for it with 503.
+    Refused(&'a [String]),
+    /// It is of our class, and no ProxyFleet says where it is reached. Proxies go on with what they have.
+    Unknown,
+    /// It is of no class of ours.
+    Foreign,
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// For an Ingress. `are_ours`: the addresses that are there were written by us.
+pub(super) fn ingress(there: &Value, are_ours: bool, claim: Claim<'_>) -> Option<Value> {
+    let wanted = match claim {
+        Claim::Served(addresses) if are_ours || !addresses.is_empty() => addresses,
+        Claim::Refused(addresses) if are_ours => addresses,
+        Claim::Foreign if are_ours => &[],
+        _ => return None,
+    };
+    let points = list(&there["loadBalancer"]["ingress"]).iter();
+    let present: BTreeSet<_> = points.flat_map(|at| [&at["ip"], &at["hostname"]]).filter_map(Value::as_str).collect();
+    if present == wanted.iter().map(String::as_str).collect() {
+        return None;
+    }
+    let point = |address: &String| match address.parse::<IpAddr>() {
+        Ok(_) => json!({ "ip": address }),
+        Err(_) => json!({ "hostname": address }),
+    };
+    let points = (!wanted.is_empty()).then(|| wanted.iter().map(point).collect::<Vec<_>>());
+    Some(json!({ "loadBalancer": { "ingress": points } }))
+}
+
+/// The conditions that are there, with ours in their places. One keeps its time while its status stays.
+fn merged(there: &Value, ours: impl IntoIterator<Item = Value>, now: &str) -> Vec<Value> {
+    let mut all = list(there).to_vec();
+    for mut new in ours {
+        let old = all.iter_mut().find(|old| old["type"] == new["type"]);
+        let same = old.as_deref().filter(|old| old["status"] == new["status"]);
+        new["lastTransitionTime"] = same.and_then(|old| old["lastTransitionTime"].as_str()).unwrap_or(now).into();
+        match old {
+            Some(old) => *old = new,
+            None => all.push(new),
+        }
+    }
+    all
+}
+
+/// For a ProxyFleet. `now` is as in RFC 3339, here and below.
+pub(super) fn proxy_fleet(there: &Value, wanted: &ProxyFleetStatus, now: &str) -> Option<Value> {
+    let mut patch = serde_json::to_value(wanted).ok()?;
+    let mut conditions = merged(&there["conditions"], list(&patch["conditions"]).to_vec(), now);
+    if wanted.conditions.iter().all(|condition| condition.kind != OPTIONAL) {
+        conditions.retain(|condition| condition["type"] != OPTIONAL);
+    }
+    patch["conditions"] = conditions.into();
+    // Not as JSON: an API server gives 0.0 back as 0.
+    let [new, old] = [&patch, there].map(|status| ProxyFleetStatus::deserialize(status).ok());
+    (new != old).then_some(patch)
+}
+
+fn condition(object: &GatewayObject, condition: &Condition) -> Value {
+    json!({
+        "type": condition.kind, "status": if condition.status { "True" } else { "False" }, "reason": condition.reason,
+        "message": condition.message, "observedGeneration": object.metadata.generation,
+    })
+}
+
+/// For a Gateway or a route. `gateways` are those of our classes.
+pub(super) fn gateway_api(
+    there: &Value,
+    object: &GatewayObject,
+    conditions: &[Condition],
+    gateways: &BTreeSet<NamespacedName>,
+    now: &str,
+) -> Option<Value> {
+    let about = |parent: Option<String>| {
+        conditions.iter().filter(move |one| one.parent == parent).map(|one| condition(object, one))
+    };
+    let Some(parents) = object.parents() else {
+        let new = gateways.contains(&object.metadata.key).then(|| merged(&there["conditions"], about(None), now))?;
+        return (new != list(&there["conditions"])).then(|| json!({ "conditions": new }));
+    };
+    let is_ours = |entry: &Value| entry["controllerName"] == GATEWAY_CONTROLLER;
+    let (old, others): (Vec<_>, Vec<_>) = list(&there["parents"]).iter().cloned().partition(is_ours);
+    let entries = parents.iter().filter_map(|parent| {
+        let reference = reference_to_ours(object, parent, gateways)?;
+        let before = old.iter().find(|entry| entry["parentRef"] == reference).unwrap_or(&Value::Null);
+        let conditions = merged(&before["conditions"], about(Some(object.parent_name(parent))), now);
+        Some(json!({ "parentRef": reference, "controllerName": GATEWAY_CONTROLLER, "conditions": conditions }))
+    });
+    let new: Vec<_> = entries.collect();
+    // Their order is nothing to fight about with another controller.
+    let is_same = new.len() == old.len() && new.iter().all(|entry| old.contains(entry));
+    (!is_same).then(|| json!({ "parents": ([others, new].concat()) }))
+}
+
+/// A `parentRef` with the defaults that an API server would add; none unless it names one of these Gateways.
+fn reference_to_ours(
+    route: &GatewayObject,
+    parent: &ParentReference,
+    gateways: &BTreeSet<NamespacedName>,
+) -> Option<Value> {
+    let (group, kind) = (parent.group.as_deref().unwrap_or(GROUP), parent.kind.as_deref().unwrap_or("Gateway"));
+    let name = NamespacedName::new(parent.namespace.as_deref().unwrap_or(route.metadata.namespace()), &parent.name);
+    if (group, kind) != (GROUP, "Gateway") || !gateways.contains(&name) {
+        return None;
+    }
+    let mut reference = json!({
+        "group": group, "kind": kind, "namespace": parent.namespace, "name": parent.name,
+        "sectionName": parent.section_name, "port": parent.port,
+    });
+    reference.as_object_mut()?.retain(|_, value| !value.is_null());
+    Some(reference)
+}
+
+#[cfg(test)]
+mod tests {
+    use translate::objects::FleetCondition;
+
+    use super::*;
+
+    #[test]
+    fn addresses_of_another_are_replaced_only_by_those_of_a_fleet_that_serves() {
+        let there = json!({ "loadBalancer": { "ingress": [{ "hostname": "old.example" }, { "ip": "192.0.2.1" }] } });
+        let (same, new) = (["192.0.2.1", "old.example"].map(String::from), ["192.0.2.2".to_owned()]);
+        let (set, cleared) = (Some(json!([{ "ip": "192.0.2.2" }])), Some(Value::Null));
+        for (claim, over_ours, over_others) in [
+            (Claim::Served(&same), &None, &None),
+            (Claim::Served(&new), &set, &set),
+            (Claim::Served(&[]), &cleared, &None),
+            (Claim::Refused(&same), &None, &None),
+            (Claim::Refused(&new), &set, &None),
+            (Claim::Unknown, &None, &None),
+            (Claim::Foreign, &cleared, &None),
+        ] {
+            let over = |ours| ingress(&there, ours, claim).map(|patch| patch["loadBalancer"]["ingress"].clone());
+            assert_eq!((&over(true), &over(false)), (over_ours, over_others), "{claim:?}");
+        }
+    }
+
+    #[test]
+    fn a_condition_keeps_its_time_while_its_status_stays_and_those_of_others_stay() {
+        let old = |kind, status| json!({ "type": kind, "status": status, "reason": "", "lastTransitionTime": "then" });
+        let there = [old("Accepted", "True"), old("Audited", "True"), old("Live", "False"), old(OPTIONAL, "False")];
+        let new = |kind: &str| FleetCondition { kind: kind.into(), status: "True".into(), ..FleetCondition::default() };
+        let conditions = ["Accepted", "Live", "Consented"].map(new).to_vec();
+        let wanted = ProxyFleetStatus { conditions, ..ProxyFleetStatus::default() };
+        let mut patch = proxy_fleet(&json!({ "conditions": there }), &wanted, "now").unwrap();
+        let times = list(&patch["conditions"]).iter().map(|one| [&one["type"], &one["lastTransitionTime"]]);
+        let expected = [["Accepted", "then"], ["Audited", "then"], ["Live", "now"], ["Consented", "now"]];
+        assert_eq!(times.collect::<Vec<_>>(), expected);
+        patch["lagSeconds"] = 0.into();
+        assert_eq!(proxy_fleet(&patch, &wanted, "later"), None, "nothing changed");
+    }
+}

@@ -1,0 +1,311 @@
+//! Whose turn it is to be written. It holds names and never contents, so what is written is always the newest. Pure.
+//!
+//! Namespaces take turns, and within one it is first come, first served. Times are microseconds of a clock that never goes back.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Bound;
+
+use translate::ObjectId;
+
+/// One second.
+pub(super) const SECOND: u64 = 1_000_000;
+/// The shortest and the longest time between two looks at something that waits for proxies.
+const LOOKS_US: (u64, u64) = (SECOND / 4, 30 * SECOND);
+
+/// What is written about an object. Each has its own turn, so that one that fails does not hold up the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Part {
+    Status,
+    Events,
+}
+
+/// What waits.
+pub(super) type Key = (ObjectId, Part);
+
+/// A limit: `burst` at once, then one in `every_us`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rate {
+    pub(super) burst: u64,
+    pub(super) every_us: u64,
+}
+
+/// A token bucket, kept as the time at which it is full again.
+#[derive(Clone, Copy, Debug, Default)]
+struct Bucket {
+    full_at: u64,
+}
+
+impl Bucket {
+    fn token_at(self, rate: Rate) -> u64 {
+        self.full_at.saturating_sub(rate.burst.saturating_sub(1) * rate.every_us)
+    }
+
+    fn take(&mut self, rate: Rate, now: u64) {
+        self.full_at = self.full_at.max(now) + rate.every_us;
+    }
+}
+
+/// How fast a queue is.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pace {
+    /// For all keys together.
+    pub(super) all: Rate,
+    /// For each key: what bounds an object that flaps, and a fight with another writer.
+    pub(super) each: Rate,
+    /// The wait after a failure doubles from one second up to this.
+    pub(super) longest_retry_us: u64,
+}
+
+/// What a look at a key showed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Need<T> {
+    /// The API server has what it should.
+    Nothing,
+    /// Nothing yet, and nobody will tell when that changes.
+    Later,
+    /// This is missing.
+    Write(T),
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum Place {
+    /// Handed out to be looked at.
+    #[default]
+    Out,
+    /// In the line of its namespace, with this ticket.
+    Line(u64),
+    /// To be looked at again then.
+    Timer(u64),
+    /// Being written.
+    Flight,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    place: Place,
+    bucket: Bucket,
+    failures: u32,
+    retry_at: u64,
+    /// Since when it needs a write.
+    stale_since: Option<u64>,
+    /// Since when it is waited for.
+    awaited_since: Option<u64>,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Queue {
+    pace: Pace,
+    bucket: Bucket,
+    paused_until: u64,
+    entries: HashMap<Key, Entry>,
+    /// By namespace and ticket.
+    lines: BTreeMap<(Box<str>, u64), Key>,
+    timers: BTreeSet<(u64, Key)>,
+    last_ticket: u64,
+    /// The namespace that had the last turn.
+    served: Box<str>,
+    depth: usize,
+}
+
+impl Queue {
+    pub(super) fn new(pace: Pace) -> Queue {
+        Queue {
+            pace,
+            bucket: Bucket::default(),
+            paused_until: 0,
+            entries: HashMap::new(),
+            lines: BTreeMap::new(),
+            timers: BTreeSet::new(),
+            last_ticket: 0,
+            served: Box::default(),
+            depth: 0,
+        }
+    }
+
+    /// How many keys need a write.
+    pub(super) fn depth(&self) -> usize {
+        self.depth
+    }
+
+    /// For how long a key has been waited for.
+    pub(super) fn awaited_us(&self, key: &Key, now: u64) -> u64 {
+        self.entries.get(key).and_then(|entry| entry.awaited_since).map_or(0, |since| now - since)
+    }
+
+    /// Its object changed: what is waited for is something new.
+    pub(super) fn touched(&mut self, key: &Key) {
+        if let Some(entry) = self.entries.get_mut(key) {
+            entry.awaited_since = None;
+        }
+    }
+
+    /// Takes in what a look showed.
+    pub(super) fn looked<T>(&mut self, key: &Key, need: &Need<T>, now: u64) {
+        let entry = self.entries.entry(key.clone()).or_default();
+        let (namespace, is_stale) = (&key.0.key().namespace, matches!(need, Need::Write(_)));
+        match entry.place {
+            Place::Flight => return,
+            Place::Line(_) if is_stale => return,
+            Place::Line(ticket) => drop(self.lines.remove(&(namespace.clone(), ticket))),
+            Place::Timer(at) => drop(self.timers.remove(&(at, key.clone()))),
+            Place::Out => {}
+        }
+        self.depth = self.depth + usize::from(is_stale) - usize::from(entry.stale_since.is_some());
+        entry.stale_since = is_stale.then(|| entry.stale_since.unwrap_or(now));
+        let at = match need {
+            Need::Write(_) => entry.bucket.token_at(self.pace.each).max(entry.retry_at),
+            Need::Later => now + ((now - *entry.awaited_since.get_or_insert(now)) / 2).clamp(LOOKS_US.0, LOOKS_US.1),
+            // It is remembered for as long as its writes count against it.
+            Need::Nothing => entry.bucket.full_at,
+        };
+        if at > now {
+            entry.place = Place::Timer(at);
+            self.timers.insert((at, key.clone()));
+        } else if is_stale {
+            self.last_ticket += 1;
+            entry.place = Place::Line(self.last_ticket);
+            self.lines.insert((namespace.clone(), self.last_ticket), key.clone());
+        } else {
+            self.entries.remove(key);
+        }
+    }
+
+    /// A key whose time has come. It must be looked at.
+    pub(super) fn due(&mut self, now: u64) -> Option<Key> {
+        self.timers.first().filter(|(at, _)| *at <= now)?;
+        let (_, key) = self.timers.pop_first()?;
+        self.entries.get_mut(&key)?.place = Place::Out;
+        Some(key)
+    }
+
+    /// The key that may be written now. It must be sent, or looked at.
+    pub(super) fn turn(&mut self, now: u64) -> Option<Key> {
+        if now < self.bucket.token_at(self.pace.all).max(self.paused_until) {
+            return None;
+        }
+        let later = self.lines.range((Bound::Excluded((self.served.clone(), u64::MAX)), Bound::Unbounded));
+        let place = later.chain(&self.lines).next()?.0.clone();
+        let key = self.lines.remove(&place)?;
+        self.served = place.0;
+        self.entries.get_mut(&key)?.place = Place::Out;
+        Some(key)
+    }
+
+    /// A write is on its way.
+    pub(super) fn sent(&mut self, key: &Key, now: u64) {
+        let Some(entry) = self.entries.get_mut(key) else { return };
+        entry.place = Place::Flight;
+        entry.bucket.take(self.pace.each, now);
+        self.bucket.take(self.pace.all, now);
+    }
+
+    /// It was written. Gives how long the key has needed a write. It must be looked at.
+    pub(super) fn written(&mut self, key: &Key, now: u64) -> u64 {
+        let Some(entry) = self.entries.get_mut(key) else { return 0 };
+        (entry.place, entry.failures) = (Place::Out, 0);
+        let since = entry.stale_since.take();
+        self.depth -= usize::from(since.is_some());
+        now - since.unwrap_or(now)
+    }
+
+    /// It was not written, or may not have been. It must be looked at.
+    pub(super) fn failed(&mut self, key: &Key, now: u64) {
+        let Some(entry) = self.entries.get_mut(key) else { return };
+        entry.retry_at = now + (SECOND << entry.failures.min(20)).min(self.pace.longest_retry_us);
+        (entry.place, entry.failures) = (Place::Out, entry.failures.saturating_add(1));
+    }
+
+    /// Nobody has a turn before then.
+    pub(super) fn pause(&mut self, until: u64) {
+        self.paused_until = self.paused_until.max(until);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use translate::NamespacedName;
+
+    use super::*;
+
+    const PACE: Pace = Pace {
+        all: Rate { burst: 2, every_us: SECOND / 2 },
+        each: Rate { burst: 3, every_us: 10 * SECOND },
+        longest_retry_us: 60 * SECOND,
+    };
+    const WRITE: Need<()> = Need::Write(());
+
+    fn key(namespace: impl ToString, name: u32) -> Key {
+        (ObjectId::new("Ingress", NamespacedName::new(namespace.to_string(), name.to_string())), Part::Status)
+    }
+
+    #[test]
+    fn a_namespace_with_a_thousand_writes_delays_another_by_one() {
+        let mut queue = Queue::new(PACE);
+        let keys = (0..1_000).map(|name| key("loud", name)).chain([key("quiet", 0), key("loud", 0)]);
+        keys.for_each(|key| queue.looked(&key, &WRITE, 0));
+        assert_eq!(queue.depth(), 1_001);
+        let turns = [(); 4].map(|()| queue.turn(0).unwrap());
+        assert_eq!(turns, [key("loud", 0), key("quiet", 0), key("loud", 1), key("loud", 2)]);
+    }
+
+    #[test]
+    fn what_fails_is_tried_ever_more_seldom_however_often_it_changes() {
+        let (mut queue, mut tries) = (Queue::new(PACE), Vec::new());
+        for second in 0..200 {
+            queue.looked(&key("a", 0), &WRITE, second * SECOND);
+            if let Some(key) = queue.turn(second * SECOND) {
+                queue.sent(&key, second * SECOND);
+                queue.failed(&key, second * SECOND);
+                tries.push(second);
+            }
+        }
+        assert_eq!(tries, [0, 1, 3, 10, 20, 36, 68, 128, 188]);
+    }
+
+    proptest! {
+        #[test]
+        fn whatever_flaps_or_fails_the_limits_hold_all_is_written_and_nothing_is_kept(
+            steps in prop::collection::vec((0..8u32, any::<bool>(), any::<bool>()), 0..200),
+        ) {
+            let (mut queue, mut stale, mut sent) = (Queue::new(PACE), BTreeSet::new(), Vec::new());
+            let mut flying: Vec<Key> = Vec::new();
+            for step in 0..1_000 {
+                let (now, step) = (step * SECOND / 5, steps.get(usize::try_from(step).unwrap()));
+                let mut looks: Vec<_> = std::iter::from_fn(|| queue.due(now)).collect();
+                if let Some((name, is_stale, _)) = step {
+                    let key = key(name % 3, *name);
+                    if *is_stale { stale.insert(key.clone()) } else { stale.remove(&key) };
+                    queue.looked(&key, if *is_stale { &WRITE } else { &Need::Nothing }, now);
+                }
+                for key in flying.drain(..) {
+                    if step.is_some_and(|(.., fails)| *fails) {
+                        queue.failed(&key, now);
+                    } else {
+                        queue.written(&key, now);
+                        stale.remove(&key);
+                    }
+                    looks.push(key);
+                }
+                for key in looks {
+                    queue.looked(&key, if stale.contains(&key) { &WRITE } else { &Need::Nothing }, now);
+                }
+                prop_assert_eq!(queue.depth(), stale.len());
+                while let Some(key) = queue.turn(now) {
+                    prop_assert!(stale.contains(&key));
+                    queue.sent(&key, now);
+                    sent.push((now, key.clone()));
+                    for (rate, only) in [(PACE.all, None), (PACE.each, Some(&key))] {
+                        let earlier = sent.iter().rev().filter(|(_, key)| only.is_none_or(|only| only == key));
+                        for (count, (at, _)) in (1..).zip(earlier) {
+                            prop_assert!(count <= rate.burst + (now - at) / rate.every_us);
+                        }
+                    }
+                    flying.push(key);
+                }
+            }
+            prop_assert!(stale.is_empty() && queue.entries.is_empty() && queue.timers.is_empty(), "{queue:?}");
+        }
+    }
+}
