@@ -32,6 +32,9 @@ spec:
     - jsonPath: .status.notLive
       name: NOTLIVE
       type: integer
+    - jsonPath: .status.stuck
+      name: STUCK
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: AGE
       type: date
@@ -49,6 +52,20 @@ spec:
           spec:
             description: "What the fleet is: the pods that may be its proxies, and the ports that they listen on. Which classes it serves is not said here but by the IngressClass or GatewayClass, whose parameters name the fleet."
             properties:
+              addresses:
+                description: IP addresses or DNS names to write there instead of those of the Service.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: set
+                x-kubernetes-validations:
+                - message: each must be an IP address or a DNS name in lower case
+                  rule: >-
+                    self.all(a, isIP(a) ||
+                    a.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$'))
               listeners:
                 description: "The ports that the proxies listen on: one with protocol HTTP and one with protocol HTTPS. When left out, 80 and 443."
                 items:
@@ -91,6 +108,15 @@ spec:
                     self.exists_one(l, l.protocol == 'HTTPS')
                 - message: every listener must have a port of its own
                   rule: self.all(l, self.exists_one(m, m.port == l.port))
+              serviceName:
+                description: >-
+                  The Service, in the namespace of the ProxyFleet, by which the proxies are
+                  reached. Its addresses are written into the status of the Ingresses that the fleet
+                  serves.
+                maxLength: 63
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                type: string
               workload:
                 description: >-
                   The workload, in the namespace of the ProxyFleet, that a pod must belong to in
@@ -122,12 +148,14 @@ spec:
             description: "How the fleet is: written by the controller that leads."
             properties:
               agents:
-                description: How many agents are connected.
+                description: "How many agents there are: those that are connected, and running pods of the workload that are not."
                 format: int64
                 minimum: 0
                 type: integer
               conditions:
-                description: Whether the ProxyFleet is accepted, and whether a class names it.
+                description: >-
+                  Whether the ProxyFleet is accepted, whether a class names it, and whether all
+                  its proxies serve what is published.
                 items:
                   description: A condition (metav1.Condition).
                   properties:
@@ -162,7 +190,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               current:
-                description: How many of them have applied the generation.
+                description: How many of them answer and have applied the generation.
                 format: int64
                 minimum: 0
                 type: integer
@@ -172,9 +200,7 @@ spec:
                 minimum: 0
                 type: integer
               lagSeconds:
-                description: >-
-                  How long the slowest of them took from the publication of its last generation
-                  to its verdict, in seconds.
+                description: "How long the slowest of them took from the publication of its last generation to its verdict, in seconds. While one is waited for: for how long, rounded down to a power of two."
                 format: double
                 minimum: 0
                 type: number
@@ -187,6 +213,34 @@ spec:
                 description: The generation of the ProxyFleet that this status speaks of.
                 format: int64
                 type: integer
+              stuck:
+                description: The first of stuckAgents and how many more there are, for the column.
+                type: string
+              stuckAgents:
+                description: The first 20 agents that do not serve all that is published, the worst first.
+                items:
+                  description: An agent that does not serve all that is published.
+                  properties:
+                    message:
+                      description: Why, for people.
+                      type: string
+                    name:
+                      description: The name of its pod.
+                      type: string
+                    node:
+                      description: The node of its pod.
+                      type: string
+                    state:
+                      description: One of outdated, absent, refused, lagging and not_live.
+                      type: string
+                  required:
+                  - name
+                  - node
+                  - state
+                  - message
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

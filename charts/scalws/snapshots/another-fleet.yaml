@@ -265,6 +265,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 spec:
   workload: {kind: Deployment, name: edge-default}
+  serviceName: edge-default
   listeners:
   - {name: http, port: 8080, protocol: HTTP}
   - {name: https, port: 8443, protocol: HTTPS}

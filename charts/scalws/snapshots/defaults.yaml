@@ -141,7 +141,7 @@ rules:
 # Which fleets there are.
 - apiGroups: [scalws.io]
   resources: [proxyfleets]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 # What the proxies of a fleet run, in its status.
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status]
@@ -150,6 +150,18 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
+# The addresses of Ingresses of our classes. Their spec and metadata cannot be written with this.
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses/status]
+  verbs: [patch]
+# Conditions of Gateways of our classes, and our entries among the parents of routes.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
+  verbs: [patch]
+# Events for the owners of objects. A new leader lists ours once, so that it repeats none.
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create, list]
 ---
 # Source: scalws/templates/rights.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -318,6 +330,7 @@ spec:
         - --lease-duration=15s
         - --renew-deadline=10s
         - --retry-period=2s
+        - --status-rate=50
         - --advertise=$(POD_IP)
         - --state=/var/lib/scalws
         - --socket=/run/scalws/controller.sock
@@ -542,6 +555,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 spec:
   workload: {kind: Deployment, name: scalws-default}
+  serviceName: scalws-default
   listeners:
   - {name: http, port: 80, protocol: HTTP}
   - {name: https, port: 443, protocol: HTTPS}
