@@ -1201,11 +1201,11 @@ fn a_set_that_no_message_holds_is_reported_and_holds_up_nothing() {
     let reported = |event: &&Event| matches!(event, Event::MembersRefused { set, .. } if set == "huge");
     assert_eq!(talk.events.iter().filter(reported).count(), 1);
 
-    talk.hear(Up::MembersAck(proto::v1::MembersAck { seq: 1 }));
+    talk.hear(Up::MembersAck(MembersAck { seq: 1 }));
     assert!(talk.events.contains(&Event::MembersStillRefused(vec!["huge".into()])), "{:?}", talk.events);
     talk.fleet.publish(set("huge", &["10.0.0.2:80"]));
     talk.say();
-    talk.hear(Up::MembersAck(proto::v1::MembersAck { seq: 2 }));
+    talk.hear(Up::MembersAck(MembersAck { seq: 2 }));
     assert!(talk.events.contains(&Event::MembersStillRefused(Vec::new())), "it is mended: {:?}", talk.events);
 }
 
