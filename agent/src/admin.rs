@@ -91,7 +91,11 @@ pub async fn configuration_lane(
             }
             let pause = if matches!(call.effect, Effect::Reload { .. }) { broken.pause() } else { Duration::ZERO };
             if !pause.is_zero() {
-                tracing::warn!(?pause, "a load broke off and scalwsd lives: it is asked again after a pause");
+                tracing::warn!(
+                    ?pause,
+                    repeats = true,
+                    "a load broke off and scalwsd lives: it is asked again after a pause"
+                );
                 tokio::select! {
                     () = tokio::time::sleep(pause) => {}
                     _ = closed.wait_for(|closed| *closed) => break,
@@ -180,7 +184,7 @@ async fn first_answer(socket: &Path, events: &mpsc::Sender<Event>) -> Option<(Ad
         match tokio::time::timeout(CALL, tried).await {
             Ok(Ok(connected)) => return Some(connected),
             Ok(Err(e)) if !said => {
-                tracing::info!("waiting for scalwsd: {e}");
+                tracing::info!(error = %e, "waiting for scalwsd");
                 said = true;
             }
             _ => {}

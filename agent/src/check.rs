@@ -40,7 +40,7 @@ impl Checker {
                 Ok(Some(key)) => suspect = Some(key),
                 Ok(None) => break,
                 Err(e) => {
-                    tracing::warn!(commit, "cannot run {} check: {e}", self.scalwsd.display());
+                    tracing::warn!(commit, path = %self.scalwsd.display(), error = %e, "cannot run scalwsd check");
                     break;
                 }
             }
@@ -63,7 +63,7 @@ impl Checker {
             let mut lines = BufReader::new(stdout).lines();
             loop {
                 let Ok(line) = tokio::time::timeout(LIMIT, lines.next_line()).await else {
-                    tracing::warn!(commit, "scalwsd check says nothing for {LIMIT:?}");
+                    tracing::warn!(commit, limit_s = LIMIT.as_secs(), "scalwsd check says nothing in time");
                     return Ok(last);
                 };
                 let Some(line) = line? else { break };

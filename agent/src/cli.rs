@@ -1,6 +1,5 @@
 //! What people type, and the process around the driver.
 
-use std::io::{self, IsTerminal as _};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -11,7 +10,6 @@ use clap::{Parser, ValueEnum};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
-use tracing_subscriber::EnvFilter;
 
 use crate::bootstrap::{BootstrapError, Descriptor};
 use crate::driver::{Driver, End, Options};
@@ -91,23 +89,15 @@ Examples:
 /// The whole program.
 pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let filter = EnvFilter::try_from_env("SCALWS_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
-    // Colours are for people who look, unless they do not want any (<https://no-color.org>).
-    let coloured = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    // Whoever read the log may be gone, and telling that to the same place would panic.
-    let log = tracing_subscriber::fmt()
-        .log_internal_errors(false)
-        .with_env_filter(filter)
-        .with_ansi(coloured)
-        .with_writer(io::stderr);
-    match arguments.log {
-        Log::Text => log.init(),
-        Log::Json => log.json().init(),
-    }
+    let format = match arguments.log {
+        Log::Text => logging::Format::Text,
+        Log::Json => logging::Format::Json,
+    };
+    logging::start(format, "info");
     match run(&arguments) {
         Ok(code) => code,
         Err(e) => {
-            tracing::error!("{e:#}");
+            tracing::error!(error = %format_args!("{e:#}"), "the agent cannot go on");
             ExitCode::FAILURE
         }
     }

@@ -363,7 +363,7 @@ impl Driver {
                 self.journal_us += u64::try_from(began.elapsed().as_micros()).unwrap_or(0);
                 let (Some(file), failure) = (file, done.err()) else { continue };
                 if let Some(e) = &failure {
-                    tracing::error!("the volume cannot be written: {e}");
+                    tracing::error!(error = %e, repeats = true, "the volume cannot be written");
                 }
                 match (&effect, failure) {
                     (Effect::Replace { content, .. }, failure) => {
@@ -428,7 +428,7 @@ impl Driver {
             Report::Refused { version, root, code, message, leaves, transient } => {
                 self.transfer_began = None;
                 self.status.refused.inc();
-                tracing::error!(%version, root = %root.short(), code, trace_id, "refused: {message}");
+                tracing::error!(%version, root = %root.short(), code, trace_id, why = message, repeats = transient, "refused");
                 vec![session::Input::Refused { version, root, code: code.to_owned(), message, leaves, transient }]
             }
             Report::NotLiveChanged(list) => vec![session::Input::NotLiveChanged(list)],
@@ -439,7 +439,7 @@ impl Driver {
             }
             Report::MembersBaseUnknown { set } => vec![session::Input::MembersBaseUnknown { set }],
             Report::MembersRefused { seq, set, code, message } => {
-                tracing::error!(%set, code, "member set refused: {message}");
+                tracing::error!(%set, code, why = message, "member set refused");
                 vec![session::Input::MembersRefused { seq, set, code: code.to_owned(), message }]
             }
         }

@@ -88,7 +88,7 @@ impl<B: Bootstrap> Enrolment<B> {
         if due && let Err(e) = self.enrol(&address.enroll, limit).await {
             match &mut self.identity {
                 Some(identity) if !e.is_final() => {
-                    tracing::warn!("cannot renew the certificate yet: {e}");
+                    tracing::warn!(error = %e, repeats = true, "cannot renew the certificate yet");
                     identity.renew_at = Instant::now() + RENEW_RETRY;
                 }
                 _ => return Err(e),
@@ -121,7 +121,7 @@ impl<B: Bootstrap> Enrolment<B> {
                 match self.enrol(&candidate.enroll, RENEW).await {
                     Ok(()) => renewed = true,
                     Err(LinkError::Bootstrap(e)) if e.is_final() => return e,
-                    Err(e) => tracing::warn!("cannot renew the certificate yet: {e}"),
+                    Err(e) => tracing::warn!(error = %e, repeats = true, "cannot renew the certificate yet"),
                 }
                 if renewed {
                     break;
@@ -169,6 +169,7 @@ async fn enrol_trusting(
                 tracing::warn!(
                     controller = address,
                     cause,
+                    repeats = true,
                     "not of the authorities of the last enrolment; trying those given"
                 );
             }
@@ -296,7 +297,7 @@ impl<B: Bootstrap> Seeker<B> {
                 if self.failures.is_multiple_of(SUSPECT * self.candidates.len().max(1)) {
                     self.enrolment.identity = None;
                 }
-                tracing::warn!(controller = attempt.address.push, "no stream: {e}");
+                tracing::warn!(controller = attempt.address.push, error = %e, repeats = true, "no stream");
                 Ok(Err(e.answer()))
             }
         }
@@ -357,12 +358,21 @@ impl<B: Bootstrap> Seeker<B> {
             self.failures = 0;
         }
         let wait_ms = self.candidates.due().saturating_sub(now);
+        let repeats = !end.served;
         match &end.close {
             Some(Close::NotLeader { leader_address, .. }) => {
-                tracing::warn!(wait_ms, leader = leader_address, "closed the stream: this controller does not lead");
+                tracing::warn!(
+                    wait_ms,
+                    leader = leader_address,
+                    repeats,
+                    "closed the stream: this controller does not lead"
+                );
             }
-            Some(close) => tracing::warn!(wait_ms, "closed the stream: {close:?}"),
-            None => tracing::warn!(wait_ms, "lost the stream"),
+            Some(Close::RetryAfter { .. }) => {
+                tracing::warn!(wait_ms, repeats, "closed the stream: the controller asks to come again later")
+            }
+            Some(close) => tracing::warn!(wait_ms, why = ?close, repeats, "closed the stream"),
+            None => tracing::warn!(wait_ms, repeats, "lost the stream"),
         }
     }
 }

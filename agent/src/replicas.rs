@@ -82,8 +82,8 @@ impl Replicas {
                     // A resolver turns the order from time to time, which changes nothing.
                     known.sort();
                 }
-                Ok(Err(e)) => tracing::warn!(%host, "cannot look up the controller: {e}"),
-                Err(_) => tracing::warn!(%host, "cannot look up the controller: no answer in {LOOK_UP:?}"),
+                Ok(Err(e)) => tracing::warn!(%host, error = %e, repeats = true, "cannot look up the controller"),
+                Err(_) => tracing::warn!(%host, repeats = true, "looking up the controller takes too long"),
             }
         }
         self.looked_up = Some(Instant::now());

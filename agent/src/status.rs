@@ -168,7 +168,7 @@ where
             None => return,
             Some(Ok(stream)) => drop(tokio::spawn(connection(stream, Arc::clone(&status), place))),
             Some(Err(error)) => {
-                tracing::warn!(%error, "a connection for the status could not be accepted");
+                tracing::warn!(%error, repeats = true, "a connection for the status could not be accepted");
                 // Out of descriptors, most likely: give others a moment to end.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }

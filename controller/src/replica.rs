@@ -237,7 +237,7 @@ impl enrol::Redeemer for TokenRedeemer {
         let agent = match JoinKey::of(&self.authority.load()).verify(&token, now) {
             Ok(agent) => Some(agent),
             Err(error) => {
-                tracing::warn!(%error, "a join token was refused");
+                tracing::warn!(%error, repeats = true, "a join token was refused");
                 None
             }
         };

@@ -1,21 +1,23 @@
 //! Starts the process: its log, then the way it was told to run.
 
-use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use tracing_subscriber::EnvFilter;
 
 use crate::args::{Args, LogFormat, SourceKind};
 use crate::{process, replica, supervised};
 
 /// Runs the controller until a signal, the end of its supervisor, or a fault.
 pub fn run(args: &Args) -> ExitCode {
-    log(args.log);
+    let format = match args.log {
+        LogFormat::Text => logging::Format::Text,
+        LogFormat::Json => logging::Format::Json,
+    };
+    logging::start(format, LOGGED);
     match start(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!("{error:#}");
+            tracing::error!(error = %format_args!("{error:#}"), "the controller cannot go on");
             ExitCode::FAILURE
         }
     }
@@ -24,21 +26,6 @@ pub fn run(args: &Args) -> ExitCode {
 /// What is logged when nobody asks for something else. The client of the API server would call each request without an answer an
 /// error, several a second while there is no API server; whoever sends a request says it once.
 const LOGGED: &str = "info,kube_client::client::builder=off";
-
-/// Colours are for people who look, unless they do not want any (<https://no-color.org>).
-fn is_coloured() -> bool {
-    io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
-}
-
-fn log(format: LogFormat) {
-    let filter = EnvFilter::try_from_env("SCALWS_LOG").unwrap_or_else(|_| EnvFilter::new(LOGGED));
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(is_coloured()).with_writer(io::stderr);
-    // Fails only when a caller has set up logging already, which is then used.
-    let _ = match format {
-        LogFormat::Text => builder.try_init(),
-        LogFormat::Json => builder.json().try_init(),
-    };
-}
 
 fn start(args: &Args) -> anyhow::Result<()> {
     process::no_core_dumps().context("core dumps cannot be forbidden")?;

@@ -95,14 +95,14 @@ impl Keeper {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) if is_passing(&error) => {
-                    tracing::warn!(%error, "an asker could not be accepted");
+                    tracing::warn!(%error, repeats = true, "an asker could not be accepted");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 }
                 Err(error) => return Err(error),
             };
             if self.lock().askers >= MAX_ASKERS {
-                tracing::warn!("more than {MAX_ASKERS} askers: one was turned away");
+                tracing::warn!(limit = MAX_ASKERS, repeats = true, "too many askers: one was turned away");
                 continue;
             }
             let asker = Asker::new(self.clone());

@@ -65,7 +65,7 @@ impl Admin {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "an admin connection cannot be accepted");
+                    tracing::warn!(%error, repeats = true, "an admin connection cannot be accepted");
                     tokio::time::sleep(std::time::Duration::from_millis(50)).await;
                     continue;
                 }

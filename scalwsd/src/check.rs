@@ -52,7 +52,7 @@ pub fn check(options: &Check, out: &mut impl Write) -> std::io::Result<u8> {
     for line in lines {
         // What a program reads line by line holds nothing else.
         if quiet {
-            tracing::info!("{line}");
+            tracing::info!(result = %line, "checked");
         } else {
             writeln!(out, "{line}")?;
         }

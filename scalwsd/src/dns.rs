@@ -125,18 +125,18 @@ async fn keep_up(rules: AddressRules, host: String, port: u16, targets: Weak<Tar
                 let (allowed, refused): (Vec<SocketAddr>, Vec<SocketAddr>) =
                     found.take(ADDRESSES_MAX).partition(|address| rules.allow(address.ip()));
                 if !refused.is_empty() {
-                    tracing::warn!(name = ?host, ?refused, "the name leads to addresses that are not allowed");
+                    tracing::warn!(name = ?host, ?refused, repeats = true, "the name leads to addresses that are not allowed");
                 }
                 targets.set(allowed);
                 REFRESH
             }
             // What was found before stays in use: a resolver that is away is no reason to stop.
             Ok(Err(error)) => {
-                tracing::warn!(name = ?host, %error, "the name cannot be looked up");
+                tracing::warn!(name = ?host, %error, repeats = true, "the name cannot be looked up");
                 RETRY
             }
             Err(_) => {
-                tracing::warn!(name = ?host, "looking the name up takes too long");
+                tracing::warn!(name = ?host, repeats = true, "looking the name up takes too long");
                 RETRY
             }
         };

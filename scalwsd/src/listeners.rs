@@ -72,7 +72,7 @@ impl Listeners {
                     self.running.insert(*name, running);
                 }
                 Err(error) => {
-                    tracing::warn!(listener = %name, %error, "the listener cannot be opened; it is tried again");
+                    tracing::warn!(listener = %name, %error, repeats = true, "the listener cannot be opened; it is tried again");
                     // Whatever keeps a port from being opened, no object is to blame.
                     self.faults.insert(*name, Fault { code: codes::PORT_TAKEN, message: error.message });
                 }
@@ -164,7 +164,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
                 // Descriptors or memory ran out: what is open goes on, and others wait in the queue.
-                tracing::warn!(listener = %name, %error, "connections cannot be accepted now");
+                tracing::warn!(listener = %name, %error, repeats = true, "connections cannot be accepted now");
                 proxy.metrics.accept_pauses.inc();
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);

@@ -10,7 +10,7 @@ fn main() -> ExitCode {
     match start() {
         Ok(code) => code,
         Err(error) => {
-            tracing::error!("{error:#}");
+            tracing::error!(error = %format_args!("{error:#}"), "the proxy cannot go on");
             ExitCode::FAILURE
         }
     }
@@ -22,7 +22,8 @@ fn start() -> anyhow::Result<ExitCode> {
         Some(Command::Run(options) | Command::Worker(options)) => &options.common,
         Some(Command::Check(_)) | None => &cli.common,
     };
-    process::log(common.log == LogForm::Json);
+    let json = common.log == LogForm::Json;
+    logging::start(if json { logging::Format::Json } else { logging::Format::Text }, "info");
     process::seal()?;
     let threads = || tokio::runtime::Builder::new_multi_thread().enable_all().build();
     match &cli.command {

@@ -49,7 +49,7 @@ pub async fn run(options: &Run, arguments: &[String]) -> anyhow::Result<()> {
                 }
             },
             // The sockets stay open meanwhile: what waits in their queues is not lost.
-            Err(error) => tracing::error!(%error, "the worker cannot be started; it is tried again"),
+            Err(error) => tracing::error!(%error, repeats = true, "the worker cannot be started; it is tried again"),
         }
         if began.elapsed() < SOON {
             tokio::select! {

@@ -107,7 +107,7 @@ impl Drop for EndsWithPanic {
 }
 
 fn end(why: &str) -> ! {
-    tracing::error!("{why}: this process ends, and another one starts from what was accepted");
+    tracing::error!(why, "this process ends, and another one starts from what was accepted");
     std::process::abort()
 }
 

@@ -117,7 +117,7 @@ pub async fn stand_alone(file: &Path, common: &Common) -> anyhow::Result<()> {
     let admin = open_admin(common.admin.as_deref())?;
     let answer = worker.loader.reload(&ReloadRequest::default()).await?;
     for fault in answer.not_live {
-        tracing::warn!(resource = %fault.resource, code = %fault.code, "{}", fault.message);
+        tracing::warn!(resource = %fault.resource, code = %fault.code, why = fault.message, "not live");
     }
     serve(&worker, admin, common.drain_timeout, false, Some(hangup)).await
 }

@@ -42,7 +42,7 @@ impl Driver {
                 Some(len)
             }
             Err(e) => {
-                tracing::error!("the configuration journal cannot be written anew: {e}");
+                tracing::error!(error = %e, repeats = true, "the configuration journal cannot be written anew");
                 None
             }
         };

@@ -21,7 +21,7 @@ pub(super) async fn hear(stream: &mut Option<Stream>) -> Heard {
             Ok(Some(message)) => Heard::Message(session::Input::Received(message)),
             Ok(None) => Heard::End,
             Err(status) => {
-                tracing::info!("the stream broke: {}", status.message());
+                tracing::info!(error = status.message(), repeats = !stream.served, "the stream broke");
                 Heard::End
             }
         },

@@ -85,7 +85,7 @@ impl Lease {
         let text = self.last.as_ref().and_then(|lease| lease["metadata"]["annotations"][EPOCH].as_str());
         let text = text.filter(|text| text.parse::<u64>().is_err()).map(str::to_owned);
         if text.is_some() && text != self.no_epoch {
-            tracing::error!(lease = ?self, epoch = text, "the annotation {EPOCH} of the Lease is no number; it counts as none");
+            tracing::error!(lease = ?self, epoch = text, annotation = EPOCH, repeats = true, "the epoch on the Lease is no number; it counts as none");
         }
         self.no_epoch = text;
     }
@@ -103,7 +103,7 @@ impl Lease {
             .header(http::header::CONTENT_TYPE, "application/json")
             .body(body.unwrap_or_default());
         let request = request.map_err(|error| {
-            tracing::error!(lease = ?self, %error, "the name of the Lease makes no request");
+            tracing::error!(lease = ?self, %error, repeats = true, "the name of the Lease makes no request");
             None
         })?;
         let answer = tokio::time::timeout(self.timeout, self.client.request::<Value>(request)).await;

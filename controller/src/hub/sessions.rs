@@ -64,7 +64,7 @@ impl Sessions {
                             hub.raise_epoch(epoch);
                         }
                         Err(error) => {
-                            tracing::error!(%error, "the epoch cannot be raised; agents with a later one are not served")
+                            tracing::error!(%error, repeats = true, "the epoch cannot be raised; agents with a later one are not served")
                         }
                     }
                 });
@@ -130,7 +130,7 @@ impl SessionHub for Sessions {
             Event::MembersStillRefused(sets) => tell(AgentNews::MembersStillRefused(sets)),
             Event::EpochReported(epoch) => self.raise_epoch(epoch),
             Event::EpochAlarm(epoch) => {
-                tracing::error!(agent = name, fleet = %fleet, epoch, "an agent reports an epoch that is not to be believed");
+                tracing::error!(agent = name, fleet = %fleet, epoch, repeats = true, "an agent reports an epoch that is not to be believed");
             }
             Event::Welcomed => tell(AgentNews::Welcomed { session }),
             Event::Condemned { leaves, .. } => {
@@ -175,7 +175,7 @@ impl SessionHub for Sessions {
 }
 
 fn overdue(fleet: &FleetName, name: &str, version: Version) {
-    tracing::warn!(agent = name, fleet = %fleet, %version, "no verdict came in time; starting a resync");
+    tracing::warn!(agent = name, fleet = %fleet, %version, repeats = true, "no verdict came in time; starting a resync");
 }
 
 fn reason(close: &Close) -> String {

@@ -62,7 +62,7 @@ impl PodRedeemer {
         let agent = self.agent(&bound).await;
         if let Err(refusal) = &agent {
             let Bound { namespace, service_account, pod, uid, .. } = &bound;
-            tracing::warn!(namespace, service_account, pod, uid, reason = %refusal, "a pod's enrolment was refused");
+            tracing::warn!(namespace, service_account, pod, uid, reason = %refusal, repeats = true, "a pod's enrolment was refused");
         }
         agent
     }
@@ -118,7 +118,7 @@ impl PodRedeemer {
 
 fn unavailable(error: kube::Error) -> Refusal {
     // It names requests and statuses; tokens are only in bodies of requests.
-    tracing::warn!(%error, "a token could not be checked");
+    tracing::warn!(%error, repeats = true, "a token could not be checked");
     Refusal::Unavailable
 }
 

@@ -305,7 +305,7 @@ impl Worker {
             self.published = true;
             // Before anything is published, so that a controller that dies right after it remembers.
             if let Err(error) = self.memory.note(&self.gates.objects()) {
-                tracing::warn!(%error, "cannot remember how much is in force");
+                tracing::warn!(%error, repeats = true, "cannot remember how much is in force");
             }
         }
         let outcome = self.translator.apply(passed);

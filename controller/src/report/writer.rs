@@ -33,7 +33,7 @@ pub async fn run(hub: Arc<Hub>, path: PathBuf, memory: Memory) {
                 Ok(()) => objects = Some(count),
                 Err(error) => {
                     hub.metrics().state_not_written();
-                    tracing::warn!(%error, "cannot remember how much is in force");
+                    tracing::warn!(%error, repeats = true, "cannot remember how much is in force");
                 }
             }
         }
@@ -44,9 +44,9 @@ pub async fn run(hub: Arc<Hub>, path: PathBuf, memory: Memory) {
                 Ok(Ok(())) => written = Some(revision),
                 Ok(Err(error)) => {
                     hub.metrics().state_not_written();
-                    tracing::warn!(%error, revision, "cannot write the statuses");
+                    tracing::warn!(%error, revision, repeats = true, "cannot write the statuses");
                 }
-                Err(error) => tracing::warn!(%error, "writing the statuses failed"),
+                Err(error) => tracing::warn!(%error, repeats = true, "writing the statuses failed"),
             }
             next = Instant::now() + (begun.elapsed() * SHARE).clamp(PAUSE, LONGEST_PAUSE);
         }

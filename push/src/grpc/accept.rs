@@ -231,7 +231,7 @@ pub(super) async fn accept(
             Ok(accepted) => accepted,
             Err(error) => {
                 // Out of descriptors, most likely: give others a moment to end.
-                tracing::warn!(%error, "a connection could not be accepted");
+                tracing::warn!(%error, repeats = true, "a connection could not be accepted");
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             }

@@ -193,8 +193,13 @@ impl Follower {
             }
             Standing::Waiting => {
                 let why = trouble.map(Failure::to_string).unwrap_or_default();
-                let stays = if kind.has_listed() { "what was known stays in force" } else { "it was not listed yet" };
-                tracing::warn!(kind = name, namespace, why, "the kind is not followed; {stays}");
+                tracing::warn!(
+                    kind = name,
+                    namespace,
+                    why,
+                    listed = kind.has_listed(),
+                    "the kind is not followed; what was listed stays in force"
+                );
             }
         }
         *told = Some(now);
