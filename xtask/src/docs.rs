@@ -6,12 +6,14 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::command::{self, cargo};
-use crate::repository;
+use crate::{log_events, repository};
 
 /// The page about command lines.
 const CLI_PAGE: &str = "docs/reference/cli.md";
 /// The chart's copy of the definition of ProxyFleet.
 const DEFINITION: &str = "charts/scalws-crds/templates/proxyfleets.yaml";
+/// The page about log events.
+const LOGS_PAGE: &str = "docs/reference/logs.md";
 /// Every program, in the order of the page.
 const PROGRAMS: [&str; 4] = ["scalwsctl", "scalwsd", "scalws-controller", "scalws-agent"];
 /// What stands before the generated part.
@@ -67,7 +69,11 @@ fn pages() -> Result<Vec<(PathBuf, String)>> {
     // The page before has built it.
     let mut crds = Command::new(repository::target().join("debug").join("scalwsctl"));
     crds.arg("crds");
-    Ok(vec![(CLI_PAGE.into(), cli_page), (DEFINITION.into(), command::output(crds)?)])
+    Ok(vec![
+        (CLI_PAGE.into(), cli_page),
+        (LOGS_PAGE.into(), log_events::page()?),
+        (DEFINITION.into(), command::output(crds)?),
+    ])
 }
 
 pub(crate) fn run() -> Result<()> {

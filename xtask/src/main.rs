@@ -8,6 +8,7 @@ mod command;
 mod deny;
 mod docs;
 mod fuzz;
+mod log_events;
 mod nightly;
 mod python;
 mod repository;

@@ -2,6 +2,7 @@
 
 mod layers;
 mod links;
+mod logs;
 mod manifests;
 mod parts;
 mod sources;
@@ -79,6 +80,7 @@ pub(crate) fn run() -> Result<()> {
         problems.extend(words::check(text));
         if text.has_extension("rs") {
             problems.extend(sources::check(text));
+            problems.extend(logs::check(text));
         }
         if text.has_extension("md") {
             problems.extend(links::check(text, &|path| repository::root().join(path).exists()));

@@ -1,0 +1,36 @@
+//! The message of a log event is a fixed text: it can be searched for, and no tenant has a say in it.
+
+use super::{Problem, Text};
+use crate::log_events::{self, Event};
+
+pub(super) fn check(file: &Text) -> Vec<Problem> {
+    if log_events::program_of(&file.path).is_none() {
+        return Vec::new();
+    }
+    let problem = |event: &Event| broken_rule(event).map(|rule| Problem::new(&file.path, event.line, rule));
+    log_events::read(&file.text).iter().filter_map(problem).collect()
+}
+
+fn broken_rule(event: &Event) -> Option<&'static str> {
+    if event.message.is_none() {
+        return Some("a log message is a fixed text; give values as fields: `warn!(%error, \"it failed\")`");
+    }
+    let hides = event.fields.iter().any(|field| field == "message");
+    hides.then_some("a field `message` takes the place of the log message; call it `why`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Text, check};
+
+    #[test]
+    fn whatever_puts_a_value_into_the_message_is_found() {
+        let text = r#"warn!(error = %format_args!("{e:#}"), "fixed");
+            warn!("failed: {e}");
+            tracing::debug!(a, "failed: {}", e);
+            error!(%error);
+            info!(%message, "fixed");"#;
+        let problems = check(&Text { path: "agent/src/a.rs".into(), text: text.to_owned() });
+        assert_eq!(problems.iter().map(|problem| problem.line).collect::<Vec<_>>(), [2, 3, 4, 5]);
+    }
+}
