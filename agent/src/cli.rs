@@ -61,7 +61,7 @@ struct Arguments {
     /// Serve /healthz, /readyz and /metrics on this unix socket.
     #[arg(long, value_name = "SOCKET")]
     status_socket: Option<PathBuf>,
-    /// Serve the same on this address, for probes and Prometheus. Nobody is asked who they are.
+    /// Serve the same on this address, with the metrics of scalwsd too, for probes and Prometheus. Nobody is asked who they are.
     #[arg(long, value_name = "IP:PORT")]
     metrics_listen: Option<SocketAddr>,
     /// The scalwsd executable, to find out what it died on [default: the one beside this executable].
@@ -156,7 +156,7 @@ async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Optio
         let listener = TcpListener::bind(address).await;
         let listener = listener.with_context(|| format!("--metrics-listen {address}: cannot listen there"))?;
         tracing::info!(address = %listener.local_addr()?, "serving health and metrics");
-        status::serve_on(listener, figures.clone());
+        status::serve_on(listener, figures.clone(), &options.admin);
     }
     let driver = Driver::start(options, Arc::clone(&figures))
         .with_context(|| format!("cannot open the volume {}", options.volume.display()))?;

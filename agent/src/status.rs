@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use journal::client::AdminClient;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -32,6 +33,8 @@ use tokio_stream::{Stream, StreamExt as _};
 const CONNECTIONS: usize = 64;
 /// How long a request's head may take.
 const HEAD: Duration = Duration::from_secs(10);
+/// How long a scrape waits for `scalwsd`. The agent's own metrics matter most when that hangs.
+const PROXY_METRICS: Duration = Duration::from_secs(1);
 
 /// Figures and readiness. Cheap to update.
 #[derive(Debug)]
@@ -149,16 +152,20 @@ pub fn serve(path: &Path, status: Arc<Status>) -> io::Result<JoinHandle<()>> {
     }
     let listener = UnixListener::bind(path)?;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))?;
-    Ok(tokio::spawn(accept_all(UnixListenerStream::new(listener), status)))
+    Ok(tokio::spawn(accept_all(UnixListenerStream::new(listener), status, None)))
 }
 
-/// Serves the status to whoever connects here: probes and Prometheus.
-pub fn serve_on(listener: TcpListener, status: Arc<Status>) -> JoinHandle<()> {
-    tokio::spawn(accept_all(TcpListenerStream::new(listener), status))
+/// Serves the status to whoever connects here: probes and Prometheus. The metrics of `scalwsd`, which has no port for them, are
+/// fetched from its socket `admin` and follow those of the agent.
+pub fn serve_on(listener: TcpListener, status: Arc<Status>, admin: &Path) -> JoinHandle<()> {
+    tokio::spawn(accept_all(TcpListenerStream::new(listener), status, Some(admin.into())))
 }
 
-async fn accept_all<S>(mut accepted: impl Stream<Item = io::Result<S>> + Unpin, status: Arc<Status>)
-where
+async fn accept_all<S>(
+    mut accepted: impl Stream<Item = io::Result<S>> + Unpin,
+    status: Arc<Status>,
+    admin: Option<Arc<Path>>,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let places = Arc::new(Semaphore::new(CONNECTIONS));
@@ -166,7 +173,7 @@ where
         let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
         match accepted.next().await {
             None => return,
-            Some(Ok(stream)) => drop(tokio::spawn(connection(stream, Arc::clone(&status), place))),
+            Some(Ok(stream)) => drop(tokio::spawn(connection(stream, Arc::clone(&status), admin.clone(), place))),
             Some(Err(error)) => {
                 tracing::warn!(%error, repeats = true, "a connection for the status could not be accepted");
                 // Out of descriptors, most likely: give others a moment to end.
@@ -176,21 +183,36 @@ where
     }
 }
 
-async fn connection<S>(stream: S, status: Arc<Status>, _place: OwnedSemaphorePermit)
+async fn connection<S>(stream: S, status: Arc<Status>, admin: Option<Arc<Path>>, _place: OwnedSemaphorePermit)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let service = service_fn(move |request: Request<Incoming>| {
-        let (code, kind, text) = status.answer(request.uri().path());
-        let mut response = Response::new(Full::new(Bytes::from(text)));
-        *response.status_mut() = code;
-        response.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static(kind));
-        async move { Ok::<_, Infallible>(response) }
+        let (code, kind, mut text) = status.answer(request.uri().path());
+        let admin = admin.clone().filter(|_| request.uri().path() == "/metrics");
+        async move {
+            if let Some(admin) = admin
+                && let Some(own) = text.strip_suffix("# EOF\n")
+                && let Some(proxy) = proxy_metrics(&admin).await
+            {
+                text = format!("{own}{proxy}");
+            }
+            let mut response = Response::new(Full::new(Bytes::from(text)));
+            *response.status_mut() = code;
+            response.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static(kind));
+            Ok::<_, Infallible>(response)
+        }
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD);
     // A peer that breaks off is its own business.
     let _ended = builder.serve_connection(TokioIo::new(stream), service).await;
+}
+
+/// On a connection of its own, so that a scrape never stands before a reload.
+async fn proxy_metrics(admin: &Path) -> Option<String> {
+    let asked = async { AdminClient::connect(admin).await?.metrics().await };
+    tokio::time::timeout(PROXY_METRICS, asked).await.ok()?.ok()
 }
 
 #[cfg(test)]
@@ -200,11 +222,14 @@ mod tests {
     use tokio::net::TcpStream;
 
     #[tokio::test]
-    async fn over_tcp_it_says_whether_it_is_ready() {
+    async fn over_tcp_it_says_how_it_is_although_scalwsd_hangs() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let status = Arc::new(Status::default());
-        let serving = serve_on(listener, Arc::clone(&status));
+        let folder = tempfile::tempdir().unwrap();
+        let admin = folder.path().join("admin.sock");
+        let _never_answers = UnixListener::bind(&admin).unwrap();
+        let serving = serve_on(listener, Arc::clone(&status), &admin);
         let ask = async |path: &str| {
             let mut stream = TcpStream::connect(address).await.unwrap();
             let head = format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");

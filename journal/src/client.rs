@@ -189,6 +189,17 @@ impl AdminClient {
         Ok(self.call(Method::GET, "/readyz", None::<&()>).await?.0.is_success())
     }
 
+    /// `GET /metrics`: OpenMetrics text.
+    ///
+    /// # Errors
+    /// When it is refused or `scalwsd` is gone.
+    pub async fn metrics(&mut self) -> Result<String, AdminError> {
+        match self.call(Method::GET, "/metrics", None::<&()>).await? {
+            (status, body) if status.is_success() => Ok(String::from_utf8_lossy(&body).into_owned()),
+            (status, body) => Err(refused("GET /metrics", status, &body)),
+        }
+    }
+
     async fn json<B: Serialize, A: DeserializeOwned>(
         &mut self,
         method: Method,
