@@ -90,3 +90,17 @@ serviceMonitor:
   enabled: false
   interval: 15s
   labels: {}
+
+# The alerts of monitoring/alerts.yaml, for the same operator (docs/guides/monitoring.md).
+prometheusRule:
+  enabled: false
+  labels: {}
+  # Names of alerts to leave out.
+  without: []
+
+# monitoring/dashboard.json in a ConfigMap, for the sidecar of Grafana.
+grafanaDashboard:
+  enabled: false
+  # -- Defaults to that of the release.
+  namespace: ""
+  labels: {grafana_dashboard: "1"}

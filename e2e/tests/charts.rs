@@ -91,6 +91,9 @@ fn the_charts_are_what_was_reviewed() -> Result<()> {
         ("fleet.name=controller", "fleet.name"),
         ("fleet.ports.http=0", "fleet.ports.http"),
         ("controller.certificateLifetime=1day", "controller.certificateLifetime"),
+        ("prometheusRule.enabled=true,prometheusRule.without={Typo}", "prometheusRule.without"),
+        ("prometheusRule.enabled=true,controller.enabled=false", "prometheusRule.enabled"),
+        ("grafanaDashboard.enabled=true,controller.enabled=false", "grafanaDashboard.enabled"),
         ("controler.replicas=1", "controler"),
         ("fleet.replicas=two", "fleet.replicas"),
     ] {

@@ -13,3 +13,5 @@ fleet:
   service: {annotations: {example.com/scheme: internal}}
   tolerations: [{key: dedicated, operator: Exists}]
 serviceMonitor: {enabled: true, labels: {release: prometheus}}
+prometheusRule: {enabled: true, labels: {release: prometheus}, without: [ScalwsProxyErrors]}
+grafanaDashboard: {enabled: true, namespace: monitoring}

@@ -22,6 +22,11 @@ metadata:
 spec:
   selector:
     matchLabels: {{- include "scalws.proxySelector" . | nindent 6 }}
+  # The agent answers for scalwsd too. The labels are those that the controller knows a proxy by.
   podMetricsEndpoints:
-  - {port: metrics, interval: {{ .Values.serviceMonitor.interval }}}
+  - port: metrics
+    interval: {{ .Values.serviceMonitor.interval }}
+    relabelings:
+    - {action: replace, targetLabel: fleet, replacement: {{ .Release.Namespace }}/{{ .Values.fleet.name }}}
+    - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
 {{- end }}

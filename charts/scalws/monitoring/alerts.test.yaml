@@ -1,0 +1,191 @@
+# For `promtool test rules`. Each alert is silent at first, fires, and clears.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+- name: a proxy is named through a failover and a change of its state, and one that is late once is not
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_agent_stuck{pod="controller-1",fleet="a/b",agent="edge-1",node="n1",state="lagging"}', values: 1x1 stale}
+  - {series: 'scalws_controller_agent_stuck{pod="controller-2",fleet="a/b",agent="edge-1",node="n1",state="absent"}', values: _x2 1x2 stale}
+  - {series: 'scalws_controller_agent_stuck{pod="controller-2",fleet="a/b",agent="edge-2",node="n2",state="lagging"}', values: _x2 1 stale}
+  alert_rule_test:
+  - {alertname: ScalwsProxyStuck, eval_time: 0m, exp_alerts: []}
+  - alertname: ScalwsProxyStuck
+    eval_time: 2m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, pod: edge-1, node: n1}
+      exp_annotations:
+        summary: Proxy edge-1 on node n1 of fleet a/b is not current.
+        description: It may serve old routes and endpoints. `scalwsctl agents` says why.
+  - {alertname: ScalwsProxyStuck, eval_time: 5m, exp_alerts: []}
+- name: a fleet whose proxies are all absent is stuck; an empty one, or one that cannot serve one resource, is not
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_agents{fleet="a/b",state="current"}', values: 0x3 1}
+  - {series: 'scalws_controller_agents{fleet="a/b",state="absent"}', values: 2x3 1}
+  - {series: 'scalws_controller_agents{fleet="a/empty",state="current"}', values: 0x4}
+  - {series: 'scalws_controller_agents{fleet="a/c",state="current"}', values: 0x4}
+  - {series: 'scalws_controller_agents{fleet="a/c",state="not_live"}', values: 2x4}
+  alert_rule_test:
+  - {alertname: ScalwsFleetStuck, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsFleetStuck
+    eval_time: 2m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        summary: No proxy of fleet a/b takes changes.
+        description: They serve what they had. `scalwsctl agents` says why.
+  - {alertname: ScalwsFleetStuck, eval_time: 4m, exp_alerts: []}
+- name: one push in ten is slow, and then none
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_push_lag_seconds_bucket{fleet="a/b",lane="members",le="0.5"}', values: 0+90x15 1450+100x9}
+  - {series: 'scalws_controller_push_lag_seconds_bucket{fleet="a/b",lane="members",le="4"}', values: 0+100x25}
+  - {series: 'scalws_controller_push_lag_seconds_bucket{fleet="a/b",lane="members",le="+Inf"}', values: 0+100x25}
+  alert_rule_test:
+  - {alertname: ScalwsPushSlow, eval_time: 9m, exp_alerts: []}
+  - alertname: ScalwsPushSlow
+    eval_time: 12m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, lane: members}
+      exp_annotations:
+        summary: Changes of members take over a second to be live in fleet a/b.
+        description: The dashboard shows in which stage.
+  - {alertname: ScalwsPushSlow, eval_time: 22m, exp_alerts: []}
+- name: all controllers follow
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_leader{pod="a"}', values: 1 0x5}
+  - {series: 'scalws_controller_leader{pod="b"}', values: 0x4 1}
+  alert_rule_test:
+  - {alertname: ScalwsNoLeader, eval_time: 2m, exp_alerts: []}
+  - alertname: ScalwsNoLeader
+    eval_time: 3m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: No controller leads, or the leader is not scraped.
+        description: Proxies serve what they had, and new ones wait. Run `scalwsctl check`.
+  - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
+- name: all controllers are gone
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_leader', values: 1 stale _x3 1}
+  alert_rule_test:
+  - {alertname: ScalwsNoLeader, eval_time: 2m, exp_alerts: []}
+  - alertname: ScalwsNoLeader
+    eval_time: 3m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: No controller leads, or the leader is not scraped.
+        description: Proxies serve what they had, and new ones wait. Run `scalwsctl check`.
+  - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
+- name: only what the leader holds counts
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_held{pod="a"}', values: 1x3 0}
+  - {series: 'scalws_controller_leader{pod="a"}', values: 1x4}
+  - {series: 'scalws_controller_held{pod="b"}', values: 1x4}
+  - {series: 'scalws_controller_leader{pod="b"}', values: 0x4}
+  alert_rule_test:
+  - {alertname: ScalwsChangesHeld, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsChangesHeld
+    eval_time: 2m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: So many objects vanished at once that the controller holds changes back.
+        description: If that was meant, run `scalwsctl confirm`.
+  - {alertname: ScalwsChangesHeld, eval_time: 4m, exp_alerts: []}
+- name: a kind fails again and again, and one that the cluster lacks is no fault
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_watches{kind="Secret",state="waiting"}', values: 1 1 0 1x3 0}
+  - {series: 'scalws_controller_watches{kind="Secret",state="listing"}', values: 0 0 1 0x4}
+  - {series: 'scalws_controller_watches{kind="Gateway",state="absent"}', values: 1x7}
+  alert_rule_test:
+  - {alertname: ScalwsWatchFailing, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsWatchFailing
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {severity: warning, kind: Secret}
+      exp_annotations:
+        summary: A controller cannot follow the objects of kind Secret.
+        description: It does not see their changes. Run `scalwsctl check`.
+  - {alertname: ScalwsWatchFailing, eval_time: 7m, exp_alerts: []}
+- name: the queue of statuses does not empty
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_status_queue_depth', values: 3x31 0}
+  alert_rule_test:
+  - {alertname: ScalwsStatusBehind, eval_time: 29m, exp_alerts: []}
+  - alertname: ScalwsStatusBehind
+    eval_time: 30m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: Statuses and Events have been waiting to be written for half an hour.
+        description: What kubectl shows may be old; serving is not affected. Run `scalwsctl check`.
+  - {alertname: ScalwsStatusBehind, eval_time: 32m, exp_alerts: []}
+- name: an agent renews late, and one without a certificate has none that ends
+  interval: 1m
+  input_series:
+  - {series: 'scalws_agent_certificate_expiration_timestamp_seconds{pod="edge-1"}', values: 14000x6 86400}
+  - {series: 'scalws_agent_certificate_expiration_timestamp_seconds{pod="edge-2"}', values: 0x7}
+  - {series: 'scalws_controller_certificate_expiration_timestamp_seconds{pod="a"}', values: 43200x7}
+  alert_rule_test:
+  - {alertname: ScalwsCertificateExpiring, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsCertificateExpiring
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {severity: warning, pod: edge-1}
+      exp_annotations:
+        summary: The certificate of edge-1 was not renewed.
+        description: When it ends, so do pushes. The log of that pod says why.
+  - {alertname: ScalwsCertificateExpiring, eval_time: 7m, exp_alerts: []}
+- name: a controller renews late
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_certificate_expiration_timestamp_seconds{pod="a"}', values: 14000x6 86400}
+  alert_rule_test:
+  - {alertname: ScalwsCertificateExpiring, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsCertificateExpiring
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {severity: warning, pod: a}
+      exp_annotations:
+        summary: The certificate of a was not renewed.
+        description: When it ends, so do pushes. The log of that pod says why.
+  - {alertname: ScalwsCertificateExpiring, eval_time: 7m, exp_alerts: []}
+- name: the authority is replaced late, and 0 is no date
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_authority_expiration_timestamp_seconds{pod="a"}', values: 1200000x6 31536000}
+  - {series: 'scalws_controller_authority_expiration_timestamp_seconds{pod="b"}', values: 0x7}
+  alert_rule_test:
+  - {alertname: ScalwsAuthorityExpiring, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsAuthorityExpiring
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: The authority that signs proxies was not replaced.
+        description: When it ends, so do all pushes. The log of the leader says why.
+  - {alertname: ScalwsAuthorityExpiring, eval_time: 7m, exp_alerts: []}
+- name: a tenth of the requests fails, and a fleet with hardly any is left alone
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="5xx"}', values: 0+60x15 900x9}
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+540x25}
+  - {series: 'scalwsd_requests_total{fleet="a/quiet",code="5xx"}', values: 0+1x25}
+  alert_rule_test:
+  - {alertname: ScalwsProxyErrors, eval_time: 9m, exp_alerts: []}
+  - alertname: ScalwsProxyErrors
+    eval_time: 12m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b}
+      exp_annotations:
+        summary: Fleet a/b answers 10% of requests with 5xx.
+        description: Errors of backends count too. The access log names the hosts.
+  - {alertname: ScalwsProxyErrors, eval_time: 22m, exp_alerts: []}

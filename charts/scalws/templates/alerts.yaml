@@ -1,0 +1,20 @@
+{{- if .Values.prometheusRule.enabled -}}
+{{- if not .Values.controller.enabled }}{{ fail "prometheusRule.enabled is for the release with the controllers, whose rules cover every fleet" }}{{ end -}}
+{{- $group := first (.Files.Get "monitoring/alerts.yaml" | fromYaml).groups -}}
+{{- $unknown := .Values.prometheusRule.without -}}
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "scalws.name" . }}
+  labels: {{- include "scalws.labels" . | nindent 4 }}
+    {{- with .Values.prometheusRule.labels }}{{ toYaml . | nindent 4 }}{{- end }}
+spec:
+  groups:
+  - name: {{ $group.name }}
+    rules:
+    {{- range $group.rules }}
+    {{- if not (has .alert $.Values.prometheusRule.without) }}{{ list . | toYaml | nindent 4 }}{{ end }}
+    {{- $unknown = without $unknown .alert }}
+    {{- end }}
+{{- with $unknown }}{{ fail (printf "prometheusRule.without: %v is not among the alerts of monitoring/alerts.yaml" .) }}{{ end }}
+{{- end }}
