@@ -29,6 +29,8 @@ controller:
   watchNamespaces: []
   # Whether the objects of the Gateway API are read. Its definitions may be missing.
   gatewayApi: true
+  # A read-only web page, for whoever may forward port 9446 of a controller (docs/guides/monitoring.md).
+  statusPage: false
   # How many statuses and Events are written in a second, at most. A new Ingress takes two writes; serving it waits for neither.
   statusRate: 50
   nodeSelector: {}

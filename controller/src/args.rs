@@ -39,6 +39,9 @@ pub struct Args {
     /// pod, as scalwsctl does; on any other address everybody who reaches it can read the names and findings of all objects.
     #[arg(long, value_name = "IP:PORT")]
     pub status_listen: Option<SocketAddr>,
+    /// Serve a read-only web page of the status at --status-listen.
+    #[arg(long, requires = "status_listen")]
+    pub status_page: bool,
     /// The port that proxies serve HTTP on.
     #[arg(long, value_name = "PORT", default_value_t = 80, value_parser = clap::value_parser!(u16).range(1..))]
     pub http: u16,

@@ -86,13 +86,15 @@ impl Service {
         let api = admin::Api {
             hub: Arc::clone(&hub),
             worker,
+            page: args.status_page,
             confirm_with: match args.supervised {
                 true => format!("scalwsctl confirm --state {}", args.state.display()),
                 false => "scalwsctl confirm".to_owned(),
             },
         };
         let probed = OptionFuture::from(probes.map(|listener| admin::serve_probes(listener, api.clone())));
-        let asked = OptionFuture::from(status.map(|listener| admin::serve_status(listener, api.clone())));
+        let asked =
+            OptionFuture::from(status.map(|listener| admin::serve_status(listener, args.supervised, api.clone())));
         let stop = CancellationToken::new();
         let enrolment = enrol::serve(
             enrol_listener,

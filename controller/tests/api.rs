@@ -68,6 +68,7 @@ impl Controller {
         let api = Api {
             hub: Arc::clone(&hub),
             worker: handle.clone(),
+            page: false,
             confirm_with: "scalwsctl confirm --state S".to_owned(),
         };
         tokio::spawn(admin::serve(admin::bind(&socket).unwrap(), api));

@@ -90,6 +90,9 @@ pub struct UpArguments {
     /// Publish an empty DIR even though the proxies still serve something.
     #[arg(long)]
     pub allow_empty: bool,
+    /// Serve a web page of the status on this port of 127.0.0.1, for every user of this machine to read.
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub status_page: Option<u16>,
     /// How the log on stderr is written.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log: LogFormat,

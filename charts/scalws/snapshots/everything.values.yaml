@@ -3,6 +3,7 @@ image: {registry: registry.example.com/scalws, tag: "0.1.0", pullSecrets: [{name
 controller:
   watchNamespaces: [shop, blog]
   gatewayApi: false
+  statusPage: true
   nodeSelector: {kubernetes.io/os: linux}
   tolerations: [{key: dedicated, operator: Exists}]
   extraArgs: [--ingress=true]

@@ -51,6 +51,9 @@ spec:
         - --socket=/run/scalws/controller.sock
         - --metrics-listen=0.0.0.0:9445
         - --status-listen=127.0.0.1:9446
+        {{- if .Values.controller.statusPage }}
+        - --status-page
+        {{- end }}
         - --log=json
         {{- if not .Values.controller.gatewayApi }}
         - --gateway-api=false

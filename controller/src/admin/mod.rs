@@ -1,5 +1,6 @@
 //! The API for people and their tools: wait, confirm, status, health, metrics, and read-only views, on a unix socket and on TCP.
 
+mod page;
 mod reach;
 mod wait;
 
@@ -51,6 +52,8 @@ pub struct Api {
     pub worker: WorkerHandle,
     /// How to confirm a held world, for people.
     pub confirm_with: String,
+    /// Whether the status page is served.
+    pub page: bool,
 }
 
 /// Opens the socket, for its owner only. A socket file that was left behind is replaced.
@@ -74,10 +77,15 @@ pub async fn serve(listener: UnixListener, api: Api) {
     accept_all(UnixListenerStream::new(listener), Reach::Owner, api).await;
 }
 
-/// Serves the status, for ever; on loopback everything.
-pub async fn serve_status(listener: TcpListener, api: Api) {
+/// Serves the status, for ever; on loopback everything, unless the machine is `shared` with other users.
+pub async fn serve_status(listener: TcpListener, shared: bool, api: Api) {
     let is_local = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
-    accept_all(TcpListenerStream::new(listener), if is_local { Reach::Loopback } else { Reach::Network }, api).await;
+    let reach = match (is_local, shared) {
+        (true, false) => Reach::Loopback,
+        (true, true) => Reach::SharedLoopback,
+        (false, _) => Reach::Network,
+    };
+    accept_all(TcpListenerStream::new(listener), reach, api).await;
 }
 
 /// Serves health and metrics, for ever.
@@ -103,7 +111,7 @@ where
                 });
             }
             Some(Err(error)) => {
-                tracing::warn!(%error, ?reach, "a connection could not be accepted");
+                tracing::warn!(%error, ?reach, repeats = true, "a connection could not be accepted");
                 // Out of descriptors, most likely: give others a moment to end.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -186,6 +194,12 @@ impl Api {
         }
         let get = head.method == Method::GET;
         let post = head.method == Method::POST;
+        if get
+            && self.page
+            && let Some(file) = page::file(head.uri.path())
+        {
+            return file;
+        }
         if let Some(object) = head.uri.path().strip_prefix("/v1/objects/").filter(|_| get) {
             return self.why(object);
         }
@@ -216,6 +230,7 @@ impl Api {
             | "/v1/overview" | "/debug/config" | "/debug/agents" => {
                 plain(StatusCode::METHOD_NOT_ALLOWED, "not this method\n")
             }
+            "/" if get => plain(StatusCode::NOT_FOUND, "the status page is off; --status-page turns it on\n"),
             _ => plain(StatusCode::NOT_FOUND, "there is nothing here\n"),
         }
     }

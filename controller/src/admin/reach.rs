@@ -12,6 +12,8 @@ pub(super) enum Reach {
     Owner,
     /// All there is, for who is on this machine or may forward a port to it; nothing for the pages that their browser shows.
     Loopback,
+    /// The status, to read, for every user of the machine that `scalwsctl up` runs on.
+    SharedLoopback,
     /// The status, to read.
     Network,
     /// Health and metrics.
@@ -24,14 +26,16 @@ impl Reach {
         let reads = head.method == Method::GET;
         match self {
             // A foreign name that resolves to loopback would let its pages read (DNS rebinding).
-            Reach::Loopback if !is_for_loopback(head) => Some("the Host has to be localhost or a loopback address"),
+            Reach::Loopback | Reach::SharedLoopback if !is_for_loopback(head) => {
+                Some("the Host has to be localhost or a loopback address")
+            }
             // Browsers send it with whatever is not a GET or HEAD (Fetch Standard, "Origin header").
             Reach::Loopback if !reads && head.headers.contains_key(header::ORIGIN) => Some("web pages may only read"),
-            Reach::Network if !reads || head.uri.path().starts_with("/debug/") => {
-                Some("over the network only the status can be read; use the socket, or listen on loopback")
+            Reach::Network | Reach::SharedLoopback if !reads || head.uri.path().starts_with("/debug/") => {
+                Some("at this address only the status can be read; use the socket, or loopback in a pod")
             }
             Reach::Probes => Some("GET /healthz, /readyz and /metrics are what there is"),
-            Reach::Owner | Reach::Loopback | Reach::Network => None,
+            Reach::Owner | Reach::Loopback | Reach::SharedLoopback | Reach::Network => None,
         }
     }
 }
@@ -58,6 +62,9 @@ mod tests {
             (Reach::Network, "GET", "/v1/status", "status.example.com", false, true),
             (Reach::Network, "POST", "/v1/confirm", "localhost", false, false),
             (Reach::Network, "GET", "/debug/world", "localhost", false, false),
+            (Reach::SharedLoopback, "GET", "/v1/overview", "localhost", false, true),
+            (Reach::SharedLoopback, "GET", "/v1/overview", "example.com", false, false),
+            (Reach::SharedLoopback, "POST", "/v1/confirm", "localhost", false, false),
             (Reach::Probes, "GET", "/v1/status", "localhost", false, false),
         ] {
             let mut request = http::Request::builder().method(method).uri(path).header("host", host);

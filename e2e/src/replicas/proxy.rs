@@ -52,6 +52,7 @@ impl Proxy {
         let mut agent = Command::new(program("scalws-agent")?);
         agent.arg("--volume").arg(proxy.volume.path()).arg("--admin").arg(&admin).args(["--name", "proxy"]);
         agent.arg("--status-socket").arg(proxy.volume.path().join("agent.sock"));
+        agent.args(["--metrics-listen", "127.0.0.1:0"]);
         agent.envs(log.map(|filter| ("SCALWS_LOG", filter)));
         for controller in controllers {
             agent.args(["--controller", controller]);
@@ -72,6 +73,16 @@ impl Proxy {
     /// What they share: the volume, with the sockets `admin.sock` of `scalwsd` and `agent.sock` of the agent.
     pub fn volume(&self) -> &Path {
         self.volume.path()
+    }
+
+    /// Where Prometheus finds the metrics of both, `IP:PORT`.
+    ///
+    /// # Errors
+    /// When the agent has not said so yet.
+    pub fn metrics_address(&self) -> Result<String> {
+        let text = fs::read_to_string(&self.logs)?;
+        let said = text.lines().rev().find_map(|line| line.split_once("serving health and metrics address="));
+        said.map(|(_, address)| address.to_owned()).with_context(|| self.said())
     }
 
     /// What both said.

@@ -54,6 +54,9 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, unwell: Option<&str>) -> String {
         plan.http,
         plan.https
     );
+    if let Some(port) = plan.status_page {
+        out.push_str(&format!("Status page: http://127.0.0.1:{port}/\n"));
+    }
     if let Some(unwell) = unwell {
         out.push_str(&format!("\nNot all is well: {unwell}. The status says which and why.\n"));
     }
@@ -199,6 +202,7 @@ mod tests {
             replicas: 2,
             echo: true,
             allow_empty: false,
+            status_page: None,
             log: Log::new(LogFormat::Text),
         }
     }

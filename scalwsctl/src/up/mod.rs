@@ -63,6 +63,11 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
         anyhow::bail!("--http and --https are both {http}; give each its own port");
     }
     let https = pin(&keeper, arguments.https)?;
+    if let Some(port) = arguments.status_page {
+        // Said once and here, instead of by a controller that is started again and again.
+        std::net::TcpListener::bind(("127.0.0.1", port))
+            .with_context(|| format!("--status-page {port}: cannot listen there; give another port"))?;
+    }
 
     let directory = RuntimeDir::create()?;
     let plan = Plan {
@@ -75,6 +80,7 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
         replicas: arguments.replicas,
         echo: arguments.echo,
         allow_empty: arguments.allow_empty,
+        status_page: arguments.status_page,
         log,
     };
     let result = run_plan(&plan, &directory, keeper);

@@ -37,6 +37,8 @@ pub struct Plan {
     pub echo: bool,
     /// Whether an empty world may be published.
     pub allow_empty: bool,
+    /// The port of the status page, if there is one.
+    pub status_page: Option<u16>,
     /// Where log lines go.
     pub log: Log,
 }
@@ -104,6 +106,9 @@ impl Plan {
                 command.arg("--http").arg(self.http.to_string()).arg("--https").arg(self.https.to_string());
                 if self.echo {
                     command.arg("--allow-loopback-endpoints");
+                }
+                if let Some(port) = self.status_page {
+                    command.arg("--status-page").arg(format!("--status-listen=127.0.0.1:{port}"));
                 }
                 if self.allow_empty {
                     command.arg("--allow-empty");

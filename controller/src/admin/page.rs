@@ -1,0 +1,34 @@
+//! The files of the status page. They hold nothing of the cluster: the page asks the status API as anybody else does.
+
+use http::StatusCode;
+use http::header::{self, HeaderValue};
+
+use super::{Answer, text};
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+/// Nothing from elsewhere, nothing inline, and no string may become markup (Trusted Types): tenants write much of what is shown.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+    base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// The file at a path, if the page has one.
+pub(super) fn file(path: &str) -> Option<Answer> {
+    let (kind, body) = match path {
+        "/" => ("text/html; charset=utf-8", include_str!("page/index.html")),
+        "/page.css" => ("text/css; charset=utf-8", include_str!("page/page.css")),
+        "/icon.svg" => ("image/svg+xml", include_str!("page/icon.svg")),
+        "/page.js" => (SCRIPT, include_str!("page/page.js")),
+        "/views.js" => (SCRIPT, include_str!("page/views.js")),
+        "/dom.js" => (SCRIPT, include_str!("page/dom.js")),
+        _ => return None,
+    };
+    let mut answer = text(StatusCode::OK, kind, body);
+    for (name, value) in [
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // The same forwarded port leads to another release tomorrow.
+        (header::CACHE_CONTROL, "no-cache"),
+    ] {
+        answer.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    Some(answer)
+}

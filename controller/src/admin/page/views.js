@@ -1,0 +1,148 @@
+// What the answers of the status API (crate `status`) look like: each view gives a verdict and the sections below it.
+
+import { element as el } from "./dom.js";
+
+/** More proxies than this that are well are folded away. */
+const UNFOLDED = 8;
+/** How many proxies a verdict names. */
+const NAMED = 3;
+const TONES = { current: "good", lagging: "warn", not_live: "warn" };
+const SERVED = { partly: "Partly served", refused: "Refused", "not ours": "Not of a class of this controller" };
+
+/** `Kind/namespace/name` as part of a URL. */
+export const encode = (reference) => reference.split("/").map(encodeURIComponent).join("/");
+
+const count = (number, one, many) => `${number.toLocaleString("en")} ${number === 1 ? one : many}`;
+const badge = (tone, text) => el("span", { class: `badge ${tone}` }, text);
+const note = (...text) => el("p", { class: "note" }, ...text);
+const link = (reference) => el("a", { href: `#/${encode(reference)}`, "data-key": reference }, reference);
+const section = (title, ...body) => el("section", { "data-key": title, "aria-label": title }, el("h2", {}, title), ...body);
+const reason = (word, message) => el("p", {}, el("code", {}, word), " ", message);
+const warnings = (object) => object.events.filter((event) => event.type === "Warning");
+
+function duration(ms) {
+  if (ms < 1000) return `${ms.toFixed(ms < 10 ? 1 : 0)} ms`;
+  if (ms < 120e3) return `${Math.floor(ms / 1e3)} s`;
+  return ms < 7200e3 ? `${Math.floor(ms / 60e3)} min` : `${Math.floor(ms / 3600e3)} h`;
+}
+
+/** The roles are spelled out because some browsers drop them when a narrow screen lays rows out as blocks. */
+function table(label, columns, rows) {
+  const cell = (content, at) => at === 0
+    ? el("th", { role: "rowheader", scope: "row" }, content)
+    : el("td", { role: "cell", "data-label": columns[at] }, el("div", {}, content));
+  return el("table", { role: "table", "aria-label": label },
+    el("thead", {}, el("tr", { role: "row" }, columns.map((name) => el("th", { role: "columnheader", scope: "col" }, name)))),
+    el("tbody", {}, rows.map(({ key, cells }) => el("tr", { role: "row", "data-key": key }, cells.map(cell)))));
+}
+
+/** Those in trouble first, and never folded away. */
+function proxies(label, columns, rows) {
+  const [well, unwell] = [rows.filter((row) => row.well), rows.filter((row) => !row.well)];
+  if (rows.length === 0) return note("There is no proxy.");
+  if (well.length <= UNFOLDED) return table(label, columns, [...unwell, ...well]);
+  const summary = `${well.length} proxies without trouble`;
+  return [
+    unwell.length > 0 && table(label, columns, unwell),
+    el("details", {}, el("summary", {}, summary), table(summary, columns, well)),
+  ];
+}
+
+function agentRow(agent) {
+  const well = agent.state === "current";
+  const objects = new Set(agent.refused.flatMap((refused) => refused.objects ?? []));
+  const state = [
+    badge(TONES[agent.state] ?? "bad", agent.state.replace("_", " ")),
+    agent.why && note(agent.why),
+    ...[...objects].map((reference) => el("p", { "data-key": reference }, link(reference))),
+  ];
+  let lag = "–";
+  if (well && agent.lag_us !== undefined) lag = duration(agent.lag_us / 1000);
+  if (!well && agent.behind_us !== undefined) lag = `${duration(agent.behind_us / 1000)} behind`;
+  return { key: agent.name, well, cells: [[agent.name, agent.node && note(`on ${agent.node}`)], state, agent.applied || "–", lag] };
+}
+
+function fleetSection(fleet) {
+  const rows = fleet.agents.map(agentRow);
+  return section(`Fleet ${fleet.name}`,
+    note(`${rows.filter((row) => row.well).length} of ${rows.length} current · generation ${fleet.generation} · epoch ${fleet.epoch}`),
+    proxies(`Proxies of ${fleet.name}`, ["Proxy", "State", "Generation", "Push lag"], rows));
+}
+
+function troubleSection({ troubles, troubled }) {
+  const item = (object) => el("li", { "data-key": object.ref },
+    // A file is no object that could be asked about.
+    object.served ? link(object.ref) : object.ref,
+    warnings(object).map((event) => reason(event.reason, event.message)));
+  return section("Objects with warnings",
+    troubled > troubles.length && note(`The first ${troubles.length} of ${troubled}; scalwsctl status lists all.`),
+    troubles.length > 0 ? el("ul", {}, troubles.map(item)) : note("None."));
+}
+
+/** It is read aloud whenever it changes, so it holds no time and no count that moves while all is well. */
+function overallVerdict({ fleets, held, troubled }) {
+  const agents = fleets.flatMap((fleet) => fleet.agents);
+  const stuck = agents.filter((agent) => agent.state !== "current");
+  const empty = fleets.filter((fleet) => fleet.agents.length === 0).map((fleet) => fleet.name);
+  if (held) return { tone: "bad", title: "Changes are held back", detail: held };
+  if (stuck.length > 0) {
+    const names = stuck.slice(0, NAMED).map(({ name, node }) => (node ? `${name} on ${node}` : name)).join(", ");
+    const more = stuck.length > NAMED ? ` and ${stuck.length - NAMED} more` : "";
+    return { tone: "bad", title: `${count(stuck.length, "proxy is", "proxies are")} not current`, detail: names + more };
+  }
+  if (agents.length === 0) return { tone: "warn", title: "There is no proxy", detail: "Nothing is known to be served." };
+  const remarks = [
+    ...(troubled > 0 ? [`${count(troubled, "object has", "objects have")} a warning.`] : []),
+    ...(empty.length > 0 ? [`No proxy in ${empty.join(", ")}.`] : []),
+  ];
+  return { tone: remarks.length > 0 ? "warn" : "good", title: "Every proxy is current", detail: remarks.join(" ") || "No object has a warning." };
+}
+
+/** Of a controller that does not lead. */
+export function follower(detail) {
+  return { verdict: { tone: "warn", title: "This controller is a follower", detail }, sections: [] };
+}
+
+/** Of `GET /v1/overview`. */
+export function overview(answer) {
+  if (!answer.leading) {
+    return follower(`Only the leader knows what is live. ${answer.leader ? `Open the page of ${answer.leader}.` : "No leader is known."}`);
+  }
+  const about = note(`${count(answer.objects, "object", "objects")} · controller ${answer.version}`);
+  return { verdict: overallVerdict(answer), sections: [...answer.fleets.map(fleetSection), troubleSection(answer), about] };
+}
+
+function objectVerdict({ object, agents, live, doubt }) {
+  const where = `${agents.filter((agent) => agent.live).length} of ${count(agents.length, "proxy", "proxies")}`;
+  const reasons = [...new Set(warnings(object).map((event) => event.reason))].join(", ");
+  if (doubt) return { tone: "warn", title: "The newest version may not be known", detail: doubt };
+  if (live) return { tone: reasons ? "warn" : "good", title: `Live on ${where}`, detail: reasons };
+  if (object.served === "full") return { tone: "bad", title: "Not live everywhere", detail: `Accepted, and live on ${where}.` };
+  return { tone: object.served === "refused" ? "bad" : "warn", title: SERVED[object.served] ?? "Not served", detail: reasons };
+}
+
+/** Of `GET /v1/objects/KIND/NAMESPACE/NAME`. */
+export function why(answer) {
+  const { object, agents, backends, generation } = answer;
+  const list = (title, items) => items.length > 0 && section(title, el("ul", {}, items.map((item) => el("li", {}, item))));
+  const has = () => (object.served === "full" ? badge("good", "live") : badge("warn", "has what was accepted"));
+  const row = (at) => ({
+    key: `${at.fleet}/${at.agent}`,
+    well: at.live,
+    cells: [
+      [at.agent, at.node && note(`on ${at.node}`)],
+      [at.live ? has() : badge("bad", "not live"), at.why && note(at.why)],
+      at.fleet,
+      at.for_ms === undefined ? "–" : duration(at.for_ms),
+    ],
+  });
+  const condition = ({ type, status, parent, reason: word, message }) => [`${type}: ${status}`, parent && ` at ${parent}`, reason(word, message)];
+  const sections = [
+    list("Reasons", object.events.map((event) => reason(event.reason, event.message))),
+    list("Conditions", object.conditions.map(condition)),
+    agents.length > 0 && section("Proxies", proxies("Where it is live", ["Proxy", "State", "Fleet", "For at least"], agents.map(row))),
+    list("Backends", backends.map(({ service, endpoints }) => reason(service, count(endpoints.length, "endpoint", "endpoints")))),
+    generation > 0 && note(`All of this is about metadata.generation ${generation}.`),
+  ];
+  return { verdict: objectVerdict(answer), sections: sections.filter(Boolean) };
+}
