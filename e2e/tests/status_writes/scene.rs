@@ -64,6 +64,11 @@ pub(crate) fn reached_at(ip: &str) -> Value {
     json!({ "status": { "loadBalancer": { "ingress": [{ "ip": ip }] } } })
 }
 
+/// A request whose sender was killed is logged as a failure of the server, whether it was stored or not.
+fn may_be_done(entry: &Entry) -> bool {
+    !(300..500).contains(&entry.code)
+}
+
 impl Scene {
     /// With so many writes a second; returns when all is written. The Ingresses are `still` and `app-0` to `app-2` in `team`.
     pub(crate) fn start(what: &str, rate: u32) -> Result<Option<Scene>> {
@@ -72,7 +77,7 @@ impl Scene {
             return Ok(None);
         };
         let Ground { plane, runtime, .. } = &ground;
-        let definitions = SAMPLES.iter().filter(|sample| sample.group == "gateway.networking.k8s.io");
+        let definitions = SAMPLES.iter().filter(|sample| sample.resource().ends_with(".gateway.networking.k8s.io"));
         let definitions: Vec<_> = definitions.map(|sample| sample.definition().to_string()).collect();
         plane.kubectl_reading(&definitions.join("\n"), &["create", "--filename", "-"])?;
         plane.define_fleets()?;
@@ -107,13 +112,13 @@ impl Scene {
         Ok(self.audit.entries()?.iter().filter(move |entry| entry.is_ours && entry.name.starts_with(prefix)))
     }
 
-    /// Waits until so many writes of this kind were done about objects whose names begin so.
+    /// Waits until so many writes of this kind may be done about objects whose names begin so.
     pub(crate) fn until_written(&mut self, prefix: &str, what: &str, count: usize) -> Result<()> {
         let (mut read, mut done) = (0, 0);
         self.until(&format!("{count} times {what} of {prefix}*"), |scene| {
             let new = &scene.audit.entries()?[read..];
             read += new.len();
-            done += new.iter().filter(|it| it.code < 300 && it.what == what && it.name.starts_with(prefix)).count();
+            done += new.iter().filter(|it| may_be_done(it) && it.what == what && it.name.starts_with(prefix)).count();
             Ok(done >= count)
         })
         .with_context(|| format!("{done} were written"))
@@ -127,9 +132,9 @@ impl Scene {
     }
 
     pub(crate) fn field(&self, path: &str, pointer: &str) -> Result<Value> {
-        let object: Value =
+        let mut object: Value =
             self.ground.runtime.block_on(self.ground.client.request(Request::get(path).body(vec![])?))?;
-        Ok(object.pointer(pointer).cloned().unwrap_or_default())
+        Ok(object.pointer_mut(pointer).map(Value::take).unwrap_or_default())
     }
 
     pub(crate) fn create(&self, path: &str, object: &Value) -> Result<()> {

@@ -10,12 +10,12 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::scene::{AGENTS, FLEET, LIMIT, MERGE, STATUS, Scene, ingress, ingresses};
+use crate::scene::{ADDRESS, AGENTS, FLEET, LIMIT, MERGE, STATUS, Scene, ingress, ingresses};
 
 const NAMESPACES: usize = 4;
 /// How the names of the storm's objects begin.
 const STORM: &str = "storm-";
-/// How many requests a leader has under way: only those can meet the writes of the next one.
+/// How many requests a leader has under way at most.
 const UNDER_WAY: usize = 8;
 
 /// Of the objects, every second loses its Service and the others go to another controller.
@@ -75,29 +75,47 @@ fn push_lag(scene: &Scene, serials: std::ops::Range<u64>) -> Result<String> {
     Ok(spread(times.collect::<Result<_>>()?))
 }
 
-/// Each object got exactly what its two transitions ask for.
-fn count_writes(scene: &mut Scene, count: usize, kills: usize) -> Result<()> {
-    let mut written: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let (done, in_vain): (Vec<_>, Vec<_>) = scene.asked(STORM)?.partition(|entry| entry.code < 300);
-    done.iter().for_each(|entry| written.entry(&entry.name).or_default().push(&entry.what));
-    for number in 0..count {
-        let mut writes = written.remove(&*format!("{STORM}{number}")).unwrap_or_default();
-        writes.sort_unstable();
-        // One more transition, where some agents were slow.
-        if writes.get(1) == Some(&"PartlyLive") {
-            writes.remove(1);
-        }
-        let expected = ["Live", if number.is_multiple_of(2) { "ServiceNotFound" } else { STATUS }, STATUS];
-        ensure!(writes == expected, "{STORM}{number} got {writes:?} instead of {expected:?}");
+/// Waits until so many objects have an address, and an Event with this reason.
+fn until_stored(scene: &mut Scene, count: usize, reason: &str) -> Result<()> {
+    scene.until_written(STORM, reason, count)?;
+    let ingresses = ("/apis/networking.k8s.io/v1/ingresses".to_owned(), "/status/loadBalancer/ingress/0/ip", ADDRESS);
+    for (path, field, value) in
+        [ingresses, (format!("/api/v1/events?fieldSelector=reason={reason}"), "/reason", reason)]
+    {
+        scene.until(&format!("{count} objects have {value}"), |scene| {
+            let items = scene.field(&path, "/items")?;
+            let having =
+                items.as_array().into_iter().flatten().filter(|it| it.pointer(field).is_some_and(|at| at == value));
+            let names = having.filter_map(|it| it["metadata"]["name"].as_str());
+            Ok(names.filter(|name| name.starts_with(STORM)).count() == count)
+        })?;
     }
-    eprintln!("{} writes for {count} Ingresses, and {} requests in vain", done.len(), in_vain.len());
-    ensure!(in_vain.len() <= kills * UNDER_WAY, "{:#?}", &in_vain[..UNDER_WAY]);
+    Ok(())
+}
+
+/// No object got more than its transitions ask for.
+fn count_writes(scene: &mut Scene, count: usize, kills: usize) -> Result<()> {
+    let mut written: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+    let (done, others): (Vec<_>, Vec<_>) = scene.asked(STORM)?.partition(|entry| entry.code < 300);
+    done.iter().for_each(|entry| *written.entry((&entry.name, &entry.what)).or_default() += 1);
+    for ((name, what), writes) in written {
+        let stays_ours = name[STORM.len()..].parse::<usize>()?.is_multiple_of(2);
+        let transitions = match (what, stays_ours) {
+            (STATUS, false) => 2,
+            (STATUS | "ServiceNotFound", true) | ("Live" | "PartlyLive", _) => 1,
+            _ => 0,
+        };
+        ensure!(writes <= transitions, "{writes} times {what} of {name} for {transitions} transitions");
+    }
+    let codes: Vec<_> = others.iter().map(|entry| entry.code).collect();
+    eprintln!("{} writes for {} transitions; other answers: {codes:?}", done.len(), 3 * count);
+    ensure!(others.len() <= kills * UNDER_WAY, "more than kills can cut off: {:#?}", &others[..UNDER_WAY]);
     Ok(())
 }
 
 /// Both controllers begin anew, with one write a second. They write nothing again.
 fn restart_throttled(scene: &mut Scene) -> Result<()> {
-    let (before, leader) = (scene.asked(STORM)?.count(), scene.leader()?);
+    let (leader, before) = (scene.leader()?, scene.asked(STORM)?.count());
     for at in [1 - leader, leader] {
         scene.replicas[at].end()?;
     }
@@ -145,13 +163,14 @@ fn each_transition_is_written_once_whoever_leads() -> Result<()> {
     scene.until_written("first", "Live", 1)?;
 
     wave(&mut scene, count, kills[0], &Method::POST, |_, name| ingress(name, "nginx", "web"))?;
+    scene.until_written(STORM, STATUS, count)?;
+    until_stored(&mut scene, count, "Live")?;
     for what in [STATUS, "Live"] {
-        scene.until_written(STORM, what, count)?;
         eprintln!("from creation to {what}, failovers included: {}", status_lag(&mut scene, what)?);
     }
     wave(&mut scene, count, kills[1], &Method::PATCH, changed)?;
-    scene.until_written(STORM, "ServiceNotFound", count / 2)?;
     scene.until_written(STORM, STATUS, count + count / 2)?;
+    until_stored(&mut scene, count / 2, "ServiceNotFound")?;
     restart_throttled(&mut scene)?;
     count_writes(&mut scene, count, kills[0] + kills[1])?;
     pass_a_backlog(&mut scene)?;
