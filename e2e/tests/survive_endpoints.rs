@@ -124,14 +124,15 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
     // Acknowledges what was removed before it asked, again and again.
     let acknowledging = {
         let (absences, over) = (Arc::clone(&absences), Arc::clone(&over));
-        let (state, file) = (scene.shop.state(), scene.up.file().clone());
+        let mut controller = scalwsctl::client::Controller::at(scalwsctl::client::Target::Up(scene.shop.state()));
         tokio::spawn(async move {
             let mut asked = 0_u32;
             while !over.load(std::sync::atomic::Ordering::SeqCst) {
                 let removed = absences.lock().unwrap_or_else(PoisonError::into_inner).len();
-                let (status, answer) = scalwsctl::client::wait_once(&state, &file, Duration::from_secs(20)).await?;
+                let end = Instant::now() + Duration::from_secs(20);
+                let answer = controller.wait(Default::default(), end.into()).await?;
                 let now = Instant::now();
-                ensure!(status == StatusCode::OK && answer.live, "{status}: {:?}", answer.held);
+                ensure!(answer.live, "{answer:?}");
                 asked += 1;
                 acknowledge(&absences, removed, now);
                 // sleep: leaves the processor to the others; how often is no matter.

@@ -1,4 +1,4 @@
-//! What people type: `up`, `lint`, `status`, `wait`, `confirm`.
+//! What people type: `up` and `lint` for a folder, and the commands that ask a controller, here or in a cluster.
 //!
 //! `scalwsctl up DIR` is also the supervisor of everything that runs without a cluster: it starts the controller and the
 //! proxies, holds their listening sockets, the local certificate authority and the controller's addresses in memory,
@@ -17,7 +17,7 @@ use std::process::ExitCode;
 
 /// Runs the command that the arguments of this process name, and gives its exit code.
 ///
-/// 0: done. 1: it failed, or the answer is no. 2: wrong arguments. 3: a held world waits for `scalwsctl confirm`.
+/// The codes are the constants of [`commands`].
 pub fn main() -> ExitCode {
     let arguments = match cli::Arguments::try_parse() {
         Ok(arguments) => arguments,

@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+/// The state directory where none is named.
+pub const DEFAULT: &str = ".scalws";
+
 /// `STATEDIR/up.json`: how other commands find a running `up`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpFile {

@@ -119,6 +119,37 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "scalws.name" . }}-controller}
 subjects:
 - {kind: ServiceAccount, name: {{ include "scalws.name" . }}-controller, namespace: {{ .Release.Namespace }}}
+---
+# For those who use scalwsctl; bound to nobody. They see the status of objects in all namespaces, and may confirm a held world.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ include "scalws.name" . }}-operator
+  labels: {{- include "scalws.labels" . | nindent 4 }}
+rules:
+# Where the controllers are, and which of them leads.
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [list]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [{{ include "scalws.name" . }}-controller]
+  verbs: [get]
+# The way to the status API. A WebSocket begins as a GET, and newer API servers ask for both.
+- apiGroups: [""]
+  resources: [pods/portforward]
+  verbs: [get, create]
+# The rest is for `check` and `dump`, and for the commands of kubectl that they suggest.
+- apiGroups: [""]
+  resources: [pods, pods/log, services, events]
+  verbs: [get, list]
+- apiGroups: [apps]
+  resources: [deployments, daemonsets]
+  verbs: [get, list]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [{{ include "scalws.name" . }}-trust]
+  verbs: [get]
 {{- else }}
 # The controllers tell proxies here whom to trust.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -6,15 +6,16 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 use serde::Serialize;
+use status::{Event, EventType, FileFindingStatus, FileStatus, ObjectStatus};
 use translate::manifest::{FileFinding, Folder, shown};
 use translate::{Change, Draft, Served, Settings, Severity, World, translate};
 
 use super::table;
-use super::verdict::{EventStatus, NOT_OURS, ObjectStatus, Verdict};
+use super::verdict::{Judged as _, Verdict};
 use super::{DONE, FAILED};
 use crate::cli::Format;
 use crate::manifests;
-use crate::output::{Paint, answer, clean, say};
+use crate::output::{Paint, clean, say, show};
 
 /// Ports of listeners; they do not change what is refused.
 const PORTS: (u16, u16) = (80, 443);
@@ -30,31 +31,6 @@ struct Report {
     unused: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// A file or folder with findings.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-struct FileStatus {
-    /// Its path, below the folder.
-    path: String,
-    /// What is wrong with it.
-    findings: Vec<FindingStatus>,
-}
-
-/// Something that is wrong with a file.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-struct FindingStatus {
-    /// The document, counted from 1; 0 for the file as a whole.
-    document: usize,
-    /// The line on which the document begins; 0 for the file as a whole.
-    line: usize,
-    /// `Kind/namespace/name`, if known.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    object: Option<String>,
-    /// One word.
-    reason: &'static str,
-    /// A sentence.
-    message: String,
-}
-
 /// Runs the command and gives its exit code.
 pub fn run(folder: &Path, loopback: bool, format: Format) -> u8 {
     let mut read = match manifests::read(folder) {
@@ -65,12 +41,9 @@ pub fn run(folder: &Path, loopback: bool, format: Format) -> u8 {
         }
     };
     let report = examine(&mut read, loopback);
-    match format {
-        Format::Json => match serde_json::to_string_pretty(&report) {
-            Ok(text) => answer(&text),
-            Err(error) => say(&format!("the report cannot be written: {error}")),
-        },
-        Format::Text => answer(render(&report, read.files(), Paint::for_stdout()).trim_end()),
+    if let Err(error) = show(format, &report, |_, paint| render(&report, read.files(), paint)) {
+        say(&format!("the report cannot be written: {error}"));
+        return FAILED;
     }
     if report.is_good() { DONE } else { FAILED }
 }
@@ -94,7 +67,7 @@ fn examine(folder: &mut Folder, loopback: bool) -> Report {
     let strangers = strangers.filter(|id| id.kind() == "Ingress" && !drafts.contains_key(id));
     objects.extend(strangers.map(|id| ObjectStatus {
         reference: id.to_string(),
-        served: NOT_OURS.to_owned(),
+        served: Some(status::Served::NotOurs),
         ..ObjectStatus::default()
     }));
     let files = folder.take_findings().into_iter().filter(|(_, findings)| !findings.is_empty()).map(file_status);
@@ -104,17 +77,17 @@ fn examine(folder: &mut Folder, loopback: bool) -> Report {
 fn file_status((path, findings): (PathBuf, Vec<FileFinding>)) -> FileStatus {
     let findings = findings.into_iter().map(|FileFinding { document, line, object, reason, message }| {
         let object = object.map(|object| object.to_string());
-        FindingStatus { document, line, object, reason, message }
+        FileFindingStatus { document, line, object, reason: reason.to_owned(), message }
     });
     FileStatus { path: shown(&path), findings: findings.collect() }
 }
 
 fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
-    let mut events: Vec<EventStatus> = draft
+    let mut events: Vec<Event> = draft
         .findings
         .iter()
-        .map(|finding| EventStatus {
-            kind: if finding.severity == Severity::Warning { "Warning" } else { "Normal" }.to_owned(),
+        .map(|finding| Event {
+            kind: if finding.severity == Severity::Warning { EventType::Warning } else { EventType::Normal },
             reason: finding.reason.to_owned(),
             message: if finding.field.is_empty() {
                 finding.message.clone()
@@ -123,10 +96,10 @@ fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
             },
         })
         .collect();
-    let said = events.iter().any(|e| e.kind == "Warning" && e.reason == "Rejected");
+    let said = events.iter().any(|e| e.kind == EventType::Warning && e.reason == "Rejected");
     if draft.served == Served::Refused && !said {
         let message = "nothing of it would be served".to_owned();
-        events.push(EventStatus { kind: "Warning".to_owned(), reason: "Rejected".to_owned(), message });
+        events.push(Event { kind: EventType::Warning, reason: "Rejected".to_owned(), message });
     }
     ObjectStatus { reference: reference.to_string(), events, ..ObjectStatus::default() }
 }
@@ -150,7 +123,7 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
     if !report.files.is_empty() {
         out.push('\n');
     }
-    out.push_str(&table::objects(&report.objects, paint));
+    out.push_str(&table::objects(&report.objects, true, paint));
     if !report.unused.is_empty() {
         out.push_str(&format!("\n{}\n", paint.strong("KINDS THAT ARE NOT READ")));
     }
@@ -219,7 +192,7 @@ mod tests {
             examine_texts(&[SERVICE, &other, "apiVersion: networking.k8s.io/v1\nkind: Ingres\nmetadata: {name: p}\n"]);
         let text = render(&report, 3, Paint::plain());
         assert!(report.is_good(), "{text}");
-        assert!(text.contains("Ingress/a/web  not ours         NotOurs: its class is none of ours"), "{text}");
+        assert!(text.contains("Ingress/a/web  not ours  NotOurs: its class is none of ours"), "{text}");
         assert!(text.contains("\nKINDS THAT ARE NOT READ\n  Ingres: 2.yaml\n"), "{text}");
         assert!(text.contains(" 0 accepted, 1 not ours, "), "{text}");
     }

@@ -1,40 +1,62 @@
 //! One module per command.
 
+mod agents;
 pub mod authority;
-pub mod confirm;
+mod check;
+mod columns;
+mod confirm;
 pub mod crds;
+mod dump;
 pub mod join_token;
 pub mod lint;
-pub mod status;
-pub mod table;
+mod status;
+mod table;
+mod top;
 pub mod verdict;
-pub mod wait;
+mod wait;
+mod why;
 
 use std::process::ExitCode;
 
-use crate::cli::{Arguments, Command};
-use crate::output::{answer, say};
+use clap::CommandFactory as _;
+
+use crate::cli::{Arguments, Command, TargetArguments};
+use crate::client::{ClientError, Target};
+use crate::output::{answer, clean, note, say};
 
 /// Done.
 pub const DONE: u8 = 0;
 /// It failed, or the answer is no.
 pub const FAILED: u8 = 1;
+/// Wrong arguments, or they do not say whom to ask.
+pub const USAGE: u8 = 2;
 /// The world is held until `scalwsctl confirm`.
 pub const HELD: u8 = 3;
+/// Neither yes nor no can be said.
+pub const UNKNOWN: u8 = 4;
 
 /// Runs one command and gives its exit code.
 pub fn run(arguments: Arguments) -> ExitCode {
-    let code = match arguments.command {
-        Command::Up(arguments) => crate::up::run(&arguments),
-        Command::Wait(arguments) => on_runtime(wait::run(&arguments.state, arguments.timeout)),
-        Command::Status(arguments) => {
-            on_runtime(status::run(&arguments.at.state, arguments.at.socket.as_deref(), arguments.output))
-        }
+    let code = match &arguments.command {
+        Command::Up(arguments) => crate::up::run(arguments),
+        Command::Status(arguments) => ask(&arguments.at, FAILED, async |at| status::run(at, arguments).await),
+        Command::Wait(arguments) => ask(&arguments.at, FAILED, async |at| wait::run(at, arguments).await),
+        Command::Why(arguments) => ask(&arguments.at, UNKNOWN, async |at| why::run(at, arguments).await),
+        Command::Agents(arguments) => ask(&arguments.at, FAILED, async |at| agents::run(at, arguments).await),
+        Command::Top(at) => ask(at, FAILED, top::run),
+        Command::Check(arguments) => ask(&arguments.at, FAILED, async |at| check::run(at, arguments.output).await),
+        Command::Dump(arguments) => ask(&arguments.at, FAILED, async |at| dump::run(at, arguments).await),
+        Command::Confirm(at) => ask(at, FAILED, confirm::run),
         Command::Lint(arguments) => lint::run(&arguments.manifests, arguments.echo, arguments.output),
-        Command::Confirm(arguments) => on_runtime(confirm::run(&arguments.state, arguments.socket.as_deref())),
-        Command::Authority(arguments) => authority::run(&arguments),
-        Command::JoinToken(arguments) => join_token::run(&arguments),
+        Command::Authority(arguments) => authority::run(arguments),
+        Command::JoinToken(arguments) => join_token::run(arguments),
         Command::Crds => crds::run(),
+        Command::Completion { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(*shell, &mut Arguments::command(), "scalwsctl", &mut script);
+            answer(String::from_utf8_lossy(&script).trim_end());
+            DONE
+        }
         Command::Version => {
             answer(&format!("scalwsctl {}", env!("CARGO_PKG_VERSION")));
             DONE
@@ -43,13 +65,49 @@ pub fn run(arguments: Arguments) -> ExitCode {
     ExitCode::from(code)
 }
 
-/// Drives a small command to its end on this thread.
-fn on_runtime(command: impl Future<Output = u8>) -> u8 {
-    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime.block_on(command),
+/// Drives a command that asks a controller to its end on this thread. `unanswered` is the exit code of its errors.
+fn ask(at: &TargetArguments, unanswered: u8, command: impl AsyncFnOnce(&Target) -> anyhow::Result<u8>) -> u8 {
+    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime,
         Err(error) => {
             say(&format!("cannot start: {error}"));
-            FAILED
+            return unanswered;
         }
-    }
+    };
+    let target = match runtime.block_on(Target::choose(at)) {
+        Ok(target) => target,
+        Err(error) => {
+            say(&clean(&error.to_string()));
+            return USAGE;
+        }
+    };
+    let ended = runtime.block_on(command(&target));
+    // A name server that does not answer is not waited for.
+    runtime.shutdown_background();
+    ended.unwrap_or_else(|error| {
+        say(&clean(&format!("{error:#}")));
+        match (error.downcast_ref(), &target) {
+            (Some(ClientError::Forbidden(_)), _) => note(
+                "An administrator can bind you to the chart's Role (scalws-operator). Give --controller-namespace unless it is \
+                 scalws-system.",
+            ),
+            (Some(ClientError::Passing(_)), Target::Cluster(_)) => {
+                note(&format!("To see why: {}", suggestion("check", &target)));
+            }
+            _ => {}
+        }
+        unanswered
+    })
+}
+
+/// A command to type next, which asks the same target.
+fn suggestion(command: &str, target: &Target) -> String {
+    clean(format!("scalwsctl {command} {}", target.flags()).trim_end())
+}
+
+/// Why the world is held, and the way out from here: the controller cannot know how it was reached.
+fn held(message: &str, target: &Target) -> String {
+    const WAY_OUT: &str = "; to publish it as it is: ";
+    let why = message.rsplit_once(WAY_OUT).map_or(message, |(why, _)| why);
+    format!("{}{WAY_OUT}{}", clean(why), suggestion("confirm", target))
 }

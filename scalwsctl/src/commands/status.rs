@@ -1,99 +1,107 @@
 //! `scalwsctl status`: the controller's status document, as it is or as tables.
 
-use std::path::Path;
-use std::time::Duration;
+use anyhow::Result;
+use status::{Document, Overview};
 
-use http::{Method, StatusCode};
+use super::{DONE, agents, held, table};
+use crate::cli::{Format, StatusArguments};
+use crate::client::{Answer, ClientError, Controller, Target};
+use crate::output::{Paint, answer, clean, clean_json, say, show};
 
-use super::verdict::Document;
-use super::{DONE, FAILED, table};
-use crate::cli::Format;
-use crate::client::{self, Answer, ClientError};
-use crate::output::{Paint, answer, clean, say};
+pub(super) async fn run(target: &Target, arguments: &StatusArguments) -> Result<u8> {
+    let reply = fetch(&mut Controller::announced(target.clone()), target).await?;
+    let namespaces = &arguments.namespaces;
+    if arguments.output == Format::Json && namespaces.namespace.is_none() {
+        // As it came, with the keys that only a later release knows.
+        answer(&clean_json(reply.text().trim_end()));
+        return Ok(DONE);
+    }
+    let mut document: Document = reply.read()?;
+    document.objects.retain(|object| namespaces.covers(object.reference.split_once('/').map_or("", |(_, name)| name)));
+    document.backends.retain(|backend| namespaces.covers(&backend.service));
+    show(arguments.output, &document, |wide, paint| render(&document, target, wide, paint))?;
+    Ok(DONE)
+}
 
-/// How long the controller may take. Also the time in which one that is just being restarted is waited for.
-const LIMIT: Duration = Duration::from_secs(10);
-/// How long to pause while the controller of a live `up` is being restarted.
-const RETRY: Duration = Duration::from_millis(50);
-
-/// Runs the command and gives its exit code.
-pub async fn run(state: &Path, socket: Option<&Path>, format: Format) -> u8 {
-    let fetched = match tokio::time::timeout(LIMIT, fetch(state, socket)).await {
-        Ok(fetched) => fetched,
-        Err(_) => Err(ClientError::Broken(format!("nothing within {} s", LIMIT.as_secs()))),
-    };
-    let body = match fetched {
-        Ok(body) => body,
-        Err(error) => {
-            say(&clean(&error.to_string()));
-            return FAILED;
-        }
-    };
-    match format {
-        Format::Json => answer(String::from_utf8_lossy(&body).trim_end()),
-        Format::Text => match serde_json::from_slice::<Document>(&body) {
-            Ok(document) => answer(table::render(&document, Paint::for_stdout()).trim_end()),
-            Err(error) => {
-                say(&format!("the controller's status is not understood: {error}"));
-                return FAILED;
+/// The status document; of a cluster only the leader's.
+pub(super) async fn fetch(controller: &mut Controller, target: &Target) -> Result<Answer, ClientError> {
+    let question = async |controller: &mut Controller| {
+        let reply = controller.get("/v1/status").await?;
+        // The document does not say whose it is.
+        match target {
+            Target::Cluster(_) => drop(controller.overview().await?),
+            Target::Socket(_) if !controller.get("/v1/overview").await?.read::<Overview>()?.leading => {
+                say("this controller does not lead, so it does not know what is live");
             }
-        },
-    }
-    DONE
-}
-
-async fn fetch(state: &Path, socket: Option<&Path>) -> Result<Vec<u8>, ClientError> {
-    if let Some(socket) = socket {
-        return document(client::ask(socket, Method::GET, "/v1/status", Vec::new()).await?);
-    }
-    loop {
-        let up = client::find(state)?;
-        match client::call(state, &up, Method::GET, "/v1/status", Vec::new()).await {
-            Ok(reply) => return document(reply),
-            // Killed and not yet restarted: the supervisor is alive, so it comes back.
-            Err(_) if supervisor_lives(up.pid) => tokio::time::sleep(RETRY).await,
-            Err(error) => return Err(error),
+            _ => {}
         }
-    }
+        Ok(reply)
+    };
+    controller.patiently(question).await
 }
 
-fn document(reply: Answer) -> Result<Vec<u8>, ClientError> {
-    if reply.status == StatusCode::OK {
-        return Ok(reply.body.to_vec());
+fn render(document: &Document, target: &Target, wide: bool, paint: Paint) -> String {
+    let mut out = String::new();
+    if let Some(why) = &document.held {
+        out += &format!("{} {}\n\n", paint.bad("HELD"), held(why, target));
     }
-    let text = String::from_utf8_lossy(&reply.body).into_owned();
-    Err(ClientError::Broken(format!("{}: {text}", reply.status)))
-}
-
-fn supervisor_lives(pid: u32) -> bool {
-    let pid = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw);
-    pid.is_some_and(|pid| match rustix::process::test_kill_process(pid) {
-        Ok(()) | Err(rustix::io::Errno::PERM) => true,
-        Err(_) => false,
-    })
+    for fleet in &document.fleets {
+        out += &format!("{}\n", agents::render(fleet, wide, wide, paint));
+    }
+    out += &table::objects(&document.objects, wide, paint);
+    let mut empty = document.backends.iter().filter(|backend| backend.endpoints.is_empty()).peekable();
+    if empty.peek().is_some() {
+        out += &format!("\n{}\n", paint.strong("WITHOUT A READY ENDPOINT (requests get 503)"));
+    }
+    out.extend(empty.map(|backend| format!("  {}\n", clean(&backend.service))));
+    out
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::UpFile;
 
-    #[tokio::test]
-    async fn a_directory_that_a_dead_up_left_behind_is_no_live_one() {
-        let state = tempfile::tempdir().unwrap();
-        assert_eq!(run(state.path(), None, Format::Json).await, FAILED);
-        let mut child = std::process::Command::new("true").spawn().unwrap();
-        child.wait().unwrap();
-        let file = UpFile {
-            pid: child.id(),
-            runtime_dir: "/nonexistent".into(),
-            controller_socket: "/nonexistent/controller.sock".into(),
-            replicas: 1,
-            agents: vec!["replica-0".into()],
-            http: 1,
-            https: 2,
-        };
-        file.write(state.path()).unwrap();
-        assert_eq!(run(state.path(), None, Format::Text).await, FAILED);
+    fn text(json: &str) -> String {
+        render(&serde_json::from_str(json).unwrap(), &Target::Up("s".into()), false, Paint::plain())
+    }
+
+    #[test]
+    fn what_is_not_well_comes_first_and_says_why() {
+        let text = text(
+            r#"{"fleets":[{"name":"scalws/default","generation":7,"agents":[
+                  {"name":"replica-0","state":"current","applied":7,"lag_us":1500},
+                  {"name":"replica-1","state":"lagging","why":"slow","applied":6,"behind_us":3000000,
+                   "refused":[{"resource":"fragment/x","code":"invalid","message":"bad regex","objects":["Ingress/a/x"]}]}]}],
+                "objects":[
+                  {"ref":"Ingress/a/ok","conditions":[],"events":[],"liveness":{"live":2,"of":2}},
+                  {"ref":"Ingress/a/slow","liveness":{"live":1,"of":2,"lagging":["replica-1"]}},
+                  {"ref":"Ingress/a/alien","served":"not ours"},
+                  {"ref":"Ingress/b/bad","events":[{"type":"Warning","reason":"Rejected","message":"spec.rules[0]: no\nhost"}]}],
+                "backends":[{"service":"a/web:80","endpoints":[]},{"service":"a/api:80","endpoints":["10.0.0.1:80"]}],
+                "epoch":3}"#,
+        );
+        let wanted = "\
+FLEET scalws/default, generation 7: 1 lagging, 1 current
+AGENT      STATE    APPLIED  LAG    BEHIND  WHY
+replica-1  lagging  6               3.0s    slow
+replica-0  current  7        1.5ms
+replica-1 cannot use fragment/x of Ingress/a/x: bad regex (invalid)
+
+OBJECT           VERDICT   LIVE  REASON
+Ingress/b/bad    refused         Rejected: spec.rules[0]: no\u{fffd}host
+Ingress/a/slow   accepted  1/2   Lagging: not live on replica-1
+Ingress/a/ok     accepted  2/2
+Ingress/a/alien  not ours        NotOurs: its class is none of ours, so another controller or nobody serves it
+
+WITHOUT A READY ENDPOINT (requests get 503)
+  a/web:80
+";
+        assert_eq!(text, wanted);
+    }
+
+    #[test]
+    fn a_held_world_is_said_first_with_the_way_out() {
+        let text = text(r#"{"held":"the folder is gone"}"#);
+        assert!(text.starts_with("HELD the folder is gone; to publish it as it is: scalwsctl confirm --state s\n"));
     }
 }

@@ -1,85 +1,90 @@
-//! `scalwsctl wait`: until what is in DIR now is live on every agent.
+//! `scalwsctl wait`: until every agent has given its verdict on what the source holds now.
 
-use std::path::Path;
 use std::time::Duration;
 
-use http::StatusCode;
+use anyhow::{Context as _, Result};
+use status::{WaitAnswer, WaitRequest};
 use tokio::time::Instant;
 
-use super::{DONE, FAILED, HELD};
-use crate::client::{self, ClientError, WaitAnswer};
-use crate::output::{clean, say};
+use super::{DONE, FAILED, HELD, columns, held, table};
+use crate::cli::{Format, WaitArguments};
+use crate::client::{ClientError, Controller, Target};
+use crate::output::{Paint, clean, count, say, show};
 
-/// How long to pause before asking again while there is no live controller.
-const RETRY: Duration = Duration::from_millis(50);
-/// What the controller gets less than this command has, so that its answer arrives in time.
-const MARGIN: Duration = Duration::from_millis(50);
 /// With less time than this the controller is not asked again: it could only say that it is still reading, in the place of
 /// what it said before.
 const LEAST: Duration = Duration::from_millis(250);
-/// How much longer than it was given the controller may take before it counts as hung.
-const GRACE: Duration = Duration::from_millis(200);
+/// How much longer than it was given the controller's answer may take before it counts as hung.
+const GRACE: Duration = Duration::from_secs(2);
 
-/// Runs the command and gives its exit code. All messages go to stderr.
-pub async fn run(state: &Path, timeout: Duration) -> u8 {
-    let end = Instant::now() + timeout;
-    let mut why;
+pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8> {
+    let answer = last_answer(target, arguments).await?;
+    if answer.live || matches!(arguments.output, Format::Json | Format::Yaml) {
+        show(arguments.output, &answer, |wide, paint| arrived(&answer, wide, paint))?;
+    }
+    if let Some(why) = &answer.held {
+        say(&format!("the new world is held: {}", held(&why.message, target)));
+        return Ok(HELD);
+    }
+    if !answer.live {
+        let who = who_lags(&answer, arguments.output == Format::Wide);
+        say(&format!("not live after {:?}:\n{}", arguments.timeout, who.trim_end()));
+        return Ok(FAILED);
+    }
+    Ok(if arguments.strict && (answer.unserved > 0 || answer.objects == 0) { FAILED } else { DONE })
+}
+
+/// Asks until there is a final answer or time is up. Who is asked later has a later moment in mind, which includes this one.
+async fn last_answer(target: &Target, arguments: &WaitArguments) -> Result<WaitAnswer> {
+    let end = Instant::now() + arguments.timeout;
+    let mut controller = Controller::announced(target.clone());
+    let request = WaitRequest {
+        replicas: arguments.replicas.unwrap_or_default(),
+        kinds: arguments.kinds.clone(),
+        namespace: arguments.namespaces.namespace.clone(),
+        ..WaitRequest::default()
+    };
     loop {
-        let left = end.saturating_duration_since(Instant::now());
-        match ask(state, left).await {
-            Ok(Outcome::Live) => return DONE,
-            Ok(Outcome::Held(message)) => {
-                say(&format!("the new world is held: {}", clean(&message)));
-                return HELD;
+        let asked = tokio::time::timeout_at(end + GRACE, controller.wait(request.clone(), end)).await;
+        match asked.unwrap_or_else(|_| Err(ClientError::Passing("no answer within the time".to_owned()))) {
+            Ok(answer) if answer.live || answer.held.is_some() => return Ok(answer),
+            Err(error @ (ClientError::Forbidden(_) | ClientError::Lasting(_))) => return Err(error.into()),
+            last if Instant::now() + controller.pause() + LEAST >= end => {
+                // A controller that is missing all the time uses the whole timeout too.
+                tokio::time::sleep_until(end).await;
+                return last.with_context(|| format!("not known to be live after {:?}", arguments.timeout));
             }
-            Ok(Outcome::Lagging(text)) => why = text,
-            Err(error) => why = clean(&error.to_string()),
+            _ => tokio::time::sleep(controller.pause()).await,
         }
-        if Instant::now() + RETRY + LEAST >= end {
-            break;
-        }
-        tokio::time::sleep(RETRY).await;
     }
-    // A controller that is missing all the time uses the whole timeout too.
-    tokio::time::sleep_until(end).await;
-    say(&format!("not live after {timeout:?}: {why}"));
-    FAILED
 }
 
-/// What one question led to.
-enum Outcome {
-    Live,
-    Held(String),
-    Lagging(String),
-}
-
-async fn ask(state: &Path, left: Duration) -> Result<Outcome, ClientError> {
-    let up = client::find(state)?;
-    let limit = left.saturating_sub(MARGIN);
-    let (status, answer) = tokio::time::timeout(left + GRACE, client::wait_once(state, &up, limit))
-        .await
-        .map_err(|_| ClientError::Broken("no answer within the time".to_owned()))??;
-    Ok(match status {
-        StatusCode::OK if answer.live => Outcome::Live,
-        StatusCode::CONFLICT => {
-            let message = answer.held.map(|h| h.message).unwrap_or_default();
-            Outcome::Held(if message.contains("confirm") {
-                message
-            } else {
-                format!("{message} (publish it with `scalwsctl confirm --state {}`)", state.display())
-            })
+/// What is said when there is nothing more to wait for.
+fn arrived(answer: &WaitAnswer, wide: bool, paint: Paint) -> String {
+    let objects = count(answer.objects, "object");
+    match (answer.unserved, answer.objects) {
+        (0, 0) => "nothing to wait for: there is no such object of ours".to_owned(),
+        (0, _) => format!("{}: {objects}", paint.good("live")),
+        (unserved, _) => {
+            let head = paint.bad(&format!("NOT SERVED IN FULL: {unserved} of {objects}"));
+            let table = table::objects(&answer.troubles, wide, paint);
+            let rest = match unserved.saturating_sub(answer.troubles.len()) {
+                0 => String::new(),
+                more => format!("`scalwsctl status -o wide` names {more} others"),
+            };
+            format!("{head}, and waiting does not change that\n{table}{rest}")
         }
-        StatusCode::REQUEST_TIMEOUT | StatusCode::OK => Outcome::Lagging(who_lags(&answer)),
-        other => Outcome::Lagging(format!("the controller answered {other}")),
-    })
+    }
 }
 
-fn who_lags(answer: &WaitAnswer) -> String {
+fn who_lags(answer: &WaitAnswer, wide: bool) -> String {
     if answer.lagging.is_empty() {
-        return "the controller named nobody who lags".to_owned();
+        return "  the controller named nobody who lags".to_owned();
     }
-    let names: Vec<String> = answer.lagging.iter().map(|l| format!("{}: {}", clean(&l.agent), clean(&l.why))).collect();
-    names.join("; ")
+    let mut lines =
+        answer.lagging.iter().map(|one| format!("  {}: {}\n", clean(&one.agent), clean(&one.why))).collect();
+    let rest = columns::shorten(&mut lines, wide, |_| false);
+    lines.concat() + &rest
 }
 
 #[cfg(test)]
@@ -90,14 +95,24 @@ mod tests {
     async fn without_a_live_up_it_waits_till_the_timeout() {
         let state = tempfile::tempdir().unwrap();
         let start = Instant::now();
-        assert_eq!(run(state.path(), Duration::from_millis(120)).await, FAILED);
-        assert!(start.elapsed() >= Duration::from_millis(120), "{:?}", start.elapsed());
+        let arguments = WaitArguments { timeout: Duration::from_millis(120), ..WaitArguments::default() };
+        assert!(run(&Target::Up(state.path().into()), &arguments).await.is_err());
+        assert!(start.elapsed() >= arguments.timeout, "{:?}", start.elapsed());
     }
 
     #[test]
     fn those_who_lag_are_named() {
         let answer: WaitAnswer =
             serde_json::from_str(r#"{"live":false,"lagging":[{"agent":"replica-1","why":"not connected"}]}"#).unwrap();
-        assert_eq!(who_lags(&answer), "replica-1: not connected");
+        assert_eq!(who_lags(&answer, false), "  replica-1: not connected\n");
+    }
+
+    #[test]
+    fn live_is_said_only_of_something_and_of_all_of_it() {
+        let said = |objects, unserved| {
+            arrived(&WaitAnswer { live: true, objects, unserved, ..WaitAnswer::default() }, false, Paint::plain())
+        };
+        assert_eq!(said(3, 0), "live: 3 objects");
+        assert!(!said(3, 1).contains("live") && !said(0, 0).contains("live"));
     }
 }

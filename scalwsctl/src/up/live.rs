@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use http::{Method, StatusCode};
+use status::{Document, Held, WaitAnswer, WaitRequest};
+use tokio::time::Instant;
 
 use super::banner;
 use super::plan::Plan;
-use crate::client;
-use crate::commands::verdict::{Document, Verdict};
-use crate::state::UpFile;
+use crate::client::{Controller, Target};
+use crate::commands::verdict::{Judged as _, Verdict};
 
 /// How long to wait before it is said who lags.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -17,20 +17,19 @@ const RETRY: Duration = Duration::from_millis(50);
 
 /// Says it once, then ends.
 pub async fn announce(plan: Plan) {
-    let up = plan.up_file();
+    let mut controller = Controller::at(Target::Up(plan.state.clone()));
     let mut last = String::new();
     loop {
-        let text = match client::wait_once(&plan.state, &up, PATIENCE).await {
-            Ok((StatusCode::OK, answer)) if answer.live => {
-                let unwell = unwell(&plan, &up).await;
+        let text = match controller.wait(WaitRequest::default(), Instant::now() + PATIENCE).await {
+            Ok(answer) if answer.live => {
+                let unwell = unwell(&mut controller).await;
                 banner::print(&plan, unwell.as_deref()).await;
                 return;
             }
-            Ok((StatusCode::CONFLICT, answer)) => {
-                let message = answer.held.map(|h| h.message).unwrap_or_default();
+            Ok(WaitAnswer { held: Some(Held { message }), .. }) => {
                 format!("held: {message} (scalwsctl confirm --state {})", plan.state.display())
             }
-            Ok((_, answer)) => {
+            Ok(answer) => {
                 let names: Vec<String> = answer.lagging.iter().map(|l| format!("{}: {}", l.agent, l.why)).collect();
                 format!("not live yet: {}", names.join("; "))
             }
@@ -46,9 +45,8 @@ pub async fn announce(plan: Plan) {
 }
 
 /// How many objects are not well, in words. None when all are, or when the controller does not say.
-async fn unwell(plan: &Plan, up: &UpFile) -> Option<String> {
-    let reply = client::call(&plan.state, up, Method::GET, "/v1/status", Vec::new()).await.ok()?;
-    let document: Document = serde_json::from_slice(&reply.body).ok()?;
+async fn unwell(controller: &mut Controller) -> Option<String> {
+    let document: Document = controller.get("/v1/status").await.ok()?.read().ok()?;
     let count = |wanted: Verdict| document.objects.iter().filter(|object| object.verdict() == wanted).count();
     let (refused, degraded) = (count(Verdict::Refused), count(Verdict::Degraded));
     (refused + degraded > 0).then(|| format!("{refused} refused, {degraded} degraded"))

@@ -1,17 +1,32 @@
 //! The command line: every command, its options, examples and exit codes.
 
+mod asking;
+pub mod reference;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+
+pub use asking::{
+    AgentsArguments, CheckArguments, DumpArguments, Format, Namespaces, StatusArguments, TargetArguments,
+    WaitArguments, WhyArguments,
+};
 
 /// Everything that can be typed.
 #[derive(Debug, Parser)]
 #[command(
     name = "scalwsctl",
     version,
-    about = "Serve a folder of Kubernetes manifests, and see what is live",
-    after_help = "Start here:\n  scalwsctl up examples/shop --echo\n\nExit codes: 0 done, 1 failed or the answer is no, 2 wrong arguments, 3 a held world waits for `scalwsctl confirm`."
+    about = "See what is live and why not, in a cluster or in a folder of manifests that is served here",
+    after_help = "\
+Start here:
+  scalwsctl check                      is the installation in the cluster well?
+  scalwsctl why ingress/web -n shop    is this live, and where not?
+  scalwsctl up examples/shop --echo    serve a folder, without a cluster
+
+Exit codes: 0 done, 1 failed or the answer is no, 2 wrong arguments or it is not clear whom to ask, 3 a held world waits for \
+`scalwsctl confirm`, 4 `why` or `check` cannot tell."
 )]
 pub struct Arguments {
     /// What to do.
@@ -27,16 +42,78 @@ pub enum Command {
         after_help = "DIR is watched: edit, add or delete a file and it is live at once. YAML and JSON, several documents a file, sub-folders.\nStop with Ctrl-C or SIGTERM; everything that was started ends too.\n\nExamples:\n  scalwsctl up examples/shop --echo\n  scalwsctl up manifests/ --http 80 --https 443 --state /run/scalws-demo --replicas 3\n\nExit codes: 0 stopped as asked, 1 could not start (a taken port, a missing DIR, another `up` on STATEDIR)."
     )]
     Up(UpArguments),
-    /// Wait until everything that is in DIR now is live on every proxy, or refused for good.
-    #[command(
-        after_help = "Examples:\n  scalwsctl wait --state STATEDIR\n  cp new.yaml DIR/ && scalwsctl wait --state STATEDIR --timeout 5s\n\nExit codes: 0 live, 1 not within the timeout (says who lags and why), 3 the world is held (says how to confirm)."
-    )]
-    Wait(WaitArguments),
-    /// Show every fleet, agent and object: what is live, what is not, and why.
-    #[command(
-        after_help = "Examples:\n  scalwsctl status --state STATEDIR\n  scalwsctl status --state STATEDIR -o json | jq '.objects[] | select(.events != [])'\n  scalwsctl status --socket /run/scalws/controller.sock\n\nExit codes: 0 shown, 1 no controller answers."
-    )]
+    /// Show fleets, agents and objects: what is live, what is not, and why.
+    #[command(after_help = "\
+Examples:
+  scalwsctl status
+  scalwsctl status --context prod -n shop -o wide
+  scalwsctl status --state STATEDIR -o json | jq '.objects[] | select(.events != [])'
+
+Exit codes: 0 shown, 1 no controller answers.")]
     Status(StatusArguments),
+    /// Wait until all that is in the API (or in DIR) now is live on every proxy, or refused for good.
+    #[command(after_help = "\
+What is refused or served only in part is named. A change of leader is followed.
+
+Examples:
+  kubectl apply -f shop.yaml && scalwsctl wait -n shop --strict
+  scalwsctl wait ingress -A --timeout 2m
+  cp new.yaml DIR/ && scalwsctl wait --state STATEDIR
+
+Exit codes: 0 nothing is left to wait for (with --strict: and all is live), 1 not so within the timeout (says who lags \
+and why), 3 the world is held (says how to confirm).")]
+    Wait(WaitArguments),
+    /// Say where one object is live and since when, where it is not and why, and what it conflicts with.
+    #[command(after_help = "\
+Examples:
+  scalwsctl why Ingress/shop/web
+  scalwsctl why ingress/web -n shop -o wide
+
+Exit codes: 0 all of it is live on every proxy, 1 it is not, or there is no such object, 4 no controller answers, or it \
+may not know the newest version.")]
+    Why(WhyArguments),
+    /// List the agents of each fleet, the worst first.
+    #[command(after_help = "\
+APPLIED is the generation that an agent runs, LAG how long that took from publication to verdict, BEHIND the age of the \
+oldest change that it has not acknowledged.
+
+Examples:
+  scalwsctl agents
+  scalwsctl agents --node node-2 -o wide
+
+Exit codes: 0 shown, 1 no controller answers, or there is no such fleet or no proxy on that node.")]
+    Agents(AgentsArguments),
+    /// Watch lag and agents in the terminal.
+    #[command(after_help = "\
+It asks every second and follows a change of leader. Arrows choose an agent, q ends it.
+
+Examples:
+  scalwsctl top
+  scalwsctl top --state STATEDIR
+
+Exit codes: 0 ended as asked, 1 no terminal, or no controller answers at the start.")]
+    Top(TargetArguments),
+    /// Check an installation: RBAC, CRDs, pods, certificates, connectivity, versions.
+    #[command(after_help = "\
+It changes nothing and needs no controller that runs. Each fault comes with the way out.
+
+Examples:
+  scalwsctl check
+  scalwsctl check --context prod -o json
+
+Exit codes: 0 it works (maybe with warnings), 1 a check failed, 4 none failed, but some could not be made.")]
+    Check(CheckArguments),
+    /// Write a support bundle without secrets.
+    #[command(after_help = "\
+In it are the result of `check`, the status and the metrics of the controllers; of a cluster also the objects, Events and \
+logs of the installation. No Secret is read; annotations and values of variables are left out.
+
+Examples:
+  scalwsctl dump
+  scalwsctl dump incident.tar.gz --context prod
+
+Exit codes: 0 written (missing.txt in it names what could not be had), 1 FILE cannot be written.")]
+    Dump(DumpArguments),
     /// Read DIR and say what would be refused or served only in part, without starting anything.
     #[command(
         after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused, or something in the folder is not read."
@@ -44,9 +121,9 @@ pub enum Command {
     Lint(LintArguments),
     /// Publish a world that is held because it shrank by too much at once.
     #[command(
-        after_help = "Examples:\n  scalwsctl confirm --state STATEDIR\n  scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was held), 1 no controller answers."
+        after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was held), 1 no controller answers."
     )]
-    Confirm(ControllerArguments),
+    Confirm(TargetArguments),
     /// Make the authority that several controllers share: DIR/ca.crt and DIR/ca.key.
     #[command(
         after_help = "Every controller replica reads both files (--authority DIR); agents get ca.crt only (--trust). The key is never overwritten and nobody else may read it.\n\nExample:\n  scalwsctl authority /etc/scalws/authority\n\nExit codes: 0 made, 1 there is one already, or DIR cannot be written."
@@ -62,6 +139,17 @@ pub enum Command {
         after_help = "Examples:\n  scalwsctl crds | kubectl apply --server-side --filename -\n\nExit codes: 0 printed, 1 it cannot be written."
     )]
     Crds,
+    /// Print the script with which a shell completes commands and flags.
+    #[command(after_help = "\
+Examples:
+  source <(scalwsctl completion bash)
+  scalwsctl completion fish > ~/.config/fish/completions/scalwsctl.fish
+
+Exit codes: 0 printed.")]
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
     /// Print the version.
     Version,
 }
@@ -79,7 +167,7 @@ pub struct UpArguments {
     #[arg(long, value_name = "PORT", default_value_t = 8443)]
     pub https: u16,
     /// The state directory: a lock, the epoch and readable statuses, never a key. Made if it is missing.
-    #[arg(long, value_name = "STATEDIR", default_value = ".scalws")]
+    #[arg(long, value_name = "STATEDIR", default_value = crate::state::DEFAULT)]
     pub state: PathBuf,
     /// How many proxies serve the same ports, 1 to 64.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
@@ -107,28 +195,6 @@ pub enum LogFormat {
     Json,
 }
 
-/// `scalwsctl wait`.
-#[derive(Debug, Args)]
-pub struct WaitArguments {
-    /// The state directory of the running `up`.
-    #[arg(long, value_name = "STATEDIR", default_value = ".scalws")]
-    pub state: PathBuf,
-    /// How long to wait at most: a number with `ms`, `s` or `m`.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
-    pub timeout: Duration,
-}
-
-/// `scalwsctl status`.
-#[derive(Debug, Args)]
-pub struct StatusArguments {
-    /// Which controller is asked.
-    #[command(flatten)]
-    pub at: ControllerArguments,
-    /// A table for people, or the whole document as JSON.
-    #[arg(short, long, value_enum, default_value_t = Format::Text)]
-    pub output: Format,
-}
-
 /// `scalwsctl lint`.
 #[derive(Debug, Args)]
 pub struct LintArguments {
@@ -138,20 +204,9 @@ pub struct LintArguments {
     /// Loopback endpoints get traffic, as with `up --echo`.
     #[arg(long)]
     pub echo: bool,
-    /// A table for people, or JSON.
+    /// A table for people, or a document for programs.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,
-}
-
-/// Which controller is asked.
-#[derive(Debug, Args)]
-pub struct ControllerArguments {
-    /// The state directory of the running `up`.
-    #[arg(long, value_name = "STATEDIR", default_value = ".scalws")]
-    pub state: PathBuf,
-    /// The socket of a controller that no `up` started (its --socket), instead of --state.
-    #[arg(long, value_name = "PATH", conflicts_with = "state")]
-    pub socket: Option<PathBuf>,
 }
 
 /// `scalwsctl authority`.
@@ -183,15 +238,6 @@ pub struct JoinTokenArguments {
     /// How long the token can be used: a number with `s`, `m`, `h` or `d`.
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = validity)]
     pub valid: Duration,
-}
-
-/// How an answer is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Format {
-    /// For people.
-    Text,
-    /// For programs.
-    Json,
 }
 
 /// Reads `1500ms`, `30s`, `2m`, or a plain number of seconds.

@@ -1,0 +1,271 @@
+//! The way to a controller in a cluster: kubeconfig, installation, Lease, and a port forwarded by the API server.
+
+use std::env;
+use std::error::Error;
+use std::time::Duration;
+
+use http::{Request, header};
+use k8s_openapi::api::core::v1::Pod;
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Api, Client, Config};
+use serde_json::Value;
+use tokio::sync::OnceCell;
+
+use super::{ClientError, Connection, within};
+use crate::cli::{TargetArguments, reference};
+
+/// The query for everything that the chart makes.
+pub const OF_THE_CHART: &str = "labelSelector=app.kubernetes.io/name%3Dscalws";
+/// Where the guide installs, for those who may not look everywhere.
+const USUAL_NAMESPACE: &str = "scalws-system";
+/// How often the Lease is looked at while an answer is outstanding.
+const LOOK: Duration = Duration::from_secs(2);
+
+/// A cluster, as a kubeconfig names it.
+pub struct Cluster {
+    /// Context and host of the API server, for people.
+    pub name: String,
+    pub(super) flags: String,
+    client: Client,
+    controller_namespace: Option<String>,
+    installation: OnceCell<Installation>,
+}
+
+/// The controllers of a cluster.
+#[derive(Clone, Debug)]
+pub struct Installation {
+    /// Where they are.
+    pub namespace: String,
+    /// The name of their Deployment, and of their Lease.
+    pub name: String,
+    /// Their Deployment, when it was found.
+    pub deployment: Value,
+}
+
+impl Installation {
+    /// The value of a flag of the controllers; of `NAMESPACE/NAME` the name.
+    pub fn flag(&self, flag: &str) -> Option<&str> {
+        let containers = list(&self.deployment["spec"]["template"]["spec"]["containers"]);
+        let mut arguments = containers.iter().flat_map(|container| list(&container["args"]));
+        arguments.find_map(|argument| text(argument).strip_prefix(flag)?.strip_prefix('=')?.rsplit('/').next())
+    }
+}
+
+/// A field of an object that is a text; empty when it is not there.
+pub fn text(field: &Value) -> &str {
+    field.as_str().unwrap_or_default()
+}
+
+/// A field of an object that is a list; empty when it is not there.
+pub fn list(field: &Value) -> &[Value] {
+    field.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// `namespace/name` of an object.
+pub fn named(object: &Value) -> String {
+    format!("{}/{}", text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]))
+}
+
+fn has_kubeconfig() -> bool {
+    env::var_os("KUBECONFIG").is_some_and(|files| !files.is_empty())
+        || env::home_dir().is_some_and(|home| home.join(".kube/config").exists())
+}
+
+/// Whether kubectl would have a cluster to ask.
+pub(super) fn is_configured() -> bool {
+    has_kubeconfig() || env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+}
+
+/// The configuration in the order of kubectl, and the name of its context.
+async fn configuration(arguments: &TargetArguments) -> Result<(Config, Option<String>), Box<dyn Error>> {
+    let kubeconfig = match &arguments.kubeconfig {
+        Some(file) => Kubeconfig::read_from(file)?,
+        None if arguments.context.is_some() || has_kubeconfig() || !is_configured() => Kubeconfig::read()?,
+        None => return Ok((Config::incluster()?, None)),
+    };
+    let context = arguments.context.clone().or_else(|| kubeconfig.current_context.clone());
+    let options = KubeConfigOptions { context: context.clone(), ..KubeConfigOptions::default() };
+    Ok((Config::from_custom_kubeconfig(kubeconfig, &options).await?, context))
+}
+
+impl Cluster {
+    pub(super) async fn open(arguments: &TargetArguments) -> Result<Cluster, ClientError> {
+        let unusable = |error: &dyn Error| {
+            // Further lines quote the file, which has credentials.
+            let why = error.to_string().lines().next().unwrap_or_default().to_owned();
+            ClientError::Lasting(format!("the kubeconfig cannot be used: {why}; see `kubectl config get-contexts`"))
+        };
+        let (mut config, context) = configuration(arguments).await.map_err(|error| unusable(&*error))?;
+        // Each command knows how long it goes on, and says what the last answer was.
+        config.default_retry = false;
+        let host = config.cluster_url.host().unwrap_or_default();
+        let name = format!("{} ({host})", context.as_deref().unwrap_or("of this pod"));
+        let flags = [
+            arguments.kubeconfig.as_ref().map(|file| format!("--kubeconfig {}", file.display())),
+            context.map(|context| format!("--context {context}")),
+            arguments.controller_namespace.as_ref().map(|namespace| format!("--controller-namespace {namespace}")),
+        ];
+        Ok(Cluster {
+            name,
+            flags: flags.into_iter().flatten().collect::<Vec<_>>().join(" "),
+            client: Client::try_from(config).map_err(|error| unusable(&error))?,
+            controller_namespace: arguments.controller_namespace.clone(),
+            installation: OnceCell::new(),
+        })
+    }
+
+    /// The namespace of the context.
+    pub fn namespace(&self) -> &str {
+        self.client.default_namespace()
+    }
+
+    /// What the API server has at a path, as text.
+    ///
+    /// # Errors
+    /// When it says no, or nothing in time.
+    pub async fn read(&self, path: &str) -> Result<String, ClientError> {
+        let request = Request::get(path).body(Vec::new()).map_err(unaskable)?;
+        self.answered(self.client.request_text(request)).await
+    }
+
+    /// The object at a path.
+    ///
+    /// # Errors
+    /// As [`Cluster::read`].
+    pub async fn get(&self, path: &str) -> Result<Value, ClientError> {
+        let request = Request::get(path).body(Vec::new()).map_err(unaskable)?;
+        self.answered(self.client.request(request)).await
+    }
+
+    /// The objects at a path.
+    ///
+    /// # Errors
+    /// As [`Cluster::read`].
+    pub async fn items(&self, path: &str) -> Result<Vec<Value>, ClientError> {
+        Ok(list(&self.get(path).await?["items"]).to_vec())
+    }
+
+    /// Whether the API server allows what the `spec` of a SubjectAccessReview describes. Nothing is stored.
+    ///
+    /// # Errors
+    /// As [`Cluster::read`].
+    pub async fn allows(&self, spec: Value) -> Result<bool, ClientError> {
+        let request = Request::post("/apis/authorization.k8s.io/v1/subjectaccessreviews")
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(serde_json::json!({ "spec": spec }).to_string().into_bytes())
+            .map_err(unaskable)?;
+        Ok(self.answered(self.client.request::<Value>(request)).await?["status"]["allowed"] == true)
+    }
+
+    async fn answered<T>(&self, call: impl Future<Output = kube::Result<T>>) -> Result<T, ClientError> {
+        let server = format!("the API server of {}", self.name);
+        let failed = |error| match error {
+            kube::Error::Api(status) => match status.code {
+                401 => ClientError::Lasting(format!("{server} does not take your credentials; log in again")),
+                403 => ClientError::Forbidden(status.message),
+                404 => ClientError::Absent(status.message),
+                code => ClientError::Passing(format!("{server} answered {code}: {}", status.message)),
+            },
+            error => {
+                let cause = anyhow::Error::from(error).root_cause().to_string();
+                ClientError::Passing(format!("{server} cannot be reached: {cause}"))
+            }
+        };
+        within(&server, async { call.await.map_err(failed) }).await
+    }
+
+    /// The controllers. They are found by the labels of their Deployment: a Lease that they made anew has none.
+    ///
+    /// # Errors
+    /// When there are none, or several installations.
+    pub async fn installation(&self) -> Result<&Installation, ClientError> {
+        let find = || async {
+            match &self.deployments().await?[..] {
+                [deployment] => Ok(Installation {
+                    namespace: text(&deployment["metadata"]["namespace"]).to_owned(),
+                    name: text(&deployment["metadata"]["name"]).to_owned(),
+                    deployment: deployment.clone(),
+                }),
+                [] => Err(ClientError::Absent(format!(
+                    "no controllers are found in cluster {}; install the chart scalws, or give another --context or \
+                     --controller-namespace",
+                    self.name
+                ))),
+                several => Err(ClientError::Lasting(format!(
+                    "there are several installations ({}); choose one with --controller-namespace",
+                    several.iter().map(named).collect::<Vec<_>>().join(", ")
+                ))),
+            }
+        };
+        self.installation.get_or_try_init(find).await
+    }
+
+    async fn deployments(&self) -> Result<Vec<Value>, ClientError> {
+        let query = format!("deployments?{OF_THE_CHART},app.kubernetes.io/component%3Dcontroller");
+        let only = |namespace: &str| format!("/apis/apps/v1/namespaces/{namespace}/{query}");
+        if let Some(namespace) = &self.controller_namespace {
+            return self.items(&only(namespace)).await;
+        }
+        match self.items(&format!("/apis/apps/v1/{query}")).await {
+            // Not the context's namespace: there a tenant could pose as the controllers.
+            Err(ClientError::Forbidden(_)) => self.items(&only(USUAL_NAMESPACE)).await,
+            found => found,
+        }
+    }
+
+    /// The Lease of the controllers.
+    ///
+    /// # Errors
+    /// As [`Cluster::installation`] and [`Cluster::read`].
+    pub async fn lease(&self) -> Result<Value, ClientError> {
+        let Installation { namespace, name, .. } = self.installation().await?;
+        self.get(&format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}")).await
+    }
+
+    /// The name of the pod that holds the Lease.
+    ///
+    /// # Errors
+    /// When nobody does.
+    pub async fn leader(&self) -> Result<String, ClientError> {
+        let Installation { namespace, name, .. } = self.installation().await?;
+        let lease = self.lease().await?;
+        // A holder is the name of its host, `_`, and a number for each start.
+        let holder = text(&lease["spec"]["holderIdentity"]).split('_').next().unwrap_or_default();
+        reference::name(holder)
+            .map_err(|_| ClientError::Passing(format!("no controller leads: nobody holds Lease {namespace}/{name}")))
+    }
+
+    /// Ends when another pod holds the Lease. A connection to a lost node does not break by itself.
+    pub(super) async fn deposed(&self, pod: &str) -> ClientError {
+        loop {
+            tokio::time::sleep(LOOK).await;
+            if self.leader().await.is_ok_and(|leader| leader != pod) {
+                return ClientError::Passing(format!("{pod} leads no more"));
+            }
+        }
+    }
+
+    /// A connection to the status API in the pod of a controller.
+    ///
+    /// # Errors
+    /// When the API server does not forward the port.
+    pub async fn forward(&self, pod: &str) -> Result<Connection, ClientError> {
+        let namespace = &self.installation().await?.namespace;
+        let peer = format!("port {} of controller {namespace}/{pod}", status::PORT);
+        let pods = Api::<Pod>::namespaced(self.client.clone(), namespace);
+        let unreached = |why: &str| ClientError::Passing(format!("{peer} cannot be reached: {why}"));
+        let mut forwarder = match self.answered(pods.portforward(pod, &[status::PORT])).await {
+            // A Lease outlasts its holder.
+            Err(ClientError::Absent(why) | ClientError::Passing(why)) => return Err(unreached(&why)),
+            forwarder => forwarder?,
+        };
+        let stream = forwarder.take_stream(status::PORT).ok_or_else(|| unreached("it is not forwarded"))?;
+        let mut connection = Connection::over(stream, peer).await?;
+        connection.forwarder = Some(forwarder);
+        Ok(connection)
+    }
+}
+
+fn unaskable(error: http::Error) -> ClientError {
+    ClientError::Lasting(format!("no request can be made of it: {error}"))
+}

@@ -1,0 +1,89 @@
+//! `scalwsctl agents`: the agents of each fleet, the worst first.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use status::{AgentState, AgentStatus, FleetStatus};
+
+use super::DONE;
+use super::columns::{self, Cell, cell, toned};
+use crate::cli::AgentsArguments;
+use crate::client::{Controller, Target};
+use crate::output::{Paint, clean, show, span};
+
+pub(super) async fn run(target: &Target, arguments: &AgentsArguments) -> Result<u8> {
+    let mut fleets = Controller::announced(target.clone()).patiently(Controller::overview).await?.fleets;
+    let all = fleets.iter().map(|fleet| fleet.name.as_str()).collect::<Vec<_>>().join(", ");
+    let only = arguments.fleet.as_ref().map(|(namespace, name)| format!("{namespace}/{name}"));
+    fleets.retain(|fleet| {
+        arguments.namespaces.covers(&fleet.name) && only.as_ref().is_none_or(|only| *only == fleet.name)
+    });
+    ensure!(!fleets.is_empty(), "there is no such fleet; these there are: {all}");
+    if let Some(node) = &arguments.node {
+        fleets.iter_mut().for_each(|fleet| fleet.agents.retain(|agent| agent.node == *node));
+        fleets.retain(|fleet| !fleet.agents.is_empty());
+        ensure!(!fleets.is_empty(), "no proxy is known on node {node}");
+    }
+    show(arguments.output, &fleets, |wide, paint| {
+        fleets.iter().map(|fleet| render(fleet, true, wide, paint) + "\n").collect()
+    })?;
+    Ok(DONE)
+}
+
+/// How many agents are in each state, the worst first.
+pub(super) fn counted(fleet: &FleetStatus) -> String {
+    let counts = AgentState::ALL.into_iter().filter_map(|state| {
+        let count = fleet.agents.iter().filter(|agent| agent.state == state).count();
+        (count > 0).then(|| format!("{count} {}", state.as_str()))
+    });
+    if fleet.agents.is_empty() { "no agent".to_owned() } else { counts.collect::<Vec<_>>().join(", ") }
+}
+
+pub(super) fn is_well(fleet: &FleetStatus) -> bool {
+    !fleet.agents.is_empty() && fleet.agents.iter().all(|agent| agent.state == AgentState::Current)
+}
+
+pub(super) fn state_cell(state: AgentState) -> Cell {
+    match state {
+        AgentState::Current => toned(state.as_str(), Paint::good),
+        AgentState::Lagging | AgentState::NotLive => toned(state.as_str(), Paint::fair),
+        AgentState::Outdated | AgentState::Absent | AgentState::Refused => toned(state.as_str(), Paint::bad),
+    }
+}
+
+/// Microseconds for people; nothing for none.
+pub(super) fn micros(time: Option<u64>) -> String {
+    time.map(|time| span(Duration::from_micros(time))).unwrap_or_default()
+}
+
+/// A fleet with `all` of its agents, or with the worst.
+pub(super) fn render(fleet: &FleetStatus, all: bool, wide: bool, paint: Paint) -> String {
+    let counts = if is_well(fleet) { paint.good(&counted(fleet)) } else { paint.bad(&counted(fleet)) };
+    let head = format!("{} {}, generation {}: {counts}\n", paint.strong("FLEET"), clean(&fleet.name), fleet.generation);
+    let mut agents: Vec<&AgentStatus> = fleet.agents.iter().collect();
+    agents.sort_by_key(|agent| agent.state);
+    let rest = columns::shorten(&mut agents, all, |agent| agent.state == AgentState::Current);
+    let row = |agent: &&AgentStatus| {
+        [
+            cell(&agent.name),
+            cell(&agent.node),
+            state_cell(agent.state),
+            cell(&agent.applied.to_string()),
+            cell(&micros(agent.lag_us)),
+            cell(&micros(agent.behind_us)),
+            cell(if wide { &agent.scalwsd } else { "" }),
+            cell(&agent.why),
+        ]
+    };
+    let titles = ["AGENT", "NODE", "STATE", "APPLIED", "LAG", "BEHIND", "SCALWSD", "WHY"];
+    let mut out = head + &columns::render(titles, &agents.iter().map(row).collect::<Vec<_>>(), paint) + &rest;
+    let mut refusals = agents.iter().flat_map(|agent| agent.refused.iter().map(|one| (&agent.name, one))).collect();
+    let rest = columns::shorten(&mut refusals, wide, |_| false);
+    for (agent, refused) in refusals {
+        let what = if refused.resource == "*" { "the generation" } else { &refused.resource };
+        let of = if refused.objects.is_empty() { String::new() } else { format!(" of {}", refused.objects.join(", ")) };
+        out += &clean(&format!("{agent} cannot use {what}{of}: {} ({})", refused.message, refused.code));
+        out.push('\n');
+    }
+    out + &rest
+}

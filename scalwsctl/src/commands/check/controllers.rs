@@ -1,0 +1,143 @@
+//! Judges what the controllers say: of their source, their certificates, their agents and the versions.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use status::{AgentState, FleetStatus, Overview};
+
+use super::survey::{Replica, Seen, Survey};
+use super::{Check, Finding};
+use crate::client::Target;
+use crate::commands::agents::counted;
+use crate::commands::suggestion;
+use crate::output::{count, span};
+
+const EXPIRY: &str = "scalws_controller_certificate_expiration_timestamp_seconds ";
+
+pub(super) fn judge(survey: &Survey, target: &Target, now: SystemTime) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = survey.replicas.iter().flat_map(|(name, seen)| replica(name, seen)).collect();
+    findings.extend(certificates(&survey.replicas, now));
+    let check = Check("leader");
+    match &survey.overview {
+        None => {}
+        Some(Err(error)) => findings.push(check.missed(
+            error,
+            match target {
+                Target::Cluster(_) => "proxies serve on what they have; a ready controller takes over within seconds",
+                Target::Up(_) => "start it with `scalwsctl up DIR`, or read its log",
+                Target::Socket(_) => "give the socket of the controller that leads",
+            },
+        )),
+        Some(Ok(overview)) => {
+            findings.push(match &overview.held {
+                Some(why) => check.failed(
+                    format!("the world is held: {why}"),
+                    format!("if that is meant: {}", suggestion("confirm", target)),
+                ),
+                None => check.ok("one leads, answers and publishes"),
+            });
+            findings.extend(overview.fleets.iter().flat_map(|fleet| agents(fleet, target)));
+            findings.push(versions(overview));
+            let (check, all) = (Check("objects"), count(overview.objects, "object"));
+            findings.push(match overview.troubled {
+                0 => check.ok(format!("{all}, none with a warning")),
+                some => check.warning(format!("{all}, {some} with a warning"), suggestion("status", target)),
+            });
+        }
+    }
+    findings
+}
+
+fn replica(name: &str, seen: &Seen<Replica>) -> Vec<Finding> {
+    let check = Check("connectivity");
+    let ready = match seen {
+        Ok(replica) => &replica.ready,
+        Err(error) => {
+            let missed =
+                check.missed(error, "see that it runs; in a cluster also whether `kubectl port-forward` reaches it");
+            return vec![Finding { message: format!("{name}: {}", missed.message), ..missed }];
+        }
+    };
+    let text = ready.text();
+    // A line for each trouble follows the one that says whether it is ready.
+    let troubles = text.lines().skip(usize::from(ready.status.is_success())).filter(|line| !line.starts_with("held: "));
+    let way_out = "see to its rights and its way to the API server; it tries again by itself";
+    let findings = troubles.map(|trouble| check.failed(format!("{name}: {trouble}"), way_out));
+    check.unless(findings.collect(), format!("{name} answers and follows every change"))
+}
+
+/// Of the certificates that controllers show to agents, the one that expires first.
+fn certificates(replicas: &[(String, Seen<Replica>)], now: SystemTime) -> Option<Finding> {
+    let ends = replicas.iter().filter_map(|(name, seen)| {
+        let seconds = seen.as_ref().ok()?.metrics.lines().find_map(|line| line.strip_prefix(EXPIRY))?;
+        let end = Duration::try_from_secs_f64(seconds.parse().ok()?).ok().filter(|end| !end.is_zero())?;
+        Some((SystemTime::UNIX_EPOCH.checked_add(end)?, name))
+    });
+    let (check, (end, name)) = (Check("certificates"), ends.min()?);
+    Some(match end.duration_since(now) {
+        Ok(left) => check.ok(format!("those of the controllers are valid for {} or more", span(left))),
+        Err(past) => check.failed(
+            format!("that of {name} expired {} ago, so agents refuse it", span(past.duration())),
+            "its log says why it is not renewed; compare the clocks too",
+        ),
+    })
+}
+
+fn agents(fleet: &FleetStatus, target: &Target) -> Vec<Finding> {
+    let check = Check("agents");
+    if fleet.agents.is_empty() {
+        let way_out = "see that its workload has pods; the log of an agent says why it does not get through";
+        return vec![check.failed(format!("fleet {} has no agent", fleet.name), way_out)];
+    }
+    let namespace = fleet.name.split('/').next().unwrap_or_default();
+    let findings = fleet.agents.iter().filter_map(|agent| {
+        let node = if agent.node.is_empty() { String::new() } else { format!(" on {}", agent.node) };
+        let message = format!("{}{node} is {}: {}", agent.name, agent.state.as_str(), agent.why);
+        let log = match target {
+            Target::Cluster(_) => format!("kubectl -n {namespace} logs {} -c agent", agent.name),
+            _ => "read its log".to_owned(),
+        };
+        Some(match agent.state {
+            AgentState::Current => return None,
+            AgentState::Outdated => check.failed(message, "give proxies and controllers the same release"),
+            AgentState::Absent => check.failed(message, format!("it has to run and to reach the controllers: {log}")),
+            AgentState::Refused => check.failed(message, log),
+            AgentState::Lagging => check.warning(message, format!("if it stays so: {log}")),
+            AgentState::NotLive => check.warning(message, suggestion("agents", target)),
+        })
+    });
+    check.unless(findings.collect(), format!("fleet {}: {}", fleet.name, counted(fleet)))
+}
+
+fn versions(overview: &Overview) -> Finding {
+    let (check, own) = (Check("versions"), env!("CARGO_PKG_VERSION"));
+    let agents = overview.fleets.iter().flat_map(|fleet| &fleet.agents);
+    let proxies: BTreeSet<&str> = agents.map(|agent| agent.scalwsd.as_str()).filter(|one| !one.is_empty()).collect();
+    let are_equal = overview.version == own && proxies.iter().all(|version| *version == own);
+    let proxies = if proxies.is_empty() { "unknown".to_owned() } else { Vec::from_iter(proxies).join(" and ") };
+    let message = format!("controller {}, proxies {proxies}, scalwsctl {own}", overview.version);
+    match are_equal {
+        true => check.ok(message),
+        false => check.warning(message, "neighbouring releases work together; finish this upgrade before the next"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Outcome;
+    use super::*;
+    use crate::client::Answer;
+
+    #[test]
+    fn a_controller_that_is_ready_may_still_be_blind_expired_or_of_another_release() {
+        let ready = Answer { status: http::StatusCode::OK, body: "ready\nSecret is not followed: 403\n".into() };
+        let survey = Survey {
+            replicas: vec![("c".to_owned(), Ok(Replica { ready, metrics: format!("{EXPIRY}100\n") }))],
+            overview: Some(Ok(Overview { version: "99.0.0".to_owned(), ..Overview::default() })),
+            ..Survey::default()
+        };
+        let findings = judge(&survey, &Target::Up("s".into()), SystemTime::UNIX_EPOCH + Duration::from_secs(101));
+        let unwell: Vec<_> = findings.iter().filter(|one| one.outcome != Outcome::Ok).map(|one| one.check).collect();
+        assert_eq!(unwell, ["connectivity", "certificates", "versions"]);
+    }
+}

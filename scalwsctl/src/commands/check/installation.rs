@@ -1,0 +1,251 @@
+//! Judges what the API server has of an installation. None of it needs a controller that runs.
+
+use std::time::SystemTime;
+
+use push::authority::{bundle_from_pem, validity_of};
+use serde_json::Value;
+
+use super::survey::{Installed, Namespace, Seen, is_over};
+use super::{Check, Finding};
+use crate::client::ClientError;
+use crate::client::cluster::{Installation, list, named, text};
+use crate::output::{count, span};
+
+/// The oldest Kubernetes is 1.31: `kubeVersion` of the chart.
+const OLDEST_MINOR: u32 = 31;
+
+pub(super) fn server(version: &Seen<Value>) -> Finding {
+    let check = Check("api-server");
+    let version = match version {
+        Ok(version) => text(&version["gitVersion"]),
+        Err(error) => return check.missed(error, "see whether `kubectl version` gets through, with the same context"),
+    };
+    match version.split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok()) {
+        Some(..OLDEST_MINOR) => {
+            check.failed(format!("Kubernetes {version} is too old"), format!("1.{OLDEST_MINOR} is needed"))
+        }
+        _ => check.ok(format!("Kubernetes {version}")),
+    }
+}
+
+pub(super) fn definition(seen: &Seen<Value>) -> Finding {
+    let check = Check("crds");
+    let way_out = "install or upgrade the chart scalws-crds, or: scalwsctl crds | kubectl apply --server-side -f -";
+    let there = match seen {
+        Ok(there) => there,
+        Err(ClientError::Absent(_)) => return check.failed("ProxyFleet is not defined", way_out),
+        Err(error) => return check.unknown(error),
+    };
+    let ours = &translate::objects::fleet_definition()["spec"]["versions"][0];
+    let name = text(&ours["name"]);
+    let served = list(&there["spec"]["versions"]).iter().find(|one| one["name"] == name && one["served"] == true);
+    let Some(served) = served.filter(|_| holds(there, "Established")) else {
+        return check.failed(format!("ProxyFleet {name} is not served"), way_out);
+    };
+    match missing_field(&ours["schema"]["openAPIV3Schema"], &served["schema"]["openAPIV3Schema"]) {
+        Some(field) => {
+            check.warning(format!("ProxyFleet is of an earlier release: the API server drops {field}"), way_out)
+        }
+        None => check.ok(format!("ProxyFleet {name} has every field of this release")),
+    }
+}
+
+/// The first field of one schema that the other lacks.
+fn missing_field(ours: &Value, there: &Value) -> Option<String> {
+    if let Some(items) = ours.get("items") {
+        return missing_field(items, &there["items"]);
+    }
+    ours["properties"].as_object()?.iter().find_map(|(name, ours)| match there["properties"].get(name) {
+        None => Some(name.clone()),
+        Some(there) => missing_field(ours, there).map(|below| format!("{name}.{below}")),
+    })
+}
+
+fn conditions(object: &Value) -> impl Iterator<Item = &Value> {
+    list(&object["status"]["conditions"]).iter()
+}
+
+fn holds(object: &Value, kind: &str) -> bool {
+    conditions(object).any(|condition| condition["type"] == kind && condition["status"] == "True")
+}
+
+pub(super) fn judge(installed: &Installed, now: SystemTime) -> Vec<Finding> {
+    let mut findings = rights(&installed.denied);
+    findings.push(deployment(&installed.installation));
+    findings.extend(installed.namespaces.iter().flat_map(pods));
+    findings.extend(installed.namespaces.iter().map(|namespace| trust(namespace, now)));
+    findings.extend(fleets(&installed.fleets));
+    findings
+}
+
+fn rights(denied: &Seen<Vec<String>>) -> Vec<Finding> {
+    let check = Check("rbac");
+    let way_out = "`helm upgrade` puts the roles and bindings of the chart back";
+    let findings = match denied {
+        Ok(all) => all.iter().map(|what| check.failed(format!("the controllers may not {what}"), way_out)).collect(),
+        Err(error) => vec![check.unknown(error)],
+    };
+    check.unless(findings, "the controllers may do all that they need")
+}
+
+fn deployment(Installation { namespace, name, deployment }: &Installation) -> Finding {
+    let check = Check("installation");
+    let [wanted, ready] =
+        [&deployment["spec"]["replicas"], &deployment["status"]["readyReplicas"]].map(|n| n.as_u64().unwrap_or(0));
+    // A quota or an admission policy: there is no pod that could say so.
+    let refusal = conditions(deployment).find(|condition| condition["type"] == "ReplicaFailure");
+    let refusal = refusal.map(|condition| format!(": {}", text(&condition["message"]))).unwrap_or_default();
+    let message = format!("Deployment {namespace}/{name} has {ready} of {wanted} controllers ready{refusal}");
+    let describe = format!("kubectl -n {namespace} describe deployment {name}");
+    match (wanted, ready) {
+        (0, _) => check.failed(message, format!("kubectl -n {namespace} scale deployment {name} --replicas=3")),
+        (_, 0) => check.failed(message, describe),
+        _ if ready < wanted => check.warning(message, describe),
+        _ => check.ok(message),
+    }
+}
+
+fn pods(Namespace { name: namespace, pods, .. }: &Namespace) -> Vec<Finding> {
+    let check = Check("pods");
+    let pods: Vec<&Value> = match pods {
+        Ok(pods) => pods.iter().filter(|pod| !is_over(pod)).collect(),
+        Err(error) => return vec![check.unknown(error)],
+    };
+    let findings = pods.iter().filter(|pod| !holds(pod, "Ready")).map(|pod| {
+        let (why, look) = unready(pod);
+        let node = pod["spec"]["nodeName"].as_str().unwrap_or("no node");
+        check.failed(format!("{} on {node} is not ready: {why}", named(pod)), format!("kubectl -n {namespace} {look}"))
+    });
+    check.unless(findings.collect(), format!("{} ready in {namespace}", count(pods.len(), "pod")))
+}
+
+/// Why a pod is not ready, and the command of kubectl that says more.
+fn unready(pod: &Value) -> (String, String) {
+    let name = text(&pod["metadata"]["name"]);
+    let describe = format!("describe pod {name}");
+    let Some(status) = list(&pod["status"]["containerStatuses"]).iter().find(|status| status["ready"] != true) else {
+        let said = conditions(pod).find_map(|condition| condition["message"].as_str());
+        return (said.unwrap_or("its node does not report on it").to_owned(), describe);
+    };
+    let container = text(&status["name"]);
+    let (waiting, ended) = (&status["state"]["waiting"], &status["lastState"]["terminated"]);
+    let logs = format!("logs {name} -c {container}");
+    match text(&waiting["reason"]) {
+        "" if status["state"]["running"].is_null() => (format!("container {container} has ended"), logs),
+        "" => (format!("container {container} runs and fails its probe"), logs),
+        "CrashLoopBackOff" => (
+            format!("container {container} keeps ending ({}, exit code {})", text(&ended["reason"]), ended["exitCode"]),
+            format!("{logs} --previous"),
+        ),
+        reason => (format!("container {container} waits: {reason} {}", text(&waiting["message"])), describe),
+    }
+}
+
+fn trust(Namespace { name, trust, .. }: &Namespace, now: SystemTime) -> Finding {
+    let check = Check("authority");
+    let way_out = "the leader renews and publishes it: see that one leads, and what its log says";
+    let map = match trust {
+        Ok(map) => map,
+        Err(ClientError::Absent(why)) => {
+            return check.failed(format!("proxies in {name} cannot start: {why}"), way_out);
+        }
+        Err(error) => return check.unknown(error),
+    };
+    let bundle = bundle_from_pem(text(&map["data"]["ca.crt"])).unwrap_or_default();
+    let Some(newest) = bundle.iter().filter_map(|one| validity_of(one).ok()).max_by_key(|one| one.not_after) else {
+        return check.failed(format!("ca.crt of ConfigMap {} has no certificate", named(map)), way_out);
+    };
+    let life = newest.not_after.duration_since(newest.signed_at).unwrap_or_default();
+    let what = format!("the certificate that proxies in {name} trust");
+    match newest.not_after.duration_since(now) {
+        Err(past) => check.failed(format!("{what} expired {} ago", span(past.duration())), way_out),
+        // A successor is due at half of its life.
+        Ok(left) if left < life / 4 => {
+            check.warning(format!("{what} expires in {} without a successor", span(left)), way_out)
+        }
+        Ok(left) => check.ok(format!("{what} is valid for {}", span(left))),
+    }
+}
+
+fn fleets(fleets: &Seen<Vec<Value>>) -> Vec<Finding> {
+    let check = Check("fleets");
+    let fleets = match fleets {
+        Ok(fleets) if !fleets.is_empty() => fleets,
+        Ok(_) | Err(ClientError::Absent(_)) => {
+            return vec![
+                check.failed("there is no ProxyFleet, so no proxy can enrol", "`helm upgrade` makes it again"),
+            ];
+        }
+        Err(error) => return vec![check.unknown(error)],
+    };
+    let mut findings = Vec::new();
+    for fleet in fleets {
+        if conditions(fleet).next().is_none() {
+            let way_out = "see that a controller leads, and that controller.watchNamespaces has its namespace";
+            findings.push(check.warning(format!("ProxyFleet {} has no status", named(fleet)), way_out));
+        }
+        for condition in conditions(fleet).filter(|condition| condition["status"] == "False") {
+            let way_out = match text(&condition["type"]) {
+                "Accepted" => "correct its spec",
+                "Consented" => "name it in spec.parameters of an IngressClass",
+                "TrustPublished" => "give the controllers the Role for that ConfigMap, as the chart does",
+                // How its agents are, the leader says itself.
+                _ => continue,
+            };
+            findings
+                .push(check.failed(format!("ProxyFleet {}: {}", named(fleet), text(&condition["message"])), way_out));
+        }
+    }
+    check.unless(findings, format!("{}, accepted and named by a class", count(fleets.len(), "ProxyFleet")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Outcome;
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_definition_of_an_earlier_release_is_told_by_the_field_that_it_lacks() {
+        let mut there = translate::objects::fleet_definition();
+        assert_eq!(definition(&Ok(there.clone())).outcome, Outcome::Failed, "not established");
+        there["status"] = json!({ "conditions": [{ "type": "Established", "status": "True" }] });
+        assert_eq!(definition(&Ok(there.clone())).outcome, Outcome::Ok);
+        let listener = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/listeners/items/properties";
+        there.pointer_mut(listener).unwrap().as_object_mut().unwrap().remove("port");
+        assert!(definition(&Ok(there)).message.ends_with("drops spec.listeners.port"));
+    }
+
+    #[test]
+    fn an_authority_that_is_not_renewed_is_a_warning_before_it_is_a_failure() {
+        let year = |year| rcgen::date_time_ymd(year, 1, 1);
+        let mut parameters = rcgen::CertificateParams::default();
+        (parameters.not_before, parameters.not_after) = (year(2020), year(2030));
+        let pem = parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
+        let outcome = |pem: &str, at| {
+            let map = Ok(json!({ "data": { "ca.crt": pem } }));
+            trust(&Namespace { name: "a".to_owned(), pods: Ok(Vec::new()), trust: map }, year(at).into()).outcome
+        };
+        assert_eq!([2026, 2029, 2031].map(|at| outcome(&pem, at)), [Outcome::Ok, Outcome::Warning, Outcome::Failed]);
+        assert_eq!(outcome("nonsense", 2026), Outcome::Failed);
+    }
+
+    #[test]
+    fn a_pod_that_keeps_ending_leads_to_its_last_log() {
+        let pod = json!({ "metadata": { "name": "p" }, "status": { "containerStatuses": [{
+            "name": "agent", "state": { "waiting": { "reason": "CrashLoopBackOff" } },
+            "lastState": { "terminated": { "reason": "OOMKilled", "exitCode": 137 } },
+        }] } });
+        let (why, look) = unready(&pod);
+        assert_eq!(
+            [why, look],
+            ["container agent keeps ending (OOMKilled, exit code 137)", "logs p -c agent --previous"]
+        );
+    }
+
+    #[test]
+    fn versions_of_providers_are_read() {
+        let outcomes = ["v1.30.9-eks-1", "v1.31.0+k3s1"].map(|v| server(&Ok(json!({ "gitVersion": v }))).outcome);
+        assert_eq!(outcomes, [Outcome::Failed, Outcome::Ok]);
+    }
+}

@@ -1,0 +1,186 @@
+//! What `top` shows: is anything late, where, and why.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use ratatui::Frame;
+use ratatui::layout::Constraint::{Fill, Length};
+use ratatui::layout::{Layout, Rect};
+use ratatui::style::{Color, Style, Stylize as _};
+use ratatui::text::Line;
+use ratatui::widgets::{Block, Borders, Paragraph, RenderDirection, Row, Sparkline, Table, TableState, Wrap};
+use status::{AgentState, AgentStatus, Overview};
+
+use crate::client::ClientError;
+use crate::commands::agents::{counted, is_well, micros};
+use crate::commands::verdict::Judged as _;
+use crate::output::{clean, span};
+
+/// How many answers the graph remembers: more than a terminal is wide.
+const HISTORY: usize = 512;
+/// The graph is at least as high as the time after which an agent lags, in microseconds, so that noise stays flat.
+const SCALE: u64 = 1_000_000;
+/// An answer that is older is not shown as the present.
+const STALE: Duration = Duration::from_secs(3);
+/// The most lines for fleets, and for objects.
+const LINES: usize = 5;
+
+/// The last answer, and what is remembered of earlier ones.
+#[derive(Default)]
+pub(super) struct Screen {
+    source: String,
+    overview: Overview,
+    error: Option<String>,
+    /// The age of the oldest unacknowledged publication in microseconds, the newest first.
+    behind: VecDeque<u64>,
+    table: TableState,
+}
+
+impl Screen {
+    pub(super) fn take(&mut self, source: String, answer: Result<Overview, ClientError>) {
+        match answer {
+            Ok(mut overview) => {
+                let agents = overview.fleets.iter().flat_map(|fleet| &fleet.agents);
+                self.behind.push_front(agents.filter_map(|agent| agent.behind_us).max().unwrap_or(0));
+                self.behind.truncate(HISTORY);
+                overview.fleets.sort_by_key(is_well);
+                (self.source, self.overview, self.error) = (source, overview, None);
+            }
+            Err(error) => self.error = Some(clean(&error.to_string())),
+        }
+    }
+
+    /// Moves the selection by so many rows.
+    pub(super) fn select(&mut self, rows: isize) {
+        self.table.select(Some(self.table.selected().unwrap_or(0).saturating_add_signed(rows)));
+    }
+
+    /// Draws it, `age` after the last answer.
+    pub(super) fn draw(&mut self, frame: &mut Frame<'_>, age: Duration) {
+        let is_stale = self.error.is_some() || age > STALE;
+        let mut head = vec![Line::from(self.source.clone()).bold()];
+        if is_stale {
+            let why = self.error.as_deref().unwrap_or("no answer");
+            head.push(Line::from(format!("STALE for {}: {why}", span(age))).red().reversed());
+        }
+        head.extend(self.overview.held.iter().map(|why| Line::from(format!("HELD: {}", clean(why))).red().reversed()));
+        let (fleets, objects) = (self.fleets(), self.objects());
+        let [top, body, keys] = Layout::vertical([Length(cells(head.len())), Fill(1), Length(1)]).areas(frame.area());
+        let heights = [Length(cells(fleets.len() + 1)), Length(3), Fill(1), Length(cells(objects.len() + 1))];
+        let [for_fleets, for_graph, for_agents, for_objects] = Layout::vertical(heights).areas(body);
+        frame.render_widget(Paragraph::new(head), top);
+        let title = format!("Fleets: {}", self.overview.fleets.len());
+        frame.render_widget(Paragraph::new(fleets).block(section(&title)), for_fleets);
+        self.graph(frame, for_graph);
+        self.agents(frame, for_agents);
+        let title = format!("Objects: {}, {} with a warning", self.overview.objects, self.overview.troubled);
+        frame.render_widget(Paragraph::new(objects).block(section(&title)), for_objects);
+        frame.render_widget(Line::from("q quit   ↑↓ PgUp PgDn choose an agent").dim(), keys);
+        if is_stale {
+            frame.buffer_mut().set_style(body, Style::new().fg(Color::Reset).dim());
+        }
+    }
+
+    fn fleets(&self) -> Vec<Line<'static>> {
+        let lines = self.overview.fleets.iter().take(LINES).map(|fleet| {
+            let name = format!("{}, generation {}: ", clean(&fleet.name), fleet.generation);
+            Line::from(vec![name.into(), counted(fleet).fg(if is_well(fleet) { Color::Green } else { Color::Red })])
+        });
+        lines.collect()
+    }
+
+    fn objects(&self) -> Vec<Line<'static>> {
+        let lines = self.overview.troubles.iter().take(LINES).map(|object| {
+            let (reason, message) = object.reasons().into_iter().next().unwrap_or_default();
+            Line::from(vec![clean(&object.reference).yellow(), clean(&format!("  {reason}: {message}")).into()])
+        });
+        lines.collect()
+    }
+
+    fn graph(&self, frame: &mut Frame<'_>, area: Rect) {
+        let shown: Vec<u64> = self.behind.iter().copied().take(area.width.into()).collect();
+        let (now, peak) = (shown.first().copied().unwrap_or(0), shown.iter().copied().max().unwrap_or(0));
+        let [said_now, said_peak] = [now, peak].map(|age| if age == 0 { "none".to_owned() } else { micros(Some(age)) });
+        let title = format!("Oldest unacknowledged change: {said_now} (peak: {said_peak})");
+        let graph = Sparkline::default().data(shown).max(peak.max(SCALE)).direction(RenderDirection::RightToLeft);
+        let colour = if now > SCALE { Color::Yellow } else { Color::Reset };
+        frame.render_widget(graph.fg(colour).block(section(&title)), area);
+    }
+
+    fn agents(&mut self, frame: &mut Frame<'_>, area: Rect) {
+        const TITLES: [&str; 6] = ["AGENT", "NODE", "STATE", "LAG", "BEHIND", "WHY"];
+        self.select(0);
+        let fleets = self.overview.fleets.iter();
+        let mut agents: Vec<_> =
+            fleets.flat_map(|fleet| fleet.agents.iter().map(move |agent| (fleet, agent))).collect();
+        // Those that are well keep their places.
+        agents.sort_by_key(|(_, agent)| (agent.state, Reverse(agent.behind_us.filter(|age| *age > SCALE))));
+        let widest = |title: &str, of: fn(&AgentStatus) -> &str| {
+            let width = agents.iter().map(|(_, agent)| of(agent).chars().count()).fold(title.len(), usize::max);
+            // However long names are, the state stays in sight.
+            Length(cells(width).min(area.width.saturating_sub(14) / 2))
+        };
+        let (name, node) = (widest(TITLES[0], |agent| &agent.name), widest(TITLES[1], |agent| &agent.node));
+        let rows = agents.iter().map(|(_, agent)| {
+            let (lag, behind) = (micros(agent.lag_us), micros(agent.behind_us));
+            let row = Row::new([&agent.name, &agent.node, agent.state.as_str(), &lag, &behind, &agent.why].map(clean));
+            match agent.state {
+                AgentState::Current => row,
+                AgentState::Lagging | AgentState::NotLive => row.yellow(),
+                AgentState::Outdated | AgentState::Absent | AgentState::Refused => row.red(),
+            }
+        });
+        let table = Table::new(rows, [name, node, Length(8), Length(7), Length(7), Fill(1)])
+            .header(Row::new(TITLES).bold())
+            .highlight_symbol("> ")
+            .block(section(&format!("Agents: {}, the worst first", agents.len())));
+        let [list, detail] = Layout::vertical([Fill(1), Length(3)]).areas(area);
+        frame.render_stateful_widget(table, list, &mut self.table);
+        if let Some((fleet, agent)) = self.table.selected().and_then(|row| agents.get(row)) {
+            let text =
+                format!("applied {} of {} in fleet {}. {}", agent.applied, fleet.generation, fleet.name, agent.why);
+            let text = Paragraph::new(clean(&text)).wrap(Wrap { trim: true });
+            frame.render_widget(text.block(section(&clean(&agent.name))), detail);
+        }
+    }
+}
+
+fn section(title: &str) -> Block<'static> {
+    Block::new().borders(Borders::TOP).title(format!("{title} ").bold())
+}
+
+fn cells(count: usize) -> u16 {
+    u16::try_from(count).unwrap_or(u16::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ratatui::{Terminal, backend::TestBackend};
+    use status::FleetStatus;
+
+    fn drawn(screen: &mut Screen, (width, height): (u16, u16), age: Duration) -> String {
+        let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
+        terminal.draw(|frame| screen.draw(frame, age)).unwrap();
+        terminal.backend().to_string()
+    }
+
+    #[test]
+    fn one_stuck_among_many_is_in_sight_and_silence_is_not_shown_as_the_present() {
+        let agent = |n| AgentStatus { name: format!("p-{n}"), state: AgentState::Current, ..AgentStatus::default() };
+        let mut agents: Vec<_> = (0..500).map(agent).collect();
+        (agents[400].state, agents[400].why) = (AgentState::Absent, "gone\x1b[2J".to_owned());
+        let fleets = vec![FleetStatus { agents, ..FleetStatus::default() }];
+        let mut screen = Screen::default();
+        screen.take("here".to_owned(), Ok(Overview { fleets, ..Overview::default() }));
+        let text = drawn(&mut screen, (80, 24), Duration::ZERO);
+        for wanted in ["> p-400", "1 absent, 499 current", "gone\u{fffd}[2J"] {
+            assert!(text.contains(wanted) && !text.contains("STALE"), "{wanted}: {text}");
+        }
+        assert!(drawn(&mut screen, (80, 24), Duration::from_secs(5)).contains("STALE for 5.0s"));
+        screen.select(10_000);
+        drawn(&mut screen, (1, 1), Duration::ZERO);
+        assert!(drawn(&mut screen, (80, 24), Duration::ZERO).contains("> p-499"));
+    }
+}

@@ -1,0 +1,124 @@
+//! `scalwsctl why`: where one object is live and since when, where it is not, and why.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use http::{Method, StatusCode};
+use status::{AtAgent, BackendStatus, EventType, Failure, ObjectStatus, Served, Why};
+
+use super::agents::state_cell;
+use super::columns::{self, cell, toned};
+use super::verdict::Judged as _;
+use super::{DONE, FAILED, UNKNOWN, USAGE};
+use crate::cli::{WhyArguments, reference};
+use crate::client::{Controller, Target};
+use crate::output::{Paint, clean, say, show, span};
+
+pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8> {
+    let namespace = if let Target::Cluster(cluster) = target { cluster.namespace() } else { "default" };
+    let path = match reference::object(&arguments.object.join("/"), arguments.namespace.as_deref(), namespace) {
+        Ok(object) => format!("/v1/objects/{object}"),
+        Err(error) => {
+            say(&error);
+            return Ok(USAGE);
+        }
+    };
+    let mut controller = Controller::announced(target.clone());
+    let reply = controller.patiently(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
+    if let (StatusCode::NOT_FOUND, Ok(Failure { error })) = (reply.status, reply.read()) {
+        say(&clean(&error));
+        return Ok(FAILED);
+    }
+    let why: Why = reply.success()?.read()?;
+    show(arguments.output, &why, |wide, paint| render(&why, wide, paint))?;
+    Ok(match (&why.doubt, why.live) {
+        (Some(_), _) => UNKNOWN,
+        (None, true) => DONE,
+        (None, false) => FAILED,
+    })
+}
+
+/// The answer in one line.
+fn headline(why: &Why, paint: Paint) -> String {
+    let (all, without) = (why.agents.len(), why.agents.iter().filter(|at| !at.live).count());
+    let verdict = match why.object.served {
+        _ if why.doubt.is_some() => paint.fair("IN DOUBT"),
+        _ if why.live => paint.good(&format!("live on {all} of {all} proxies")),
+        Some(Served::NotOurs) => paint.bad("NOT LIVE: it is not ours"),
+        Some(Served::Refused) => paint.bad("NOT LIVE: it is refused"),
+        _ if without > 0 => paint.bad(&format!("NOT LIVE on {without} of {all} proxies")),
+        Some(Served::Partly) => paint.bad("NOT SERVED IN FULL"),
+        _ if all == 0 => paint.bad("NOT LIVE: no proxy has it"),
+        _ => paint.bad("NOT LIVE"),
+    };
+    let generation = if why.generation > 0 { format!(" (generation {})", why.generation) } else { String::new() };
+    format!("{}{generation} is {verdict}\n", clean(&why.object.reference))
+}
+
+fn render(why: &Why, wide: bool, paint: Paint) -> String {
+    let mut head = headline(why, paint);
+    if let Some(doubt) = &why.doubt {
+        head += &format!("  What follows may be about an earlier version: {}\n", clean(doubt));
+    }
+    // Who lags is in the table.
+    for (reason, message) in (ObjectStatus { liveness: None, ..why.object.clone() }).reasons() {
+        head += &format!("  {}: {}\n", paint.fair(&clean(&reason)), clean(&message));
+    }
+    for note in why.object.events.iter().filter(|event| event.kind == EventType::Normal) {
+        head += &format!("  {}: {}\n", paint.faint(&clean(&note.reason)), clean(&note.message));
+    }
+    if !why.object.addresses.is_empty() {
+        head += &format!("  Address: {}\n", clean(&why.object.addresses.join(", ")));
+    }
+    let backend = |backend: &BackendStatus| {
+        let endpoints = match backend.endpoints.len() {
+            0 => toned("none: requests get 503", Paint::bad),
+            _ if wide => cell(&backend.endpoints.join(", ")),
+            count => cell(&count.to_string()),
+        };
+        [cell(&backend.service), endpoints]
+    };
+    let backends: Vec<_> = why.backends.iter().map(backend).collect();
+    let parts = [head, agents(why, wide, paint), columns::render(["BACKEND", "READY ENDPOINTS"], &backends, paint)];
+    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+fn agents(why: &Why, wide: bool, paint: Paint) -> String {
+    let with_fleets = wide || why.agents.windows(2).any(|pair| pair[0].fleet != pair[1].fleet);
+    let mut agents: Vec<&AtAgent> = why.agents.iter().collect();
+    let rest = columns::shorten(&mut agents, wide, |at| at.live);
+    let row = |at: &AtAgent| {
+        // An agent that has all that is left of an object does not serve the object.
+        let live = match (at.live, why.object.served) {
+            (true, Some(Served::Full)) => toned("yes", Paint::good),
+            (true, Some(Served::Partly)) => toned("in part", Paint::fair),
+            _ => toned("no", Paint::bad),
+        };
+        let since = at.for_ms.map(|time| span(Duration::from_millis(time))).unwrap_or_default();
+        let fleet = if with_fleets { at.fleet.as_str() } else { "" };
+        [cell(fleet), cell(&at.agent), cell(&at.node), state_cell(at.state), live, cell(&since), cell(&at.why)]
+    };
+    let rows: Vec<_> = agents.into_iter().map(row).collect();
+    columns::render(["FLEET", "AGENT", "NODE", "STATE", "LIVE", "FOR", "WHY"], &rows, paint) + &rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn no_field_steers_the_terminal_and_a_doubt_is_never_called_live() {
+        let x = "a\x1b[2J\u{9b}\r\u{202e}";
+        let why = json!({
+            "live": true, "doubt": x, "backends": [{ "service": x, "endpoints": [x] }],
+            "agents": [{ "fleet": x, "agent": x, "node": x, "why": x }],
+            "object": { "ref": x, "addresses": [x], "events": [
+                { "type": "Warning", "reason": x, "message": x }, { "type": "Normal", "reason": x, "message": x },
+            ] },
+        });
+        let text = render(&serde_json::from_value(why).unwrap(), true, Paint::plain());
+        assert_eq!(text.matches(&clean(x)).count(), 13, "{text:?}");
+        assert!(!text.contains('\x1b') && text.contains("is IN DOUBT\n"), "{text:?}");
+    }
+}
