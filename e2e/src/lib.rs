@@ -4,6 +4,7 @@ pub mod checks;
 pub mod cluster;
 pub mod http_client;
 pub mod machine;
+pub mod operator;
 pub mod process;
 pub mod replicas;
 pub mod secrets;

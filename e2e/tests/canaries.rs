@@ -4,6 +4,7 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use e2e::http_client::{Connection, get};
+use e2e::operator::Operator;
 use e2e::process::{Options, SOON, Up, scalwsctl, send, until};
 use e2e::secrets::{Secrets, Seen, files, views};
 use e2e::shop::{Shop, ingress};
@@ -86,6 +87,7 @@ async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Seen>> {
         vec!["status", "--state", &state],
         vec!["status", "--state", &state, "-o", "json"],
         vec!["wait", "--state", &state, "--timeout", "30s"],
+        vec!["why", "Ingress/shop/as-tls", "--state", &state, "-o", "yaml"],
         vec!["lint", &manifests],
         vec!["lint", &manifests, "-o", "json"],
     ] {
@@ -94,6 +96,8 @@ async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Seen>> {
             seen.push((arguments.join(" "), bytes));
         }
     }
+    let parts = [("status.json", "Ingress/shop/canary"), ("controller.txt", "scalws_controller_")];
+    seen.extend(Operator::new(None)?.dumps(&format!("dump --state {state}"), &parts)?);
     let calls = ["/metrics", "/v1/status", "/debug/world", "/debug/config", "/debug/agents"];
     seen.extend(views(&up.file().controller_socket, &calls).await?);
     for replica in ["r0", "r1"] {

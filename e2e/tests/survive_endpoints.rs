@@ -11,7 +11,7 @@ use e2e::process::Options;
 use e2e::shop::{Shop, ingress};
 use e2e::traffic::Target;
 use e2e::traffic::scene::{Scene, at_rate, scaled};
-use http::{Request, Response, StatusCode};
+use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;

@@ -1,6 +1,8 @@
 //! As platform teams run it: the charts on a real cluster of three nodes, and everything that happens to an installation in its life, under
 //! constant traffic: upgrades in either order, rollbacks, new keys and authorities, a node that is drained and one that is lost.
 
+mod troubleshooting;
+
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,6 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::{Component, ControlPlane, Settings};
 use e2e::http_client::get;
+use e2e::operator::Operator;
 use e2e::process::{send, until};
 use e2e::replicas::relay::Relay;
 use e2e::shop::tls_secret;
@@ -235,21 +238,27 @@ fn live(release: &Release, traffic: &Traffic) -> Result<()> {
 
 /// Ends the programs of a pod as a crash would (SIGKILL); the pod lives on.
 fn crash(pod_uid: &str) -> Result<usize> {
-    let mut killed = 0;
+    let programs = programs_of(pod_uid)?;
+    programs.iter().try_for_each(|pid| send(*pid, Signal::KILL))?;
+    Ok(programs.len())
+}
+
+/// The process ids of agent and proxy in a pod.
+fn programs_of(pod_uid: &str) -> Result<Vec<i32>> {
+    let mut found = Vec::new();
     for entry in fs::read_dir("/proc")? {
         let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
         // What has ended meanwhile has no files.
         let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
         if read("cgroup").contains(pod_uid) && ["scalwsd", "scalws-agent"].contains(&read("comm").trim()) {
-            send(pid, Signal::KILL)?;
-            killed += 1;
+            found.push(pid);
         }
     }
-    Ok(killed)
+    Ok(found)
 }
 
 /// Without any controller a proxy whose programs are started again serves from its volume, and one in a new pod waits.
-fn lose_the_controllers(release: &Release, runtime: &Runtime) -> Result<()> {
+fn lose_the_controllers(release: &Release, admin: &Operator, runtime: &Runtime) -> Result<()> {
     let pods = |of: &str, columns: &str| {
         let selector = format!("--selector=app.kubernetes.io/component={of}");
         let output = format!("--output=jsonpath={{range .items[*]}}{columns}{{\"\\n\"}}{{end}}");
@@ -278,6 +287,7 @@ fn lose_the_controllers(release: &Release, runtime: &Runtime) -> Result<()> {
     }
     let still = pods("proxy", &started)?;
     ensure!(still.contains("true true False"), "a proxy that never had a configuration is ready: {still}");
+    troubleshooting::without_controllers(admin)?;
     release.kubectl(&["scale", "deployment/scalws-controller", "--replicas=3"])?;
     release.is_rolled_out()?;
     release.is_current(0)
@@ -339,6 +349,8 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     // As a later release.
     plane.images("0.2.0", "SCALWS_TEST_SKEW=newer")?;
     plane.image_of("echo-server")?;
+    let admin = Operator::new(Some(plane.kubeconfig()))?;
+    troubleshooting::before_the_charts(&admin)?;
 
     let began = Instant::now();
     plane.kubectl(&["create", "namespace", "team"])?;
@@ -366,6 +378,7 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     .with_context(|| release.said())?;
     eprintln!("installed and serving after {:.1} s", began.elapsed().as_secs_f64());
     release.is_current(0)?;
+    troubleshooting::follow_the_guide(&release, &admin).with_context(|| release.said())?;
 
     let traffic = Traffic::start(Plan { per_second: 50, ..Plan::of(targets(&certificate)?) })?;
     let lived = live(&release, &traffic);
@@ -373,7 +386,7 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     eprintln!("{report}");
     lived?;
     ensure!(report.failed.is_empty(), "{:#?}\n{}", report.failed, release.said());
-    lose_the_controllers(&release, &runtime)?;
+    lose_the_controllers(&release, &admin, &runtime)?;
     lose_a_node(&release, &runtime)?;
 
     release.plane.helm(&[&["uninstall", "scalws", "--wait"], NAMESPACE].concat())?;

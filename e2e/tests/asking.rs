@@ -1,0 +1,105 @@
+//! The commands of `scalwsctl` that ask a controller, against a real `up`. Against a cluster they are in `install/`.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use e2e::operator::Operator;
+use e2e::process::{Options, Up, send};
+use e2e::shop::{Shop, ingress};
+use rustix::process::Signal;
+use serde_json::Value;
+
+/// A cluster that nobody runs.
+const KUBECONFIG: &str = "
+current-context: prod
+contexts: [{name: prod, context: {cluster: prod, user: me}}]
+clusters: [{name: prod, cluster: {server: 'http://127.0.0.1:1'}}]
+users: [{name: me, user: {token: none}}]
+";
+
+fn start() -> Result<(Shop, Operator, Up)> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    shop.write("shop/first.yaml", &ingress("shop", "first", "first.example.com", "web", 80))?;
+    let up = Up::start(&shop.manifests(), &operator.home().join(".scalws"), &Options::default())?;
+    up.wait()?;
+    Ok((shop, operator, up))
+}
+
+#[test]
+fn what_is_not_served_is_named_and_never_called_live() -> Result<()> {
+    let (shop, operator, up) = start()?;
+    operator.types("wait --strict", 0, &["# local `up` on .scalws", "live: "])?;
+    operator.types("why ing first -n shop", 0, &["is live on 2 of 2", "replica-1", "shop/web:80"])?;
+    operator.types("check", 0, &["All is well."])?;
+    operator.types("why ingress/first", 1, &["Ingress/default/first"])?;
+    operator.types("wait ingres", 2, &["no kind"])?;
+    operator.types("wait -n shpo --strict", 1, &["no such object"])?;
+
+    shop.write("shop/second.yaml", &ingress("shop", "second", "first.example.com", "assets", 80))?;
+    shop.write("shop/evil.yaml", &ingress("shop", "evil", r#""\e[2J\u009b.example.com""#, "web", 80))?;
+    let said = operator.types("wait", 0, &["NOT SERVED IN FULL", "Ingress/shop/second"])?;
+    ensure!(!said.contains("live: "), "{said}");
+    operator.types("wait ingress -n shop --strict", 1, &["Ingress/shop/second"])?;
+    operator.types("wait ingress -n blog --strict", 0, &["live: "])?;
+    operator.types("why Ingress/shop/second", 1, &["PathConflict", "shop/first"])?;
+    operator.types("status -o wide", 0, &["Ingress/shop/evil", "SCALWSD"])?;
+    ensure!(!operator.types("status -n blog", 0, &["Ingress/blog/"])?.contains("/shop/"), "-n leaves others in");
+    for (line, code, field) in [
+        ("status", 0, "/objects"),
+        ("wait", 0, "/unserved"),
+        ("agents", 0, "/0/agents/1/name"),
+        ("why Ingress/shop/evil", 1, "/object/events"),
+        ("check", 0, "/0/outcome"),
+    ] {
+        let json: Value = serde_json::from_str(&operator.types(&format!("{line} -o json"), code, &[])?)?;
+        let yaml: Value = serde_saphyr::from_str(&operator.types(&format!("{line} -o yaml"), code, &[])?)?;
+        ensure!(json.pointer(field).is_some() && json.pointer(field) == yaml.pointer(field), "{line}: {json}\n{yaml}");
+    }
+    up.stop()?;
+    operator.types("why Ingress/shop/first --state .scalws", 4, &["no live"])?;
+    operator.dumps("dump --state .scalws", &[("missing.txt", "status.json"), ("check.txt", "FAILED")]).map(drop)
+}
+
+#[test]
+fn an_up_is_never_taken_for_the_cluster_nor_the_cluster_for_it() -> Result<()> {
+    let (_shop, operator, up) = start()?;
+    fs::create_dir(operator.home().join(".kube"))?;
+    fs::write(operator.home().join(".kube/config"), KUBECONFIG)?;
+    operator.types("confirm", 2, &["--context NAME, or --state .scalws"])?;
+    operator.types("agents --state .scalws", 0, &["# local `up`", "2 current"])?;
+    operator.types("check --context prod", 1, &["# cluster prod", "cannot be reached"])?;
+    operator.types("status --context other", 2, &["other"])?;
+    operator.types("status --context prod --state .scalws", 2, &["cannot be used with"])?;
+    operator.types("dump .kube/config --state .scalws", 1, &["exists"])?;
+    up.stop()
+}
+
+#[test]
+fn top_shows_who_is_stuck_and_when_it_hears_nothing() -> Result<()> {
+    let (shop, operator, up) = start()?;
+    operator.types("top", 1, &["needs a terminal"])?;
+    let Some(top) = operator.opens("top")? else { return up.stop() };
+    top.shows(&["local `up`", "2 current", "> replica-0"])?;
+    let (agent, controller) = (up.find("scalws-agent", "replica-1")?, up.find("scalws-controller", "")?);
+    send(agent.pid, Signal::STOP)?;
+    shop.write("shop/late.yaml", &ingress("shop", "late", "late.example.com", "web", 80))?;
+    top.shows(&["1 current", "> replica-1"])?;
+    send(controller.pid, Signal::STOP)?;
+    top.shows(&["STALE"])?;
+    send(controller.pid, Signal::KILL)?;
+    send(agent.pid, Signal::CONT)?;
+    top.shows(&["2 current"])?;
+    top.quit()?;
+    up.stop()
+}
+
+#[test]
+fn bash_completes_flags() -> Result<()> {
+    let operator = Operator::new(None)?;
+    fs::write(operator.home().join("script"), operator.command("completion bash")?.output()?.stdout)?;
+    let typed = ". ./script; COMP_WORDS=(scalwsctl wait --stri); COMP_CWORD=2; _scalwsctl scalwsctl --stri wait; echo $COMPREPLY";
+    let output = Command::new("bash").args(["-c", typed]).current_dir(operator.home()).output()?;
+    ensure!(output.stdout == b"--strict\n", "{output:?}");
+    Ok(())
+}
