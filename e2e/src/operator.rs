@@ -123,6 +123,8 @@ impl Terminal<'_> {
     pub fn shows(&self, wanted: &[&str]) -> Result<()> {
         let mut screen = String::new();
         let shown = until(SHOWN, &format!("the terminal shows {wanted:?}"), || {
+            // sleep: each look starts a process, and the screen changes once a second.
+            std::thread::sleep(Duration::from_millis(100));
             screen = self.tmux(&["capture-pane", "-p"])?;
             Ok(wanted.iter().all(|wanted| screen.contains(wanted)))
         });

@@ -62,7 +62,9 @@ async fn last_answer(target: &Target, arguments: &WaitArguments) -> Result<WaitA
 /// What is said when there is nothing more to wait for.
 fn arrived(answer: &WaitAnswer, wide: bool, paint: Paint) -> String {
     let objects = count(answer.objects, "object");
-    match (answer.unserved, answer.objects) {
+    let mut left_out = answer.left_out.iter().map(|agent| format!("  {}\n", clean(agent))).collect();
+    let rest = columns::shorten(&mut left_out, wide, |_| false);
+    let verdict = match (answer.unserved, answer.objects) {
         (0, 0) => "nothing to wait for: there is no such object of ours".to_owned(),
         (0, _) => format!("{}: {objects}", paint.good("live")),
         (unserved, _) => {
@@ -74,7 +76,12 @@ fn arrived(answer: &WaitAnswer, wide: bool, paint: Paint) -> String {
             };
             format!("{head}, and waiting does not change that\n{table}{rest}")
         }
+    };
+    if left_out.is_empty() {
+        return verdict;
     }
+    let head = paint.fair("This says nothing of these proxies, which are neither connected nor known to be ready:");
+    format!("{}\n{head}\n{}{rest}", verdict.trim_end(), left_out.concat())
 }
 
 fn who_lags(answer: &WaitAnswer, wide: bool) -> String {
@@ -114,5 +121,7 @@ mod tests {
         };
         assert_eq!(said(3, 0), "live: 3 objects");
         assert!(!said(3, 1).contains("live") && !said(0, 0).contains("live"));
+        let answer = WaitAnswer { live: true, objects: 1, left_out: vec!["lost".to_owned()], ..WaitAnswer::default() };
+        assert!(arrived(&answer, false, Paint::plain()).ends_with(":\n  lost\n"));
     }
 }
