@@ -378,7 +378,6 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     .with_context(|| release.said())?;
     eprintln!("installed and serving after {:.1} s", began.elapsed().as_secs_f64());
     release.is_current(0)?;
-    troubleshooting::follow_the_guide(&release, &admin).with_context(|| release.said())?;
 
     let traffic = Traffic::start(Plan { per_second: 50, ..Plan::of(targets(&certificate)?) })?;
     let lived = live(&release, &traffic);
@@ -396,5 +395,11 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     .with_context(|| release.said())?;
     let left = release.kubectl(&["get", "secrets,configmaps", "--output=name"])?;
     ensure!(left.contains("secret/scalws-authority"), "the authority is kept for the next install: {left}");
-    Ok(())
+
+    // Anew and with the lifetimes of the chart: with those above each agent is absent for a moment four times a minute.
+    release.kubectl(&["delete", "secret/scalws-authority", "configmap/scalws-trust"])?;
+    release.plane.helm(&[&["install", "scalws", &charts("scalws"), "--set=fleet.replicas=3"], NAMESPACE].concat())?;
+    release.is_rolled_out()?;
+    release.plane.kubectl(&["rollout", "status", "deployment/web", "--namespace=team", "--timeout=90s"])?;
+    troubleshooting::follow_the_guide(&release, &admin).with_context(|| release.said())
 }

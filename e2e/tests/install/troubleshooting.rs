@@ -17,7 +17,10 @@ use super::{Release, SOON, programs_of};
 const GUIDE: &str = include_str!("../../../docs/guides/troubleshooting.md");
 const HOST: &str = "shop.example.com";
 /// What a firewall on a node might do: requests and probes pass, the push does not.
-const FIREWALL: &str = "table inet cut { chain out { type filter hook output priority 0; tcp dport 9444 drop; }; }";
+const FIREWALL: &str = "table inet cut {
+    chain sent { type filter hook output priority 0; tcp dport 9444 drop; }
+    chain received { type filter hook input priority 0; tcp sport 9444 drop; }
+}";
 
 /// A command that the guide has to show.
 fn step(line: &str) -> &str {
@@ -95,7 +98,7 @@ fn not_serving(release: &Release) -> Result<Vec<SocketAddr>> {
 }
 
 fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) -> Result<()> {
-    let node = "node-2";
+    let (_, node) = release.proxies()?.pop().context("no proxy")?;
     let on_node = format!("-l app.kubernetes.io/component=proxy --field-selector=spec.nodeName={node}");
     let pods: Value =
         serde_json::from_str(&kubectl(release, &format!("-n scalws-system get pods {on_node} -o json"))?)?;
@@ -116,8 +119,9 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
     })?;
 
     let why = on_call.types(step("why ingress/shop -n team"), 1, &["NOT LIVE on 1 of 3 proxies"])?;
-    ensure!(why.lines().any(|line| line.split_whitespace().take(4).eq([pod, node, "absent", "no"])), "{why}");
-    on_call.types(step("agents --node node-2"), 0, &[pod, ": 1 absent\n"])?;
+    ensure!(why.lines().any(|line| line.split_whitespace().take(4).eq([pod, &node, "absent", "no"])), "{why}");
+    on_call.types(&step("agents --node node-2").replace("node-2", &node), 0, &[pod, "1 absent"])?;
+    on_call.types("agents --node node-9", 1, &["no proxy"])?;
     on_call.types("status", 0, &["Ingress/team/shop", "2/3"])?;
     let logs = step("-n scalws-system logs POD -c agent").replace("POD", pod);
     on_call.types("check", 1, &[&format!("{pod} on {node} is absent"), &logs, "ok       pods"])?;
@@ -144,19 +148,14 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
     ensure!(not_serving(release)?.is_empty(), "wait says that it is live, and it is not");
     on_call.types("why ingress/shop -n team", 0, &["live on 3 of 3"])?;
     top.into_iter().try_for_each(|top| top.quit())?;
-    kubectl(release, "-n team delete ingress shop")?;
     release.is_rolled_out()
 }
 
 fn a_right_is_taken(release: &Release, admin: &Operator) -> Result<()> {
     let role = "clusterrole/scalws-system-scalws-controller";
-    let first_rule_has = |verbs: &[&str]| {
-        let patch = json!([{ "op": "replace", "path": "/rules/0/verbs", "value": verbs }]);
-        kubectl(release, &format!("patch {role} --type=json --field-manager=helm --patch={patch}"))
-    };
-    first_rule_has(&["watch"])?;
-    admin.types("check", 1, &["FAILED   rbac", "may not list secrets"])?;
-    first_rule_has(&["list", "watch"]).map(drop)
+    let patch = json!([{ "op": "replace", "path": "/rules/0/verbs", "value": ["watch"] }]);
+    kubectl(release, &format!("patch {role} --type=json --patch={patch}"))?;
+    admin.types("check", 1, &["FAILED   rbac", "may not list secrets"]).map(drop)
 }
 
 fn no_secret_is_in_a_dump(release: &Release, admin: &Operator) -> Result<()> {
