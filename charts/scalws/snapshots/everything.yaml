@@ -231,6 +231,42 @@ rules:
   verbs: [get, create, patch]
 ---
 # Source: scalws/templates/rights.yaml
+# For those who use scalwsctl; bound to nobody. They see the status of objects in all namespaces, and may confirm a held world.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: scalws-operator
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+rules:
+# Where the controllers are, and which of them leads.
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [list]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [scalws-controller]
+  verbs: [get]
+# The way to the status API. A WebSocket begins as a GET, and newer API servers ask for both.
+- apiGroups: [""]
+  resources: [pods/portforward]
+  verbs: [get, create]
+# The rest is for `check` and `dump`, and for the commands of kubectl that they suggest.
+- apiGroups: [""]
+  resources: [pods, pods/log, services, events]
+  verbs: [get, list]
+- apiGroups: [apps]
+  resources: [deployments, daemonsets]
+  verbs: [get, list]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [scalws-trust]
+  verbs: [get]
+---
+# Source: scalws/templates/rights.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
