@@ -120,7 +120,7 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
 
     let why = on_call.types(step("why ingress/shop -n team"), 1, &["NOT LIVE on 1 of 3 proxies"])?;
     ensure!(why.lines().any(|line| line.split_whitespace().take(4).eq([pod, &node, "absent", "no"])), "{why}");
-    on_call.types(&step("agents --node node-2").replace("node-2", &node), 0, &[pod, "1 absent"])?;
+    on_call.types(&step("agents --node node-3").replace("node-3", &node), 0, &[pod, "1 absent"])?;
     on_call.types("agents --node node-9", 1, &["no proxy"])?;
     on_call.types("status", 0, &["Ingress/team/shop", "2/3"])?;
     let logs = step("-n scalws-system logs POD -c agent").replace("POD", pod);
