@@ -30,6 +30,7 @@ const REPLACED: Duration = Duration::from_secs(300);
 const HTTP: u16 = 8099;
 const HTTPS: u16 = 8443;
 const PROXIES: u16 = 8100;
+const METRICS: u16 = 8200;
 const PLAIN: &str = "plain.example.com";
 const SECURE: &str = "secure.example.com";
 
@@ -188,6 +189,23 @@ impl Release {
         self.plane.kill(Component::Controllers)?;
         self.plane.wait_ready()
     }
+}
+
+/// The port that the PodMonitor names gives the metrics of both containers of each proxy.
+fn scrape(release: &Release, runtime: &Runtime) -> Result<()> {
+    for (port, (proxy, node)) in (METRICS..).zip(release.proxies()?) {
+        let _way = Relay::start(
+            runtime.handle(),
+            SocketAddr::from(([127, 0, 0, 1], port)),
+            SocketAddr::new(proxy.ip(), 9446),
+        )?;
+        until(SOON, &format!("agent and scalwsd on {node} are scraped"), || {
+            let reply = runtime.block_on(get(port, "localhost", "/metrics"))?;
+            let text = String::from_utf8_lossy(&reply.body);
+            Ok(text.contains("scalws_agent_connected") && text.contains("scalwsd_requests_total"))
+        })?;
+    }
+    Ok(())
 }
 
 /// Everything that is planned, done to a release that serves.
@@ -379,6 +397,7 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     eprintln!("installed and serving after {:.1} s", began.elapsed().as_secs_f64());
     release.is_current(0)?;
 
+    scrape(&release, &runtime)?;
     let traffic = Traffic::start(Plan { per_second: 50, ..Plan::of(targets(&certificate)?) })?;
     let lived = live(&release, &traffic);
     let report: Report = traffic.stop()?;

@@ -43,7 +43,7 @@ function show({ verdict, sections }) {
   document.title = `${verdict.title} · ${reference() || "ScalWS"}`;
   part("view").classList.toggle("old", !sections);
   if (!sections) return;
-  answeredAt = new Date().toLocaleTimeString();
+  answeredAt = new Date().toLocaleTimeString("en-GB");
   part("updated").textContent = `Updated ${answeredAt}`;
   update(part("view"), sections);
   if (!focused.isConnected) part("title").focus({ preventScroll: true });

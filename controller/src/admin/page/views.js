@@ -2,12 +2,12 @@
 
 import { element as el } from "./dom.js";
 
-/** More proxies than this that are well are folded away. */
-const UNFOLDED = 8;
+/** Among more proxies than this, those that are well are folded away. */
+const UNFOLDED = 5;
 /** How many proxies a verdict names. */
 const NAMED = 3;
 const TONES = { current: "good", lagging: "warn", not_live: "warn" };
-const SERVED = { partly: "Partly served", refused: "Refused", "not ours": "Not of a class of this controller" };
+const SERVED = { partly: "Not served as written", refused: "Refused", "not ours": "Not of a class of this controller" };
 
 /** `Kind/namespace/name` as part of a URL. */
 export const encode = (reference) => reference.split("/").map(encodeURIComponent).join("/");
@@ -40,11 +40,11 @@ function table(label, columns, rows) {
 function proxies(label, columns, rows) {
   const [well, unwell] = [rows.filter((row) => row.well), rows.filter((row) => !row.well)];
   if (rows.length === 0) return note("There is no proxy.");
-  if (well.length <= UNFOLDED) return table(label, columns, [...unwell, ...well]);
-  const summary = `${well.length} proxies without trouble`;
+  if (rows.length <= UNFOLDED) return table(label, columns, [...unwell, ...well]);
+  const summary = `${count(well.length, "proxy", "proxies")} without trouble`;
   return [
     unwell.length > 0 && table(label, columns, unwell),
-    el("details", {}, el("summary", {}, summary), table(summary, columns, well)),
+    el("details", {}, el("summary", {}, summary), well.length > 0 && table(summary, columns, well)),
   ];
 }
 
