@@ -10,7 +10,15 @@ use crate::repository;
 /// A cargo command in the root of the repository.
 pub(crate) fn cargo<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    program_at_root(program, args)
+    let mut cargo = program_at_root(program, args);
+    // What `cargo run` says of this package. The build script of ring depends on it, so that all above ring would be built anew
+    // whenever somebody changes between `cargo xtask` and `cargo`.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            cargo.env_remove(name);
+        }
+    }
+    cargo
 }
 
 /// Any program, in the root of the repository.
