@@ -28,8 +28,8 @@ pub(crate) struct Options {
 
 /// The test binaries of e2e whose names begin with this, ...
 const PREFIX: &str = "survive_";
-/// ... and those at a real API server that have a longer form: several controllers, lost events, and a storm of statuses.
-const AT_AN_API_SERVER: [&str; 3] = ["failover", "lost_events", "status_writes"];
+/// ... and those at a real API server that have a longer form.
+const AT_AN_API_SERVER: [&str; 4] = ["failover", "lost_events", "status_writes", "truth"];
 /// The one that mixes all.
 const SOAK: &str = "survive_soak";
 
