@@ -57,6 +57,9 @@ pub struct Overview {
     /// Why the world is held, if it is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<String>,
+    /// Why changes may go unseen: a kind is not followed at the API server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<String>,
     /// The fleets with their agents.
     pub fleets: Vec<FleetStatus>,
     /// How many objects are ours.

@@ -205,7 +205,8 @@ impl Api {
         }
         match head.uri.path() {
             "/v1/overview" if get => {
-                json(StatusCode::OK, &self.hub.read(|report| report.overview(&*self.hub, self.hub.now_us())))
+                let doubt = self.doubt();
+                json(StatusCode::OK, &self.hub.read(|report| report.overview(doubt, &*self.hub, self.hub.now_us())))
             }
             "/v1/status" if get => {
                 let hub = Arc::clone(&self.hub);
@@ -254,6 +255,11 @@ impl Api {
         }
     }
 
+    /// The first kind that is not followed, and why.
+    fn doubt(&self) -> Option<String> {
+        self.hub.metrics().watch_states().troubles().lines().next().map(str::to_owned)
+    }
+
     /// Of `KIND/NAMESPACE/NAME`.
     fn why(&self, reference: &str) -> Answer {
         let [kind, namespace, name] = reference.splitn(3, '/').collect::<Vec<_>>()[..] else {
@@ -273,8 +279,7 @@ impl Api {
                 ),
             ),
             Some(Some(mut why)) => {
-                let troubles = self.hub.metrics().watch_states().troubles();
-                why.doubt = why.doubt.or_else(|| troubles.lines().next().map(str::to_owned));
+                why.doubt = why.doubt.or_else(|| self.doubt());
                 json(StatusCode::OK, &why)
             }
         }

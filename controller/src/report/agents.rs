@@ -293,7 +293,7 @@ impl Report {
             AgentNews::Refused(refusal) => {
                 tracing::warn!(
                     agent = agent_name, fleet = %name, version = %refusal.version, code = %refusal.code,
-                    transient = refusal.transient, why = refusal.message, "agent refused a generation"
+                    transient = refusal.transient, repeats = refusal.transient, why = refusal.message, "agent refused a generation"
                 );
                 agent.refused = Some(refusal);
             }

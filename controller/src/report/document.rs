@@ -34,7 +34,7 @@ impl Report {
     }
 
     /// Fleets, agents, and the first objects with a warning.
-    pub fn overview(&self, desired: &dyn Desired, now_us: u64) -> Overview {
+    pub fn overview(&self, doubt: Option<String>, desired: &dyn Desired, now_us: u64) -> Overview {
         let mut others: BTreeSet<ObjectId> = self.faults.iter().chain(self.files_about.keys()).cloned().collect();
         for (name, fleet) in &self.fleets {
             let listed = fleet.agents.values().flat_map(|agent| agent.not_live.keys().take(TROUBLES));
@@ -51,6 +51,7 @@ impl Report {
             },
             held: self.held.clone(),
             fleets: self.fleet_statuses(now_us),
+            doubt,
             objects: self.drafts.len(),
             troubled: self.warned.len() + others.difference(&self.warned).count() + self.unreadable_files().count(),
             troubles: first.chain(self.unreadable_files()).take(TROUBLES).collect(),

@@ -80,11 +80,12 @@ function troubleSection({ troubles, troubled }) {
 }
 
 /** It is read aloud whenever it changes, so it holds no time and no count that moves while all is well. */
-function overallVerdict({ fleets, held, troubled }) {
+function overallVerdict({ fleets, held, doubt, troubled }) {
   const agents = fleets.flatMap((fleet) => fleet.agents);
   const stuck = agents.filter((agent) => agent.state !== "current");
   const empty = fleets.filter((fleet) => fleet.agents.length === 0).map((fleet) => fleet.name);
   if (held) return { tone: "bad", title: "Changes are held back", detail: held };
+  if (doubt) return { tone: "bad", title: "Changes may go unseen", detail: doubt };
   if (stuck.length > 0) {
     const names = stuck.slice(0, NAMED).map(({ name, node }) => (node ? `${name} on ${node}` : name)).join(", ");
     const more = stuck.length > NAMED ? ` and ${stuck.length - NAMED} more` : "";

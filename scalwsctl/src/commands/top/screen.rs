@@ -64,6 +64,7 @@ impl Screen {
             let why = self.error.as_deref().unwrap_or("no answer");
             head.push(Line::from(format!("STALE for {}: {why}", span(age))).red().reversed());
         }
+        head.extend(self.overview.doubt.iter().map(|why| Line::from(format!("IN DOUBT: {}", clean(why))).red()));
         head.extend(self.overview.held.iter().map(|why| Line::from(format!("HELD: {}", clean(why))).red().reversed()));
         let (fleets, objects) = (self.fleets(), self.objects());
         let [top, body, keys] = Layout::vertical([Length(cells(head.len())), Fill(1), Length(1)]).areas(frame.area());
