@@ -40,7 +40,7 @@ rules:
 - apiGroups: [gateway.networking.k8s.io] # not with --gateway-api=false
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
-- apiGroups: [networking.k8s.io] # the addresses of Ingresses of our classes. Their spec and metadata cannot be written with this
+- apiGroups: [networking.k8s.io] # the addresses of Ingresses of our classes. Their spec cannot be written with this
   resources: [ingresses/status]
   verbs: [patch]
 - apiGroups: [gateway.networking.k8s.io] # conditions of Gateways of our classes, and our entries among the parents of routes

@@ -150,7 +150,7 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
-# The addresses of Ingresses of our classes. Their spec and metadata cannot be written with this.
+# The addresses of Ingresses of our classes. Their spec cannot be written with this.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses/status]
   verbs: [patch]

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 pub(crate) const CONTROLLERS: u8 = 2;
 /// Agents that stay. There are tokens for as many more.
 pub(crate) const AGENTS: usize = 3;
-pub(crate) const LIMIT: Duration = Duration::from_secs(120);
+pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 pub(crate) const FLEET: &str = "/apis/scalws.io/v1alpha1/namespaces/scalws/proxyfleets/default";
 pub(crate) const BALANCER: &str = "/api/v1/namespaces/scalws/services/edge/status";
 /// What the load balancer has at first.

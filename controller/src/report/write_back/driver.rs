@@ -23,8 +23,6 @@ const TICK: Duration = Duration::from_millis(100);
 const AT_ONCE: usize = 8;
 /// So many objects are looked at before other tasks run.
 const PART: usize = 32;
-/// How long after a warning about a failure there is no other.
-const QUIET_US: u64 = 60 * SECOND;
 
 type Answer = (Key, Write, Result<String, Fault>);
 
@@ -37,7 +35,6 @@ pub(super) struct Driver<'a> {
     requests: JoinSet<Answer>,
     /// Our part of the depth in the metrics.
     depth: i64,
-    quiet_until_us: u64,
 }
 
 impl<'a> Driver<'a> {
@@ -45,7 +42,7 @@ impl<'a> Driver<'a> {
         let mut connections = writer.connections.clone();
         connections.leave();
         let (queue, plan, requests) = (Queue::new(pace), Plan::default(), JoinSet::new());
-        Driver { writer, connections, queue, plan, requests, depth: 0, quiet_until_us: 0 }
+        Driver { writer, connections, queue, plan, requests, depth: 0 }
     }
 
     /// Writes the status of ProxyFleets.
@@ -162,10 +159,7 @@ impl<'a> Driver<'a> {
                 self.queue.pause(now_us + SECOND);
             }
         }
-        if now_us >= self.quiet_until_us {
-            self.quiet_until_us = now_us + QUIET_US;
-            tracing::warn!(object = %key.0, kind, error = %fault, "a status or an Event cannot be written");
-        }
+        tracing::warn!(object = %key.0, kind, error = %fault, repeats = true, "a status or an Event cannot be written");
     }
 
     fn show_depth(&mut self, depth: usize) {
