@@ -99,7 +99,7 @@ impl Line {
         true
     }
 
-    /// A push begins. Gives the newest trace that waits for it.
+    /// A push begins. Gives the newest trace of the changes that it brings.
     pub(super) fn sent(&mut self, session: u64, towards: Position, now_us: u64) -> Option<u128> {
         let track = self.tracks.get_mut(&session)?;
         let after = |position| self.publications.partition_point(|publication| Some(publication.position) <= position);
@@ -118,7 +118,9 @@ impl Line {
             // Sent again, after a refusal or a resync: the time until now was waiting.
             flight.sent_us = now_us;
         }
-        self.branches.iter().rfind(|branch| branch.position <= towards && track.owes(branch)).map(|branch| branch.trace)
+        let before = track.flights.iter().nth_back(1).map(|flight| flight.newest);
+        let newest = self.branches.iter().rfind(|branch| branch.position <= towards)?;
+        (track.owes(newest) && before < Some(newest.position)).then_some(newest.trace)
     }
 
     /// The agent says how long it took for what it answers next.

@@ -111,3 +111,13 @@ fn one_answer_ends_every_trace_that_it_covers_also_in_a_new_epoch() {
     assert_eq!(lag(&mut line, 0, later, 300), Some(200));
     assert!(!line.holds_up(7) && !line.holds_up(8));
 }
+
+#[test]
+fn a_push_that_follows_a_traced_one_has_no_context() {
+    let mut line = serving(1);
+    for (version, trace) in [(1, Some(7)), (2, None)] {
+        publish(&mut line, Position::Members(version), 100, trace);
+        let of_two_sets = [120, 121].map(|now_us| line.sent(0, Position::Members(version), now_us));
+        assert_eq!(of_two_sets, [trace; 2]);
+    }
+}
