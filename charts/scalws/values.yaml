@@ -33,6 +33,8 @@ controller:
   statusPage: false
   # How many statuses and Events are written in a second, at most. A new Ingress takes two writes; serving it waits for neither.
   statusRate: 50
+  # Traces of changes: the OTLP gRPC receiver of a collector, as http://HOST:4317 (empty: no traces), and the share that is traced.
+  traces: {endpoint: "", sampleRatio: 0.1}
   nodeSelector: {}
   tolerations: []
   # Further arguments of scalws-controller.

@@ -4,6 +4,7 @@ controller:
   watchNamespaces: [shop, blog]
   gatewayApi: false
   statusPage: true
+  traces: {endpoint: "http://collector.monitoring:4317", sampleRatio: 0.5}
   nodeSelector: {kubernetes.io/os: linux}
   tolerations: [{key: dedicated, operator: Exists}]
   extraArgs: [--ingress=true]

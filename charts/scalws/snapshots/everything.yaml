@@ -397,6 +397,8 @@ spec:
         - --namespace=shop
         - --namespace=blog
         - --namespace=scalws-system
+        - --trace-endpoint=http://collector.monitoring:4317
+        - --trace-sample-ratio=0.5
         - "--ingress=true"
         env:
         - name: POD_IP

@@ -64,6 +64,10 @@ spec:
         - --namespace={{ . }}
         {{- end }}
         {{- end }}
+        {{- with .Values.controller.traces.endpoint }}
+        - --trace-endpoint={{ . }}
+        - --trace-sample-ratio={{ $.Values.controller.traces.sampleRatio }}
+        {{- end }}
         {{- range .Values.controller.extraArgs }}
         - {{ . | quote }}
         {{- end }}
