@@ -81,6 +81,10 @@ pub(crate) fn run() -> Result<()> {
     let mut config = cargo(["test", "--quiet", "-p", "config", "--test", "docs"]);
     config.env("UPDATE_DOCS", "1");
     command::succeed(config)?;
+    // So does one of `e2e`, which knows all three programs, with the page of metrics.
+    let mut metrics = cargo(["test", "--quiet", "-p", "e2e", "--test", "timeline", "page::"]);
+    metrics.env("UPDATE_DOCS", "1");
+    command::succeed(metrics)?;
     for (page, text) in pages()? {
         let path = repository::root().join(&page);
         if std::fs::read_to_string(&path).is_ok_and(|now| now == text) {

@@ -1,0 +1,55 @@
+//! Agents that the test plays on the wire, to see what is sent and to answer when it likes.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use bytes::Bytes;
+use e2e::replicas::controller::{ENROLL, PUSH, known};
+use e2e::replicas::ground::Ground;
+use proto::v1::agent_message::Message as Up;
+use proto::v1::controller_message::Message as Down;
+use proto::v1::{AgentMessage, Applied, HeartbeatReply, Hello, MembersAck};
+use push::grpc::client::{self, Link};
+use tokio::sync::Mutex;
+
+pub(crate) async fn say(link: &Link, message: Up) -> Result<()> {
+    Ok(link.send.send(AgentMessage { message: Some(message), took_us: 0 }).await?)
+}
+
+fn no_members() -> Bytes {
+    Bytes::copy_from_slice(&journal::MemberTree::default().root().0)
+}
+
+/// Enrols as `agent-NUMBER` and says Hello, with what it runs as in `runs`.
+pub(crate) async fn greet(ground: &Ground, number: usize, runs: Hello) -> Result<Link> {
+    let trust = push::authority::bundle_from_pem(&std::fs::read_to_string(&ground.trust)?)?;
+    let token = std::fs::read_to_string(&ground.tokens[number])?;
+    let credentials = client::enroll(&format!("{}:{ENROLL}", known(1)), &trust, token.into()).await?;
+    let link = client::connect(&format!("{}:{PUSH}", known(1)), &credentials).await?;
+    let hello = Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root: no_members(), ..runs };
+    say(&link, Up::Hello(hello)).await?;
+    Ok(link)
+}
+
+/// Acknowledges everything and keeps each trace context. While the test holds the lock, it does not answer.
+pub(crate) async fn acknowledge(mut link: Link, contexts: Arc<Mutex<Vec<String>>>) -> Result<()> {
+    let mut root = Bytes::copy_from_slice(&journal::Tree::default().root().0);
+    while let Some(message) = link.receive.message().await? {
+        contexts.lock().await.extend(Some(message.traceparent).filter(|context| !context.is_empty()));
+        let answer = match message.message {
+            Some(Down::Begin(begin)) => {
+                root = begin.root;
+                Up::Applied(Applied { version: begin.version, root: root.clone(), ..Applied::default() })
+            }
+            Some(Down::Members(set)) => Up::MembersAck(MembersAck { seq: set.seq }),
+            Some(Down::Heartbeat(_)) => Up::HeartbeatReply(HeartbeatReply {
+                root: root.clone(),
+                member_root: no_members(),
+                ..Default::default()
+            }),
+            _ => continue,
+        };
+        say(&link, answer).await?;
+    }
+    Ok(())
+}
