@@ -16,6 +16,7 @@ use crate::clock;
 use crate::edge::Authority;
 use crate::headers::{self, Changes, Origin};
 use crate::member::{ConnectError, Load};
+use crate::metrics::Metrics;
 use crate::pool::{Pool, Protocol};
 use crate::route::{Forward, rewrite};
 use crate::service::fixed;
@@ -108,7 +109,7 @@ impl Way<'_> {
             trace.tries += 1;
             let load = member.take();
             let last = tried.len() > usize::from(self.forward.retries);
-            match self.once(request, &load, progress.as_deref(), deadline, last).await {
+            match self.once(request, &load, progress.as_deref(), deadline, last, &trace.proxy().metrics).await {
                 Tried::Answered(response, sender) => {
                     let flight = Flight { trace, load, sender };
                     return self.answer(flight, response, websocket, upgrade, deadline);
@@ -182,6 +183,7 @@ impl Way<'_> {
         progress: Option<&Progress>,
         deadline: Option<Instant>,
         last: bool,
+        metrics: &Metrics,
     ) -> Tried {
         let member = load.member();
         let limits = self.forward.limits;
@@ -193,7 +195,7 @@ impl Way<'_> {
                 let websocket = request.headers().contains_key(UPGRADE);
                 let mut connection = match member.http1(connect_ms, websocket).await {
                     Ok(connection) => connection,
-                    Err(error) => return self.unconnected(request, &error, load),
+                    Err(error) => return self.unconnected(request, &error, load, metrics),
                 };
                 let copy = (repeatable && connection.reused).then(|| copy_of(&request));
                 let sending = connection.sender.try_send_request(request);
@@ -202,7 +204,7 @@ impl Way<'_> {
             Protocol::Http2 => {
                 let mut connection = match member.http2(connect_ms).await {
                     Ok(connection) => connection,
-                    Err(error) => return self.unconnected(request, &error, load),
+                    Err(error) => return self.unconnected(request, &error, load, metrics),
                 };
                 let copy = (repeatable && connection.reused).then(|| copy_of(&request));
                 let sending = connection.sender.try_send_request(request);
@@ -225,7 +227,14 @@ impl Way<'_> {
         }
     }
 
-    fn unconnected(&self, request: Request<RequestBody>, error: &ConnectError, load: &Load) -> Tried {
+    fn unconnected(
+        &self,
+        request: Request<RequestBody>,
+        error: &ConnectError,
+        load: &Load,
+        metrics: &Metrics,
+    ) -> Tried {
+        metrics.connect_errors.inc();
         tracing::debug!(%error, load = load.member().load(), "a member cannot be reached");
         let status = match error {
             ConnectError::Late { .. } => StatusCode::GATEWAY_TIMEOUT,
