@@ -410,7 +410,8 @@ async fn views_and_metrics_speak_and_hold_no_secret() {
         "fragment/Ingress/default/a/a.example",
         "scalws_controller_agents{fleet=\\\"scalws/default\\\",state=\\\"current\\\"} 1",
         "scalws_controller_objects{kind=\\\"Ingress\\\"} 2",
-        "scalws_controller_push_stage_seconds_count{fleet=\\\"scalws/default\\\",lane=\\\"configuration\\\",stage=\\\"publish\\\"} 1",
+        // The first list is no change.
+        "scalws_controller_push_stage_seconds_count{fleet=\\\"scalws/default\\\",lane=\\\"configuration\\\",stage=\\\"publish\\\"} 0",
         "scalws_controller_changes_total 5",
     ] {
         assert!(all.contains(part), "{part} is missing in {all}");

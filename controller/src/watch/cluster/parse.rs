@@ -268,7 +268,7 @@ mod tests {
             let version = format!("{version}");
             let metadata =
                 serde_json::json!({"name": "a", "namespace": "n", "resourceVersion": version, "managedFields": times});
-            let object = serde_json::json!({"metadata": metadata, "data": {"a": version}});
+            let object = serde_json::json!({"metadata": metadata, "data": {"ca.crt": version}});
             store.put(item(&form("ConfigMap"), &object.to_string()).unwrap());
             store.take_written()
         });
