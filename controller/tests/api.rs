@@ -562,3 +562,41 @@ async fn nothing_is_live_without_a_proxy_and_a_follower_claims_nothing() {
     assert!(controller.object("Ingress/default/a").await["liveness"].is_null());
     assert_eq!(controller.status().await["fleets"][0]["agents"], json!([]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edit_that_does_not_take_is_never_called_live() {
+    let plain = ingress("a", "a.example");
+    for (what, text) in [
+        ("no YAML", "spec: [[".to_owned()),
+        ("what an API server refuses", plain.replace("path: /", "path: x")),
+        ("a certificate that is not there", format!("{plain}  tls: [{{hosts: [a.example], secretName: none}}]\n")),
+        ("a Service that is not there", plain.replace("name: web", "name: none")),
+    ] {
+        let controller = served(&two()).await;
+        controller.place("a.yaml", &text);
+        controller.worker.rescan().await.unwrap();
+        for agent in ["good", "other"] {
+            controller.apply(agent, Vec::new());
+        }
+        let (_, why) = controller.call("GET", "/v1/objects/Ingress/default/a", Value::Null).await;
+        assert!(why["live"] == false, "{what}: {why}");
+        assert_eq!(controller.wait(&[], 10_000).await.1["unserved"], 1, "{what}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_verdict_that_names_no_object_still_counts_against_live() {
+    let controller = served(&two()).await;
+    let entry = |n| NotLive { resource: format!("pool/{n}"), code: "invalid".to_owned(), message: String::new() };
+    controller.apply("other", (0..push::limits::NOT_LIVE).map(entry).collect());
+    assert!(controller.lack("a").await.contains("than a verdict can list"));
+    controller.apply("other", Vec::new());
+
+    controller.place("b.yaml", &ingress("b", "b.example").replace("nginx", "another"));
+    controller.worker.rescan().await.unwrap();
+    let version = controller.apply("good", Vec::new());
+    let refusal = Refusal { version, code: "broken".to_owned(), message: "no".to_owned(), transient: false };
+    controller.news("other", AgentNews::Refused(refusal));
+    let (_, answer) = controller.wait(&[], 10_000).await;
+    assert_eq!(answer["troubles"][0]["ref"], "ProxyFleet/scalws/default", "it still serves b: {answer}");
+}

@@ -116,9 +116,9 @@ pub struct Why {
     pub object: ObjectStatus,
     /// The `metadata.generation` that all of this speaks of; 0 where the source has none.
     pub generation: i64,
-    /// Whether all of it is served, by at least one agent and by every one.
+    /// Whether all of it is served, by at least one agent and by every one, and there is no doubt.
     pub live: bool,
-    /// Why the controller may not know the newest version: the world is held, or the API server does not answer.
+    /// Why the controller may not know the newest version: the world is held, a file cannot be read, or the API server does not answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
     /// Every agent of its fleets, those first that do not have it live.

@@ -16,10 +16,10 @@ pub struct WaitRequest {
     /// Only these agents, and each of them. Empty: all.
     #[serde(default)]
     pub agents: Vec<String>,
-    /// Only objects of these kinds, such as `Ingress`, and the fleets that serve them. Empty: all.
+    /// Only objects of these kinds, such as `Ingress`, are judged. Empty: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
-    /// Only objects in this namespace, and the fleets that serve them.
+    /// Only objects in this namespace are judged. All fleets are waited for all the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// How long to wait at most, in milliseconds.

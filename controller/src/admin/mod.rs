@@ -268,20 +268,19 @@ impl Api {
                 "an object is named KIND/NAMESPACE/NAME, such as Ingress/shop/web",
             );
         };
+        let doubt = self.doubt();
         let object = ObjectId::new(kind, NamespacedName::new(namespace, name));
-        match self.hub.read(|report| report.leads().then(|| report.why(&object, &*self.hub, self.hub.now_us()))) {
+        match self.hub.read(|report| report.leads().then(|| report.why(&object, doubt, &*self.hub, self.hub.now_us())))
+        {
             None => not_leading(),
             Some(None) => failure(
                 StatusCode::NOT_FOUND,
                 format!(
                     "the controller has no status of {object}: it is not there, is in a namespace that is not read, or is of a kind \
-                     that is not served by itself"
+                     that is not served by itself; `scalwsctl status -o wide` lists all that have one"
                 ),
             ),
-            Some(Some(mut why)) => {
-                why.doubt = why.doubt.or_else(|| self.doubt());
-                json(StatusCode::OK, &why)
-            }
+            Some(Some(why)) => json(StatusCode::OK, &why),
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use push::Version;
 use push::server_session::CRASHED;
-use status::{Lagging, WaitAnswer, WaitRequest};
+use status::{Event, EventType, Lagging, ObjectStatus, WaitAnswer, WaitRequest};
 use tokio::time::Instant;
 use translate::{FleetName, ObjectId};
 
@@ -43,7 +43,8 @@ pub(super) async fn wait(
         () = async { while hub.read(Report::leads) && changed.changed().await.is_ok() {} } => return Err(Unanswered::NotLeading),
         scan = tokio::time::timeout_at(deadline, worker.rescan()) => scan,
     };
-    let mut targets = match scan {
+    // Of every fleet, whatever is asked about: one that an object has just left may still serve it.
+    let targets = match scan {
         Ok(Ok(Scan::Published(targets))) => targets,
         Ok(Ok(Scan::Held(why))) => return Err(Unanswered::Held(why)),
         Ok(Err(_)) => return Err(Unanswered::Stopping),
@@ -54,10 +55,6 @@ pub(super) async fn wait(
         }
     };
     let serving = aside(hub, request, serving).await?;
-    // Of a Service or a Secret, and of what was deleted, it is not known whom they concern.
-    if is_scoped(request) && !serving.is_empty() {
-        targets.retain(|target| serving.contains(&target.fleet));
-    }
     loop {
         changed.mark_unchanged();
         let began = Instant::now();
@@ -85,10 +82,6 @@ async fn aside<T: Send + 'static>(
 ) -> Result<T, Unanswered> {
     let (hub, request) = (Arc::clone(hub), request.clone());
     tokio::task::spawn_blocking(move || work(&hub, &request)).await.map_err(|_| Unanswered::Stopping)
-}
-
-fn is_scoped(request: &WaitRequest) -> bool {
-    request.namespace.is_some() || !request.kinds.is_empty()
 }
 
 fn is_asked(request: &WaitRequest, object: &ObjectId) -> bool {
@@ -158,13 +151,24 @@ fn with_objects(mut answer: WaitAnswer, hub: &Hub, request: &WaitRequest) -> Wai
         }
     });
     looks.for_each(drop);
-    // Whatever is in them may be among what is asked about.
-    let files: Vec<_> = hub.read(|report| report.unreadable_files().collect());
-    answer.objects += files.len();
-    answer.unserved += files.len();
-    answer.troubles.extend(files);
+    // Both may concern what is asked about.
+    let others: Vec<_> = hub.read(|report| report.unreadable_files().chain(refusing(report)).collect());
+    answer.objects += others.len();
+    answer.unserved += others.len();
+    answer.troubles.extend(others);
     answer.troubles.truncate(TROUBLES);
     answer
+}
+
+/// The fleets in which an agent stays at an earlier generation: it serves what was deleted since, of which no object can tell.
+fn refusing(report: &Report) -> impl Iterator<Item = ObjectStatus> {
+    report.fleets().iter().filter_map(|(fleet_name, fleet)| {
+        let mut connected = fleet.agents.iter().filter(|(_, agent)| agent.connected);
+        let (name, refusal) = connected.find_map(|(name, agent)| Some((name, agent.refused.as_ref()?)))?;
+        let message = format!("{name} refused generation {}: {}", refusal.version.generation, refusal.message);
+        let events = vec![Event { kind: EventType::Warning, reason: "NotLive".to_owned(), message }];
+        Some(ObjectStatus { reference: format!("ProxyFleet/{fleet_name}"), events, ..ObjectStatus::default() })
+    })
 }
 
 /// What an agent that is in touch lacks of a target, while `published` is what its fleet should have.

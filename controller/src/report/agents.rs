@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use journal::Digest;
 use journal::admin::{NotLive, codes};
-use push::Version;
+use push::{Version, limits};
 use status::AgentState;
 use translate::FleetName;
 
@@ -54,6 +54,8 @@ pub struct Agent {
     pub member_version: u64,
     /// What is loaded there and not live, by `kind/name`.
     pub not_live: BTreeMap<String, NotLive>,
+    /// That list is so long that the agent may have cut it.
+    pub(crate) lists_too_much: bool,
     /// What it refused as a whole, until it applies something later.
     pub refused: Option<Refusal>,
     /// Member sets that it refused, with the reason.
@@ -200,18 +202,20 @@ fn forget_some(agents: &mut BTreeMap<String, Agent>, standing: &Standing) {
 }
 
 impl Report {
-    /// Takes in news of an agent. Gives the lag in microseconds when a generation landed there.
-    pub fn news(&mut self, name: &FleetName, agent_name: &str, now_us: u64, news: AgentNews) -> Option<u64> {
-        let super::FleetReport { agents, standing, generations, has_roster, .. } = self.fleets.get_mut(name)?;
-        let agent = match news {
-            AgentNews::Hello { .. } | AgentNews::Welcomed { .. } => agents.entry(agent_name.to_owned()).or_default(),
-            _ => agents.get_mut(agent_name)?,
+    /// Takes in news of an agent.
+    pub fn news(&mut self, name: &FleetName, agent_name: &str, now_us: u64, news: AgentNews) {
+        let Some(super::FleetReport { agents, standing, generations, has_roster, .. }) = self.fleets.get_mut(name)
+        else {
+            return;
         };
+        if matches!(news, AgentNews::Hello { .. } | AgentNews::Welcomed { .. }) {
+            agents.entry(agent_name.to_owned()).or_default();
+        }
+        let Some(agent) = agents.get_mut(agent_name) else { return };
         // Thousands of heartbeats that say nothing new wake nobody.
         self.revision += u64::from(news != AgentNews::Heard { proxy_down: agent.proxy_down });
         let stood = agent.stands();
         agent.last_seen_us = now_us;
-        let mut lag = None;
         match news {
             AgentNews::Hello { session, uid, scalwsd_version } => {
                 // What it has is what it says from now on: its volume may be a new one.
@@ -263,7 +267,7 @@ impl Report {
             AgentNews::Applied { version, root, not_live } => {
                 if agent.applied.is_none_or(|old| old < version) {
                     // What was published before it came, a new pod for one, is no older for it than itself.
-                    lag =
+                    let lag =
                         generations.reached(version.generation).map(|at| now_us.saturating_sub(at.max(agent.came_us)));
                     agent.lag_us = lag.or(agent.lag_us);
                     agent.owes_generation_us = None;
@@ -278,6 +282,8 @@ impl Report {
                 if agent.refused.as_ref().is_some_and(|refusal| refusal.version <= version) {
                     agent.refused = None;
                 }
+                let bytes: usize = not_live.iter().map(|entry| entry.resource.len() + entry.message.len()).sum();
+                agent.lists_too_much = not_live.len() >= limits::NOT_LIVE || bytes > limits::CONTENT / 2;
                 let new: BTreeMap<String, NotLive> =
                     not_live.into_iter().map(|entry| (entry.resource.clone(), entry)).collect();
                 let old = std::mem::replace(&mut agent.not_live, new);
@@ -306,12 +312,11 @@ impl Report {
             }
             AgentNews::MembersRefused { set, message } => {
                 tracing::warn!(agent = agent_name, fleet = %name, set, why = message, "agent refused a member set");
-                if agent.refused_sets.len() < push::limits::NOT_LIVE {
+                if agent.refused_sets.len() < limits::NOT_LIVE {
                     agent.refused_sets.insert(set, message);
                 }
             }
         }
-        lag
     }
 
     /// Says which resources stopped or started to be live at an agent.
@@ -353,8 +358,10 @@ mod tests {
         };
         let hello = AgentNews::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
         report.news(&fleet, "new", 4_000, hello);
-        assert_eq!(report.news(&fleet, "new", 4_030, applied(1)), Some(30), "since it came");
-        assert_eq!(report.news(&fleet, "new", 5_040, applied(2)), Some(40), "since the publication");
+        report.news(&fleet, "new", 4_030, applied(1));
+        assert_eq!(report.fleets[&fleet].agents["new"].lag_us, Some(30), "since it came");
+        report.news(&fleet, "new", 5_040, applied(2));
+        assert_eq!(report.fleets[&fleet].agents["new"].lag_us, Some(40), "since the publication");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use status::{
     AgentStatus, BackendStatus, ConditionStatus, Document, Event, EventType, FileFindingStatus, FileStatus,
     FleetStatus, ObjectStatus, Overview, RefusedStatus, Served,
 };
-use translate::{BackendRef, FleetName, Members, ObjectId};
+use translate::{BackendRef, FleetName, Members, ObjectId, Severity, reasons};
 
 use super::{Agent, Desired, FleetReport, Report};
 use crate::watch::directory::FileFinding;
@@ -178,10 +178,15 @@ impl Report {
         };
         let is_hurt = draft.resources.iter().any(is_dead);
         let mut routes = draft.resources.iter().filter(|(_, id)| id.kind == config::Kind::Fragment);
+        // Its routes are there, and no client that checks certificates gets to them.
+        let lacks_certificate = draft.findings.iter().any(|finding| {
+            let unusable = [reasons::SECRET_MISSING, reasons::CERTIFICATE_INVALID, reasons::CERTIFICATE_MISMATCH];
+            finding.severity == Severity::Warning && unusable.contains(&finding.reason)
+        });
         match draft.served {
             translate::Served::Refused => Served::Refused,
             _ if is_hurt && routes.all(is_dead) => Served::Refused,
-            translate::Served::Full if !is_hurt => Served::Full,
+            translate::Served::Full if !is_hurt && !lacks_certificate => Served::Full,
             _ => Served::Partly,
         }
     }

@@ -60,7 +60,8 @@ impl Needs<'_> {
             return None;
         }
         let own = self.resources.iter().find_map(|id| agent.not_live.get(&id.to_string()));
-        own.or_else(|| agent.dead_listeners().next()).map(not_live)
+        let unlisted = || agent.lists_too_much.then(|| "more is not live there than a verdict can list".to_owned());
+        own.or_else(|| agent.dead_listeners().next()).map(not_live).or_else(unlisted)
     }
 
     /// Why an agent does not have the object live.
@@ -91,6 +92,8 @@ impl Report {
             let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
             let withheld = if draft.served == translate::Served::Refused {
                 Some("the controller refused it")
+            } else if self.is_superseded(object) {
+                Some("its newest version cannot be used, and the one before is served")
             } else if resources.is_empty() {
                 Some("nothing of it is in the configuration")
             } else {
@@ -124,7 +127,12 @@ impl Report {
 
     /// Whether all of the newest version of an object is in the configuration.
     pub(super) fn is_whole(&self, object: &ObjectId) -> bool {
-        self.served(object) == Served::Full && !self.faults.contains(object) && !self.files_about.contains_key(object)
+        self.served(object) == Served::Full && !self.is_superseded(object)
+    }
+
+    /// Whether the source has another version of an object than the one in force.
+    fn is_superseded(&self, object: &ObjectId) -> bool {
+        self.faults.contains(object) || self.files_about.contains_key(object)
     }
 
     /// Whether no waiting makes an object live everywhere. `verdicts` is [`Report::has_verdicts`].
@@ -141,8 +149,23 @@ impl Report {
         agents.any(|agent| agent.refused.is_some() || !agent.refused_sets.is_empty() || !agent.not_live.is_empty())
     }
 
-    /// Where an object is live, and why not; none if it has no status.
-    pub fn why(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> Option<Why> {
+    /// What cannot be read, and may hold a newer version of an object or of its backends.
+    fn unreadable_beside(&self, object: &ObjectId) -> Option<String> {
+        let is_backend = |other: &&ObjectId| {
+            matches!(other.kind(), "Service" | "EndpointSlice") && other.key().namespace == object.key().namespace
+        };
+        let backend = self.files_about.keys().find(is_backend).map(ToString::to_string);
+        backend.or_else(|| Some(self.unreadable_files().next()?.reference)).map(|what| format!("{what} cannot be read"))
+    }
+
+    /// Where an object is live, and why not; none if it has no status. `unfollowed` is what is wrong with the watches.
+    pub fn why(
+        &self,
+        object: &ObjectId,
+        unfollowed: Option<String>,
+        desired: &dyn Desired,
+        now_us: u64,
+    ) -> Option<Why> {
         let is_listed = self.in_force.contains_key(object) && super::LISTED_KINDS.contains(&object.kind());
         if !is_listed && !self.is_ours(object) {
             return None;
@@ -168,11 +191,12 @@ impl Report {
             let backend = BackendRef { namespace: pool.namespace, service: pool.service, port: pool.port };
             Some(super::document::backend_status(&backend, self.backends.get(&backend)?))
         });
+        let doubt = self.held.clone().or(unfollowed).or_else(|| self.unreadable_beside(object));
         Some(Why {
             object: self.object_status(object, desired, now_us),
             generation: self.in_force.get(object).copied().unwrap_or(0),
-            live: self.is_whole(object) && agents.first().is_some_and(|worst| worst.live),
-            doubt: self.held.clone(),
+            live: doubt.is_none() && self.is_whole(object) && agents.first().is_some_and(|worst| worst.live),
+            doubt,
             agents,
             backends: backends.collect(),
         })

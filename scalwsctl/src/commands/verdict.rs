@@ -84,7 +84,8 @@ impl Judged for ObjectStatus {
                 out.push(pair);
             }
         }
-        if let Some(late) = self.liveness.as_ref().filter(|liveness| liveness.live < liveness.of) {
+        // What is live nowhere for a reason of its own is no fault of the proxies.
+        if let Some(late) = self.liveness.as_ref().filter(|on| on.live < on.of && (on.live > 0 || out.is_empty())) {
             let named = &late.lagging[..late.lagging.len().min(3)];
             let others = (late.of - late.live).saturating_sub(named.len());
             let others = if others > 0 { format!(" and {others} more") } else { String::new() };

@@ -46,8 +46,8 @@ fn headline(why: &Why, paint: Paint) -> String {
         _ if why.live => paint.good(&format!("live on {all} of {all} proxies")),
         Some(Served::NotOurs) => paint.bad("NOT LIVE: it is not ours"),
         Some(Served::Refused) => paint.bad("NOT LIVE: it is refused"),
-        _ if without > 0 => paint.bad(&format!("NOT LIVE on {without} of {all} proxies")),
         Some(Served::Partly) => paint.bad("NOT SERVED IN FULL"),
+        _ if without > 0 => paint.bad(&format!("NOT LIVE on {without} of {all} proxies")),
         _ if all == 0 => paint.bad("NOT LIVE: no proxy has it"),
         _ => paint.bad("NOT LIVE"),
     };

@@ -114,7 +114,7 @@ async fn a_write_that_failed_is_repeated_and_one_whose_answer_was_lost_is_not() 
     let scene = Scene::start(faults.map(|what| Fault::of(INGRESSES, what).verb(Verb::Patch).once())).await;
     until("the address is there, and nothing waits", || scene.address() == "192.0.2.1" && scene.depth() == 0).await;
     assert_eq!(scene.count(Verb::Patch, INGRESSES), 2);
-    let why = scene.hub.read(|report| report.why(&ingress(), &*scene.hub, 0)).unwrap();
+    let why = scene.hub.read(|report| report.why(&ingress(), None, &*scene.hub, 0)).unwrap();
     assert_eq!(why.object.addresses, ["192.0.2.1"]);
 }
 

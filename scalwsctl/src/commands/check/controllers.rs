@@ -102,8 +102,9 @@ fn agents(fleet: &FleetStatus, target: &Target) -> Vec<Finding> {
             AgentState::Outdated => check.failed(message, "give proxies and controllers the same release"),
             AgentState::Absent => check.failed(message, format!("it has to run and to reach the controllers: {log}")),
             AgentState::Refused => check.failed(message, log),
+            AgentState::Lagging if agent.behind_us > Some(push::limits::PUSH_MS * 1_000) => check.failed(message, log),
             AgentState::Lagging => check.warning(message, format!("if it stays so: {log}")),
-            AgentState::NotLive => check.warning(message, suggestion("agents", target)),
+            AgentState::NotLive => check.failed(message, suggestion("agents", target)),
         })
     });
     check.unless(findings.collect(), format!("fleet {}: {}", fleet.name, counted(fleet)))
