@@ -51,6 +51,10 @@ pub struct Args {
     /// Let endpoints on loopback addresses have traffic.
     #[arg(long)]
     pub allow_loopback_endpoints: bool,
+    /// An agent that the default fleet has to have, so that it is missed even if it never comes; may be given several times. For agents
+    /// that are no pods.
+    #[arg(long, value_name = "NAME")]
+    pub expect_agent: Vec<String>,
     /// An empty folder is meant, even while proxies serve something.
     #[arg(long)]
     pub allow_empty: bool,

@@ -19,6 +19,7 @@ use crate::hub::sessions::Sessions;
 use crate::identity::Membership;
 use crate::leadership::Lead;
 use crate::pipeline::{Worker, WorkerHandle};
+use crate::report::ProxyPod;
 use crate::store::Memory;
 use crate::watch::Source;
 use crate::{admin, certificates, report};
@@ -46,6 +47,10 @@ impl Service {
         let settings = args.settings();
         let hub = Arc::new(Hub::new(settings.fleets.keys().cloned(), epoch));
         crate::timeline::export::start(&args.traces, &hub)?;
+        if !args.expect_agent.is_empty() {
+            let serving = |name: &String| (name.clone(), ProxyPod { node: String::new(), ready: true });
+            hub.set_roster(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
+        }
         let source = Source::open(args, hub.metrics().watch_states()).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let memory = Memory::new(&args.state, run);

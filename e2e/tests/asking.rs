@@ -88,6 +88,8 @@ fn top_shows_who_is_stuck_and_when_it_hears_nothing() -> Result<()> {
     send(controller.pid, Signal::STOP)?;
     top.shows(&["STALE"])?;
     send(controller.pid, Signal::KILL)?;
+    // The next controller has never heard of it.
+    top.shows(&["1 current", "> replica-1", "not connected"])?;
     send(agent.pid, Signal::CONT)?;
     top.shows(&["2 current"])?;
     top.quit()?;

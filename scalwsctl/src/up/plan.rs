@@ -110,6 +110,9 @@ impl Plan {
                 if let Some(port) = self.status_page {
                     command.arg("--status-page").arg(format!("--status-listen=127.0.0.1:{port}"));
                 }
+                for replica in 0..self.replicas {
+                    command.arg("--expect-agent").arg(Plan::agent_name(replica));
+                }
                 if self.allow_empty {
                     command.arg("--allow-empty");
                 }
