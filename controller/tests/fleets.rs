@@ -136,7 +136,8 @@ async fn a_fleet_comes_with_its_object_is_served_and_goes_with_it() {
     let declaration = declared.borrow_and_update().get(&edge).cloned();
     let workload = Workload { kind: WorkloadKind::StatefulSet, name: "edge".to_owned() };
     assert_eq!(declaration, Some(Declaration { workload: Some(workload), consented: true }));
-    assert!(controller.metrics().contains("fleet=\"proxies/edge\""));
+    let series = controller.metrics().matches("fleet=\"proxies/edge\"").count();
+    assert!((1..20).contains(&series), "{series} series of a fleet that no agent came to");
 
     let hello = AgentNews::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
     controller.hub.news(&edge, "edge-0", hello);

@@ -91,8 +91,20 @@ fn is_asked(request: &WaitRequest, object: &ObjectId) -> bool {
 
 /// The fleets that are to serve the objects that are asked about.
 fn serving(hub: &Hub, request: &WaitRequest) -> BTreeSet<FleetName> {
-    let fleets = hub.objects(|report, object| is_asked(request, object).then(|| report.fleets_of(object).to_vec()));
-    fleets.flatten().flatten().collect()
+    let declared = Arc::clone(&hub.declared().borrow());
+    let fleets = hub.objects(|report, object| {
+        // A ProxyFleet that no class names is to serve nothing.
+        let is_wanted =
+            |fleet: &&FleetName| object.kind() != "ProxyFleet" || declared.get(fleet).is_some_and(|it| it.consented);
+        report
+            .fleets_of(object)
+            .iter()
+            .filter(|_| is_asked(request, object))
+            .filter(is_wanted)
+            .cloned()
+            .collect::<Vec<_>>()
+    });
+    fleets.flatten().collect()
 }
 
 /// Who lacks something of the targets.

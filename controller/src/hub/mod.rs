@@ -31,7 +31,7 @@ use crate::identity::declared::Declared;
 use crate::metrics::Metrics;
 use crate::pipeline::{Target, condemned, convert};
 use crate::report::{AgentNews, FleetReport, Report, Roster};
-use crate::timeline::{Passage, Timeline};
+use crate::timeline::{FleetLine, Passage, Timeline};
 use crate::watch::directory::FileFinding;
 
 /// How often it is looked whether an agent has fallen silent or behind.
@@ -93,6 +93,16 @@ impl Hub {
     /// which agents wait.
     pub(crate) fn fleet_to_serve(&self, name: &FleetName) -> Option<SharedFleet> {
         self.fleets.get(name).or_else(|| self.fleets.unknown())
+    }
+
+    /// The time line of a fleet that an agent comes to. It begins with the first one: a fleet that nobody may join costs no series.
+    fn line_to_serve(&self, name: &FleetName) -> Option<Arc<FleetLine>> {
+        // Fleets end under this lock.
+        let report = self.report();
+        if report.fleets().contains_key(name) && self.timeline.fleet(name).is_none() {
+            self.timeline.begin_fleet(name);
+        }
+        self.timeline.fleet(name)
     }
 
     /// The epoch of the desired state.
@@ -229,7 +239,6 @@ impl Hub {
                 }
                 let fleet = self.fleets.get(&name).unwrap_or_else(|| {
                     tracing::info!(fleet = %name, "a new fleet");
-                    self.timeline.begin_fleet(&name);
                     let fleet = self.fleets.begin(&name);
                     report.begin_fleet(&name, fleet.with(|fleet| fleet.version()));
                     fleet

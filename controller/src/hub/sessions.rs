@@ -95,7 +95,7 @@ impl SessionHub for Sessions {
         Some(Welcome {
             fleet,
             name: agent.clone(),
-            place: Place { line: self.hub.timeline().fleet(&name), fleet: name, agent },
+            place: Place { line: self.hub.line_to_serve(&name), fleet: name, agent },
         })
     }
 

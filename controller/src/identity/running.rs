@@ -52,7 +52,8 @@ pub(crate) async fn tell_rosters(presence: Arc<Presence>, hub: Arc<Hub>) {
     loop {
         let now = Arc::clone(&declared.borrow());
         for (fleet, declaration) in &now.fleets {
-            let workload = declaration.workload.as_ref();
+            // Whoever may make a ProxyFleet must not be able to raise an alert by naming some workload in it.
+            let workload = declaration.workload.as_ref().filter(|_| declaration.consented);
             let roster = workload.map(|workload| presence.roster(&fleet.namespace, workload)).unwrap_or_default();
             if told.get(fleet) != Some(&roster) {
                 hub.set_roster(fleet, roster.clone());

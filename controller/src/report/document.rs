@@ -145,6 +145,13 @@ impl Report {
 
     /// What is to be said of an object.
     pub fn object_status(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> ObjectStatus {
+        if self.is_foreign(object) {
+            return ObjectStatus {
+                reference: object.to_string(),
+                served: Some(Served::NotOurs),
+                ..ObjectStatus::default()
+            };
+        }
         let draft = self.drafts.get(object);
         let conditions = draft.iter().flat_map(|draft| &draft.conditions).map(|condition| ConditionStatus {
             kind: condition.kind.to_owned(),

@@ -144,7 +144,9 @@ impl Report {
 
     /// Whether an object asks to be served by us, or may do so and cannot be read.
     pub fn is_ours(&self, object: &ObjectId) -> bool {
-        self.drafts.contains_key(object) || self.faults.contains(object) || self.files_about.contains_key(object)
+        self.drafts.contains_key(object) && !self.is_foreign(object)
+            || self.faults.contains(object)
+            || self.files_about.contains_key(object)
     }
 
     /// The fleets that an object is for.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use translate::{Addresses, FleetName, NamespacedName, ObjectId, World};
+use translate::{Addresses, FleetName, NamespacedName, Object, ObjectId, World};
 
 use super::Report;
 use crate::watch::cluster::{KINDS, Stored};
@@ -96,6 +96,19 @@ impl Report {
             self.subjects.gateways = gateways;
             self.subjects.touch_kinds(|kind| kind == "Gateway" || kind.ends_with("Route"));
         }
+    }
+
+    /// Whether an object at the API server is a Gateway of another controller, or a route to none of ours.
+    pub(super) fn is_foreign(&self, object: &ObjectId) -> bool {
+        let subject = (object.kind() != "Ingress").then(|| self.subjects.all.get(object)).flatten();
+        let Some(Object::Gateway(it)) = subject.and_then(|subject| subject.stored.object.as_deref()) else {
+            return false;
+        };
+        let Some(parents) = it.parents() else { return !self.subjects.gateways.contains(object.key()) };
+        !parents.iter().any(|parent| {
+            let namespace = parent.namespace.as_deref().unwrap_or(it.metadata.namespace());
+            self.subjects.gateways.contains(&NamespacedName::new(namespace, &parent.name))
+        })
     }
 
     /// The addresses of an object's fleet; none when no ProxyFleet declares that.

@@ -49,18 +49,23 @@ impl<'a> Driver<'a> {
     pub(super) async fn fleets(mut self) -> Infallible {
         let mut news = self.writer.hub.subscribe();
         news.mark_changed();
+        let mut sweep_us = 0;
         loop {
+            let mut touched = Vec::new();
             if news.borrow_and_update().has_changed() {
-                self.plan.fleets.clear();
+                let before = std::mem::take(&mut self.plan.fleets);
                 for (fleet, status) in self.writer.hub.read(Report::proxy_fleets) {
-                    let name = NamespacedName::new(&fleet.namespace, &fleet.name);
-                    self.plan.fleets.insert(ObjectId::new("ProxyFleet", name), status);
+                    let fleet = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
+                    touched.extend((before.get(&fleet) != Some(&status)).then(|| fleet.clone()));
+                    self.plan.fleets.insert(fleet, status);
                 }
             }
-            // They are few, and somebody else may have written to them.
-            for fleet in self.plan.fleets.keys().cloned().collect::<Vec<_>>() {
-                self.look(&(fleet, Part::Status));
+            // Somebody else may have written to them.
+            if self.writer.hub.now_us() >= sweep_us {
+                sweep_us = self.writer.hub.now_us() + SECOND;
+                touched = self.plan.fleets.keys().cloned().collect();
             }
+            touched.into_iter().for_each(|fleet| self.look(&(fleet, Part::Status)));
             self.step(false).await;
         }
     }
