@@ -20,7 +20,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use serde_json::{Value, json};
-use status::{Failure, Held, WaitAnswer, WaitRequest};
+use status::{Failure, Held, Overview, WaitAnswer, WaitRequest};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Semaphore;
@@ -206,15 +206,9 @@ impl Api {
         match head.uri.path() {
             "/v1/overview" if get => {
                 let doubt = self.doubt();
-                json(StatusCode::OK, &self.hub.read(|report| report.overview(doubt, &*self.hub, self.hub.now_us())))
+                self.aside(move |hub| json(StatusCode::OK, &Overview { doubt, ..hub.overview() })).await
             }
-            "/v1/status" if get => {
-                let hub = Arc::clone(&self.hub);
-                match tokio::task::spawn_blocking(move || json(StatusCode::OK, &Stream(&hub))).await {
-                    Ok(answer) => answer,
-                    Err(_) => plain(StatusCode::INTERNAL_SERVER_ERROR, "the status cannot be made\n"),
-                }
-            }
+            "/v1/status" if get => self.aside(|hub| json(StatusCode::OK, &Stream(hub))).await,
             "/v1/wait" if post => match Limited::new(body, LONGEST_BODY).collect().await {
                 Ok(body) => self.wait(&body.to_bytes()).await,
                 Err(_) => plain(StatusCode::PAYLOAD_TOO_LARGE, "the body is too long or broke off\n"),
@@ -253,6 +247,13 @@ impl Api {
             Ok(value) => json(StatusCode::OK, &value),
             Err(error) => stopping(error),
         }
+    }
+
+    /// Makes a long answer where no session waits for it.
+    async fn aside(&self, make: impl FnOnce(&Hub) -> Answer + Send + 'static) -> Answer {
+        let hub = Arc::clone(&self.hub);
+        let made = tokio::task::spawn_blocking(move || make(&hub)).await;
+        made.unwrap_or_else(|_| plain(StatusCode::INTERNAL_SERVER_ERROR, "the status cannot be made\n"))
     }
 
     /// The first kind that is not followed, and why.

@@ -1,7 +1,7 @@
 //! Looking at all objects without making a publication wait: the report is locked for a few of them at a time.
 
 use config::ResourceId;
-use status::{BackendStatus, Document, ObjectStatus};
+use status::{BackendStatus, Document, ObjectStatus, Overview};
 use translate::{FleetName, ObjectId};
 
 use super::Hub;
@@ -10,6 +10,8 @@ use crate::report::{Desired, Report};
 
 /// So many objects are looked at while the report is locked.
 const PART: usize = 64;
+/// Fewer where that would be more pairs of an object and an agent than this.
+const PAIRS: usize = 2_048;
 
 impl Desired for Hub {
     fn generation_of(&self, fleet: &FleetName, resource: &ResourceId) -> Option<u64> {
@@ -27,7 +29,8 @@ impl Hub {
         let mut after = None;
         let parts = std::iter::from_fn(move || {
             self.read(|report| {
-                let part = report.objects_after(after.as_ref(), PART);
+                let agents: usize = report.fleets().values().map(|fleet| fleet.agents.len()).sum();
+                let part = report.objects_after(after.as_ref(), (PAIRS / agents.max(1)).clamp(1, PART));
                 after = Some(part.last()?.clone());
                 Some(part.iter().map(|object| look(report, object)).collect::<Vec<_>>())
             })
@@ -50,6 +53,15 @@ impl Hub {
             Some(part)
         });
         parts.flatten().map(|(_, backend)| backend)
+    }
+
+    /// Fleets, agents, and the first objects with a warning.
+    pub(crate) fn overview(&self) -> Overview {
+        let (mut overview, first) = self.read(|report| report.overview(self.now_us()));
+        overview
+            .troubles
+            .extend(first.iter().map(|object| self.read(|report| report.object_status(object, self, self.now_us()))));
+        overview
     }
 
     /// The whole status document.

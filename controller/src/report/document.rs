@@ -8,7 +8,7 @@ use status::{
     AgentStatus, BackendStatus, ConditionStatus, Document, Event, EventType, FileFindingStatus, FileStatus,
     FleetStatus, ObjectStatus, Overview, RefusedStatus, Served,
 };
-use translate::{BackendRef, FleetName, Members, ObjectId, Severity, reasons};
+use translate::{BackendRef, FleetName, Members, NamespacedName, ObjectId, Severity, reasons};
 
 use super::{Agent, Desired, FleetReport, Report};
 use crate::watch::directory::FileFinding;
@@ -33,16 +33,16 @@ impl Report {
         }
     }
 
-    /// Fleets, agents, and the first objects with a warning.
-    pub fn overview(&self, doubt: Option<String>, desired: &dyn Desired, now_us: u64) -> Overview {
+    /// Fleets, agents and files in trouble; and the first objects with a warning, which are still to be looked at.
+    pub fn overview(&self, now_us: u64) -> (Overview, Vec<ObjectId>) {
         let mut others: BTreeSet<ObjectId> = self.faults.iter().chain(self.files_about.keys()).cloned().collect();
         for (name, fleet) in &self.fleets {
             let listed = fleet.agents.values().flat_map(|agent| agent.not_live.keys().take(TROUBLES));
             let dead: BTreeSet<&String> = listed.chain(fleet.condemned.keys()).collect();
             others.extend(dead.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
         }
-        let first = self.warned.union(&others).map(|object| self.object_status(object, desired, now_us));
-        Overview {
+        let warned = || self.warned.union(&others).filter(|object| !self.is_foreign(object));
+        let overview = Overview {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             leading: self.leads(),
             leader: match &self.role {
@@ -51,11 +51,13 @@ impl Report {
             },
             held: self.held.clone(),
             fleets: self.fleet_statuses(now_us),
-            doubt,
+            doubt: None,
             objects: self.drafts.len(),
-            troubled: self.warned.len() + others.difference(&self.warned).count() + self.unreadable_files().count(),
-            troubles: first.chain(self.unreadable_files()).take(TROUBLES).collect(),
-        }
+            troubled: warned().count() + self.unreadable_files().count(),
+            troubles: self.unreadable_files().take(TROUBLES).collect(),
+        };
+        let first = warned().take(TROUBLES - overview.troubles.len()).cloned().collect();
+        (overview, first)
     }
 
     /// Every fleet with its agents. A follower hears none, so it lists none.
@@ -112,14 +114,19 @@ impl Report {
     /// The next `count` objects with a status after this one, in order.
     pub fn objects_after(&self, after: Option<&ObjectId>, count: usize) -> Vec<ObjectId> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let listed = self.in_force.range::<ObjectId, _>(range).map(|(object, _)| object);
-        let listed = listed.filter(|object| super::LISTED_KINDS.contains(&object.kind()));
+        // Kind by kind, so that the Services and Secrets between them are not walked over.
+        let listed = super::LISTED_KINDS.into_iter().flat_map(|kind| {
+            let first = ObjectId::new(kind, NamespacedName::default());
+            let from = Bound::Excluded(after.map_or(&first, |after| after.max(&first)).clone());
+            let objects = self.in_force.range((from, Bound::Unbounded)).map(|(object, _)| object);
+            objects.take_while(move |object| object.kind() == kind).take(count)
+        });
         let drafts = self.drafts.range::<ObjectId, _>(range).map(|(object, _)| object);
         let files = self.files_about.range::<ObjectId, _>(range).map(|(object, _)| object);
         let faults = self.faults.range::<ObjectId, _>(range);
         // The first of all are among the first of each.
         let mut next: BTreeSet<&ObjectId> = drafts.take(count).collect();
-        next.extend(listed.take(count));
+        next.extend(listed);
         next.extend(files.take(count));
         next.extend(faults.take(count));
         next.into_iter().take(count).cloned().collect()

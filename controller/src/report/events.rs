@@ -105,7 +105,9 @@ impl Report {
                 continue;
             }
             let verdicts = fleet.agents.iter().filter_map(|(name, agent)| Some((name, agent.not_live.get(&resource)?)));
-            for (agent, entry) in verdicts.filter(|(_, entry)| !codes::is_environment(&entry.code)) {
+            for (agent, entry) in
+                verdicts.filter(|(_, entry)| !codes::is_environment(&entry.code)).take(super::liveness::NAMED)
+            {
                 events.push(warning(
                     NOT_LIVE,
                     format!("{resource} is not live at {agent}: {} ({})", entry.message, entry.code),

@@ -11,7 +11,7 @@ use translate::{BackendRef, Draft, FleetName, ObjectId};
 use super::{Agent, FleetReport, Report};
 
 /// So many agents are named in the status of an object.
-const NAMED: usize = 20;
+pub(super) const NAMED: usize = 20;
 
 /// Since when the desired state holds what it holds.
 pub trait Desired {
