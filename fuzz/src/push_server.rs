@@ -35,7 +35,7 @@ fn hello() -> AgentMessage {
 fn step(data: &[u8]) -> Option<(Step, &[u8])> {
     let (op, rest) = data.split_first()?;
     match op % 8 {
-        0 => Some((Step::Received(hello()), rest)),
+        0 => Some((Step::Received(hello().into()), rest)),
         1 => {
             let (tenths, rest) = rest.split_first()?;
             Some((Step::Wait(u64::from(*tenths) * 100), rest))
@@ -48,13 +48,13 @@ fn step(data: &[u8]) -> Option<(Step, &[u8])> {
         _ => {
             let (length, rest) = rest.split_first()?;
             let (message, rest) = rest.split_at_checked(usize::from(*length))?;
-            Some((Step::Received(AgentMessage::decode(message).ok()?), rest))
+            Some((Step::Received(AgentMessage::decode(message).ok()?.into()), rest))
         }
     }
 }
 
 enum Step {
-    Received(AgentMessage),
+    Received(Box<AgentMessage>),
     Wait(u64),
     Publish(u8),
     Raise,
@@ -71,7 +71,7 @@ pub(crate) fn run(mut data: &[u8]) {
         let input = match next {
             Step::Received(message) => {
                 greeted |= matches!(message.message, Some(agent_message::Message::Hello(_)));
-                Input::Received(message)
+                Input::Received(*message)
             }
             Step::Wait(ms) => {
                 now += ms;
