@@ -78,11 +78,11 @@ fn pages() -> Result<Vec<(PathBuf, String)>> {
 
 pub(crate) fn run() -> Result<()> {
     // A test of `config` holds its page and schema to the types, and writes them when told to.
-    let mut config = cargo(["test", "--quiet", "-p", "config", "--test", "docs"]);
+    let mut config = cargo(["test", "--quiet", "--workspace", "--test", "docs"]);
     config.env("UPDATE_DOCS", "1");
     command::succeed(config)?;
     // So does one of `e2e`, which knows all three programs, with the page of metrics.
-    let mut metrics = cargo(["test", "--quiet", "-p", "e2e", "--test", "timeline", "page::"]);
+    let mut metrics = cargo(["test", "--quiet", "--workspace", "--test", "timeline", "page::"]);
     metrics.env("UPDATE_DOCS", "1");
     command::succeed(metrics)?;
     for (page, text) in pages()? {
