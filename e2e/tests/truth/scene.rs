@@ -64,9 +64,9 @@ impl ProxyPod {
     fn signal(&self, program: &str, signal: Signal) -> Result<()> {
         let volume = self.proxy.volume().display().to_string();
         let all = below(i32::try_from(std::process::id())?);
-        all.iter()
-            .filter(|one| one.is(program) && one.command.contains(&volume))
-            .try_for_each(|one| send(one.pid, signal))
+        let one = all.iter().find(|one| one.is(program) && one.command.contains(&volume)).context("it does not run")?;
+        // Of `scalwsd` also its worker.
+        below(one.pid).iter().chain([one]).try_for_each(|one| send(one.pid, signal))
     }
 
     /// Begins or ends a fault.
