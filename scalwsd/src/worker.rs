@@ -95,11 +95,13 @@ pub async fn run(options: &Run) -> anyhow::Result<()> {
     let admin = common.admin.clone().unwrap_or_else(|| options.volume.join("admin.sock"));
     // Before anything is accepted: a process that cannot start must not take connections from one that can.
     let admin = open_admin(Some(&admin))?;
+    // Before the load opens listeners: from then on SIGTERM has to drain, not to kill.
+    let ends = Ends::new(options.supervised)?;
     // An accepted state that does not load is a bug of somebody's; the agent finds out and sends another one.
     if let Err(error) = worker.loader.load_volume(accepted, Some(options.volume.join(MEMBERS_FILE))).await {
         tracing::error!(%error, "the accepted state of the volume cannot be loaded");
     }
-    serve(&worker, admin, common.drain_timeout, options.supervised, None).await
+    serve(&worker, admin, common.drain_timeout, ends, None).await
 }
 
 /// `scalwsd --config FILE`.
@@ -107,7 +109,8 @@ pub async fn run(options: &Run) -> anyhow::Result<()> {
 /// # Errors
 /// When it cannot start, or the file is unusable.
 pub async fn stand_alone(file: &Path, common: &Common) -> anyhow::Result<()> {
-    // Before anything is served: whoever sees it serve may ask for a reload.
+    // Before anything is served: whoever sees it serve may ask for a reload, or for its end.
+    let ends = Ends::new(false)?;
     let hangup = signal(SignalKind::hangup())?;
     let (metrics, log) = observe(common, Destination::Stdout)?;
     let source = Source::File(StandAlone::new(file));
@@ -119,7 +122,7 @@ pub async fn stand_alone(file: &Path, common: &Common) -> anyhow::Result<()> {
     for fault in answer.not_live {
         tracing::warn!(resource = %fault.resource, code = %fault.code, why = fault.message, "not live");
     }
-    serve(&worker, admin, common.drain_timeout, false, Some(hangup)).await
+    serve(&worker, admin, common.drain_timeout, ends, Some(hangup)).await
 }
 
 fn observe(common: &Common, default: Destination) -> anyhow::Result<(Arc<Metrics>, AccessLog)> {
@@ -140,10 +143,9 @@ async fn serve(
     worker: &Worker,
     admin: Option<(PathBuf, UnixListener)>,
     drain_timeout: Duration,
-    supervised: bool,
+    mut ends: Ends,
     hangup: Option<Signal>,
 ) -> anyhow::Result<()> {
-    let mut ends = Ends::new(supervised)?;
     let admin = admin.map(|(path, listener)| {
         tokio::spawn(worker.admin().serve(listener));
         path
