@@ -106,7 +106,8 @@ impl Replica {
         self.common.folder.join(format!("controller-{}", self.number))
     }
 
-    fn socket(&self) -> PathBuf {
+    /// The socket of its local API.
+    pub fn socket(&self) -> PathBuf {
         self.folder().join("c.sock")
     }
 

@@ -2,7 +2,8 @@
 
 use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use e2e::process::{scalwsctl, stderr};
 use e2e::replicas::crowd::Crowd;
 use e2e::traffic::scene::at_rate;
 use serde_json::{Value, json};
@@ -99,6 +100,17 @@ fn gateways_are_shared(scene: &mut Scene) -> Result<()> {
     scene.until_field(&route, "/status/parents", [entry])
 }
 
+/// Of the two Gateways and the route that has left ours, only our Gateway counts as not served.
+fn wait_judges_only_ours(scene: &mut Scene) -> Result<()> {
+    let leader = scene.leader()?;
+    let socket = scene.replicas[leader].socket().display().to_string();
+    let output = scalwsctl(["wait", "gateway", "httproute", "--socket", &socket, "-o", "json"])?;
+    let answer: status::WaitAnswer = serde_json::from_slice(&output.stdout).with_context(|| stderr(&output))?;
+    let named: Vec<_> = answer.troubles.iter().map(|object| &object.reference).collect();
+    ensure!(named == ["Gateway/team/ours"], "{answer:?}");
+    Ok(())
+}
+
 #[test]
 fn flapping_causes_bounded_writes_and_foreign_fields_survive() -> Result<()> {
     let Some(mut scene) = Scene::start("statuses of what flaps", 50)? else { return Ok(()) };
@@ -115,6 +127,7 @@ fn flapping_causes_bounded_writes_and_foreign_fields_survive() -> Result<()> {
     scene.patch(&format!("{}/status", path("leaves")), &reached_at(FOREIGN))?;
 
     gateways_are_shared(&mut scene)?;
+    wait_judges_only_ours(&mut scene)?;
     everything_flaps(&mut scene)?;
 
     scene.until_field(FLEET, "/status/conditions/1/type", "Accepted")?;
