@@ -91,7 +91,12 @@ impl Trace {
 /// What a line says of a file.
 fn read(line: &str) -> Result<Option<(PathBuf, Act)>> {
     let (call, rest) = line.split_once('(').context("no call")?;
-    let (arguments, result) = rest.rsplit_once(" = ").context("no result")?;
+    // The thread was killed while it stood at the entry of a call: strace could not read which, and the kernel did not make it.
+    if call == "???" {
+        return Ok(None);
+    }
+    let unfinished = || Some((rest.strip_suffix(" <unfinished ...>")?, "?"));
+    let (arguments, result) = rest.rsplit_once(" = ").or_else(unfinished).context("no result")?;
     // Where `?` stands the process was killed meanwhile, and it may have been done.
     if result.starts_with('-') || result.starts_with('?') && call.starts_with("open") {
         return Ok(None);
@@ -159,6 +164,8 @@ mod tests {
         assert_eq!(read(two)?, of("/a", Act::Write(b"bc".to_vec())));
         assert_eq!(read(r#"write(1<\x70\x69\x70\x65\x3a\x5b\x37\x5d>, "\x62", 1) = 1"#)?, None);
         assert!(read(r#"write(3<\x2f\x61>, "\x62"..., 9) = 9"#).is_err());
+        assert_eq!(read(r#"write(3<\x2f\x61>, "\x62", 1 <unfinished ...>"#)?, of("/a", Act::Write(b"b".to_vec())));
+        assert_eq!([read("???( <unfinished ...>")?, read("???() = ?")?], [None, None]);
         assert!(read("io_uring_setup(8, {flags=0}) = 4<\\x61>").is_err());
         Ok(())
     }
