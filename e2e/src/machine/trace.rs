@@ -91,10 +91,6 @@ impl Trace {
 /// What a line says of a file.
 fn read(line: &str) -> Result<Option<(PathBuf, Act)>> {
     let (call, rest) = line.split_once('(').context("no call")?;
-    // The thread was killed while it stood at the entry of a call: strace could not read which, and the kernel did not make it.
-    if call == "???" {
-        return Ok(None);
-    }
     let unfinished = || Some((rest.strip_suffix(" <unfinished ...>")?, "?"));
     let (arguments, result) = rest.rsplit_once(" = ").or_else(unfinished).context("no result")?;
     // Where `?` stands the process was killed meanwhile, and it may have been done.
@@ -102,6 +98,15 @@ fn read(line: &str) -> Result<Option<(PathBuf, Act)>> {
         return Ok(None);
     }
     ensure!(!arguments.contains("\"..."), "a text is longer than {LONGEST} bytes");
+    match act(line, call, arguments, result) {
+        // It died before strace could read its registers or descriptors. A call is made only after that, so this one never was.
+        Err(_) if result.starts_with('?') => Ok(None),
+        act => act,
+    }
+}
+
+/// What a call did to a file.
+fn act(line: &str, call: &str, arguments: &str, result: &str) -> Result<Option<(PathBuf, Act)>> {
     match call {
         "open" | "openat" | "openat2" | "creat" => {
             let writes = ["O_WRONLY", "O_RDWR", "O_CREAT", "O_TRUNC"].iter().any(|flag| arguments.contains(flag));
@@ -165,7 +170,10 @@ mod tests {
         assert_eq!(read(r#"write(1<\x70\x69\x70\x65\x3a\x5b\x37\x5d>, "\x62", 1) = 1"#)?, None);
         assert!(read(r#"write(3<\x2f\x61>, "\x62"..., 9) = 9"#).is_err());
         assert_eq!(read(r#"write(3<\x2f\x61>, "\x62", 1 <unfinished ...>"#)?, of("/a", Act::Write(b"b".to_vec())));
-        assert_eq!([read("???( <unfinished ...>")?, read("???() = ?")?], [None, None]);
+        for dead in ["???( <unfinished ...>", "syscall_0xffe0(0x1 <unfinished ...>", "write(4, 0x7ff8, 8) = ?"] {
+            assert_eq!(read(dead)?, None, "{dead}");
+        }
+        assert!(read("write(4, 0x7ff8, 8) = 8").is_err(), "what was done has to be readable");
         assert!(read("io_uring_setup(8, {flags=0}) = 4<\\x61>").is_err());
         Ok(())
     }
