@@ -1,15 +1,15 @@
 //! What a body must be beyond its types: ranges, legal texts, and what depends on the resource's name or claims.
 
-use ipnet::IpNet;
-
+use crate::check_options::{
+    check_client_auth, check_forwarding, check_listening, check_policy, check_template, check_url,
+};
 use crate::limits::{
-    CERTIFICATES_MAX, HEADER_CHANGES_MAX, MATCH_TEXT_BYTES_MAX, POLICIES_MAX, RETRIES_MAX, SHARES_MAX, TIMEOUT_MS_MAX,
-    WEIGHT_MAX,
+    CERTIFICATES_MAX, HEADER_CHANGES_MAX, POLICIES_MAX, RETRIES_MAX, SHARES_MAX, TIMEOUT_MS_MAX, WEIGHT_MAX,
 };
 use crate::text::{changeable_header, header_value, location_host, sent_authority, sent_path, server_name};
 use crate::{
     Action, Body, CertificateBody, Claims, ForwardAction, FragmentBody, HeaderChanges, HostBody, HostTls, ListenerBody,
-    ListenerProtocol, MemberSource, PathMatch, PathRewrite, PolicyBody, PoolBody, Redirect, RedirectPath, RouteAction,
+    ListenerProtocol, MemberSource, PathMatch, PathRewrite, PoolBody, Redirect, RedirectPath, RouteAction,
     SecretDigest, Share, Timeouts, Transport, TypedName, UnknownName,
 };
 
@@ -40,7 +40,7 @@ fn check_listener(transport: Transport, body: &ListenerBody) -> Result<(), Strin
     if body.protocol != ListenerProtocol::Tls && has_tls_fields {
         return Err("unknownName, defaultCertificate: only a tls listener may have them".to_owned());
     }
-    Ok(())
+    check_listening(&body.options).map_err(|why| format!("options.{why}"))
 }
 
 fn check_host(body: &HostBody) -> Result<(), String> {
@@ -52,12 +52,16 @@ fn check_host(body: &HostBody) -> Result<(), String> {
             at_most("tls.terminate.certificates", certificates.len(), CERTIFICATES_MAX)?;
             client_auth
                 .as_ref()
-                .map_or(Ok(()), |auth| digest("tls.terminate.clientAuth.authorities", &auth.authorities))
+                .map_or(Ok(()), check_client_auth)
+                .map_err(|why| format!("tls.terminate.clientAuth.{why}"))
         }
         Some(HostTls::Stream { certificates, .. }) => {
             at_most("tls.stream.certificates", certificates.len(), CERTIFICATES_MAX)
         }
-        Some(HostTls::Passthrough { .. }) | None => Ok(()),
+        Some(HostTls::Passthrough { policies, .. }) => {
+            at_most("tls.passthrough.policies", policies.len(), POLICIES_MAX)
+        }
+        None => Ok(()),
     }
 }
 
@@ -82,6 +86,9 @@ fn check_route(path: &PathMatch, route: &RouteAction) -> Result<(), String> {
     match &route.action {
         Action::Forward(forward) => check_forward(path, forward).map_err(|why| format!("action.forward.{why}")),
         Action::Redirect(redirect) => check_redirect(path, redirect).map_err(|why| format!("action.redirect.{why}")),
+        Action::RedirectTo { status, url } => {
+            redirect_status(*status).and_then(|()| check_url(url)).map_err(|why| format!("action.redirectTo.{why}"))
+        }
         Action::Respond(status) => answer_status(*status).map_err(|why| format!("action.respond: {why}")),
     }
 }
@@ -111,10 +118,7 @@ fn check_forward(matched: &PathMatch, forward: &ForwardAction) -> Result<(), Str
             needs_prefix(matched).map_err(|why| format!("path.prefix: {why}"))?;
         }
         Some(PathRewrite::Template(template)) => {
-            sent_path(template).map_err(|why| format!("path.template: {why}"))?;
-            if !matches!(matched, PathMatch::Regex(_)) {
-                return Err("path.template: only a regular expression has groups to fill it".to_owned());
-            }
+            check_template(template).map_err(|why| format!("path.template: {why}"))?
         }
     }
     if let Some(host) = &forward.host {
@@ -125,7 +129,7 @@ fn check_forward(matched: &PathMatch, forward: &ForwardAction) -> Result<(), Str
     if forward.retries > RETRIES_MAX {
         return Err(format!("retries: {} is above {RETRIES_MAX}", forward.retries));
     }
-    Ok(())
+    check_forwarding(&forward.options).map_err(|why| format!("options.{why}"))
 }
 
 fn check_redirect(matched: &PathMatch, redirect: &Redirect) -> Result<(), String> {
@@ -160,7 +164,7 @@ fn needs_prefix(matched: &PathMatch) -> Result<(), String> {
     }
 }
 
-fn check_headers(changes: &HeaderChanges) -> Result<(), String> {
+pub(crate) fn check_headers(changes: &HeaderChanges) -> Result<(), String> {
     let HeaderChanges { remove, set, add } = changes;
     for (field, count) in [("remove", remove.len()), ("set", set.len()), ("add", add.len())] {
         at_most(field, count, HEADER_CHANGES_MAX)?;
@@ -182,8 +186,10 @@ fn check_headers(changes: &HeaderChanges) -> Result<(), String> {
 }
 
 fn check_timeouts(timeouts: &Timeouts) -> Result<(), String> {
-    let Timeouts { connect_ms, idle_ms, request_ms } = timeouts;
-    for (field, time) in [("connectMs", connect_ms), ("idleMs", idle_ms), ("requestMs", request_ms)] {
+    let Timeouts { connect_ms, idle_ms, send_ms, request_ms } = timeouts;
+    for (field, time) in
+        [("connectMs", connect_ms), ("idleMs", idle_ms), ("sendMs", send_ms), ("requestMs", request_ms)]
+    {
         if let Some(time) = time
             && *time > TIMEOUT_MS_MAX
         {
@@ -218,21 +224,11 @@ fn check_certificate(body: &CertificateBody) -> Result<(), String> {
     digest("key", &body.key)
 }
 
-fn check_policy(body: &PolicyBody) -> Result<(), String> {
-    at_most("allow", body.allow.len(), 100_000)?;
-    for (i, entry) in body.allow.iter().enumerate() {
-        if entry.len() > MATCH_TEXT_BYTES_MAX || entry.parse::<IpNet>().is_err() {
-            return Err(format!("allow[{i}]: {entry:?} is not a network such as 10.0.0.0/8"));
-        }
-    }
-    Ok(())
-}
-
-fn at_most(field: &str, count: usize, max: usize) -> Result<(), String> {
+pub(crate) fn at_most(field: &str, count: usize, max: usize) -> Result<(), String> {
     if count > max { Err(format!("{field}: {count} are more than {max}")) } else { Ok(()) }
 }
 
-fn digest(field: &str, digest: &SecretDigest) -> Result<(), String> {
+pub(crate) fn digest(field: &str, digest: &SecretDigest) -> Result<(), String> {
     // The digest names a file in the volume, so nothing but a digest may pass.
     if digest.is_well_formed() { Ok(()) } else { Err(format!("{field}: not 64 lower-case hexadecimal digits")) }
 }

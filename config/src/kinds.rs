@@ -3,7 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{CertificateName, Kind, MemberSetName, PolicyName, PoolName, SecretDigest};
+use crate::{
+    CertificateName, ForwardOptions, Kind, ListenerOptions, MemberSetName, PolicyBody, PolicyName, PoolName, Recording,
+    SecretDigest, Template, TlsVersions, UrlTemplate,
+};
 
 /// The body of a resource, by kind.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,7 +25,7 @@ pub enum Body {
     Policy(PolicyBody),
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
@@ -64,6 +67,17 @@ pub struct ListenerBody {
     /// For raw listeners: where the bytes go.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolName>,
+    /// How it treats connections and requests.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: ListenerOptions,
+}
+
+impl ListenerBody {
+    /// A listener with everything else at its default.
+    pub fn of(protocol: ListenerProtocol) -> ListenerBody {
+        let options = ListenerOptions::default();
+        ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, pool: None, options }
+    }
 }
 
 /// One domain on one listener.
@@ -104,18 +118,40 @@ pub enum HostTls {
     Passthrough {
         /// Where the bytes go.
         pool: PoolName,
+        /// Policies whose `deny` and `allow` a connection must pass. One that is not live, or asks for credentials, lets none in.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        policies: Vec<PolicyName>,
     },
 }
 
-/// Client certificates (not built yet in `scalwsd`).
+/// Client certificates. A request without a good one gets 400; backends are told `ssl-client-verify`, `-subject-dn` and `-issuer-dn`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClientAuth {
-    /// The digest of the PEM file with the authorities.
+    /// The digest of the PEM file with the authorities and, if there are any, their revocation lists.
     pub authorities: SecretDigest,
-    /// Whether a client without a certificate is let in.
+    /// Who is let in.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub optional: bool,
+    pub verify: ClientVerify,
+    /// The most certificates between the client's and an authority (default 1).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub depth: Option<u8>,
+    /// A regular expression that must be found in the subject (RFC 4514) of a verified certificate, or the answer is 403.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+}
+
+/// Which clients a host with client certificates lets in.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum ClientVerify {
+    /// Those with a certificate of an authority.
+    #[default]
+    Required,
+    /// Those, and those without any.
+    Optional,
+    /// All. The backend is told what came of the check.
+    ReportOnly,
 }
 
 /// What the routes of a fragment do: one entry for each match of the claims, in the same order.
@@ -141,6 +177,26 @@ pub struct RouteAction {
     /// Changes to the headers of the answer.
     #[serde(default, skip_serializing_if = "is_default")]
     pub response_headers: HeaderChanges,
+    /// On a connection without TLS the answer is 403, unless `toHttps` redirects: no client certificate can be shown there.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tls_only: bool,
+    /// What is recorded of the request.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub recording: Recording,
+}
+
+impl RouteAction {
+    /// This action and nothing else.
+    pub fn of(action: Action) -> RouteAction {
+        RouteAction {
+            action,
+            to_https: None,
+            policies: Vec::new(),
+            response_headers: HeaderChanges::default(),
+            tls_only: false,
+            recording: Recording::default(),
+        }
+    }
 }
 
 /// The redirect from http to https: the same host and path-and-query.
@@ -151,6 +207,9 @@ pub struct ToHttps {
     pub status: u16,
     /// The port of the https listener; 443 is not written into the location.
     pub port: u16,
+    /// A path other than `/` loses one `/` at its end, unless a query follows.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub trim_slash: bool,
 }
 
 /// The main thing that a route does.
@@ -161,6 +220,13 @@ pub enum Action {
     Forward(ForwardAction),
     /// To another address.
     Redirect(Redirect),
+    /// To a URL that has of the request only what its template says.
+    RedirectTo {
+        /// 301, 302, 303, 307 or 308.
+        status: u16,
+        /// The location.
+        url: UrlTemplate,
+    },
     /// A fixed answer with this status and no body of ours but its reason.
     Respond(u16),
 }
@@ -186,6 +252,9 @@ pub struct ForwardAction {
     /// How often a request that is safe to repeat is tried again; 2 is not written.
     #[serde(default = "two", skip_serializing_if = "is_two")]
     pub retries: u8,
+    /// All else.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: Box<ForwardOptions>,
 }
 
 impl ForwardAction {
@@ -198,6 +267,7 @@ impl ForwardAction {
             request_headers: HeaderChanges::default(),
             timeouts: Timeouts::default(),
             retries: two(),
+            options: Box::default(),
         }
     }
 }
@@ -238,8 +308,8 @@ pub enum PathRewrite {
     Full(String),
     /// The part that the prefix match covered.
     Prefix(String),
-    /// A template with `$1` to `$9` for the groups of the regular expression that matched.
-    Template(String),
+    /// The whole path, filled from the request.
+    Template(Template),
 }
 
 /// A redirect. Parts that are not given stay as in the request.
@@ -297,6 +367,9 @@ pub struct Timeouts {
     /// Between two reads or writes while a request is under way (default 60,000).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_ms: Option<u64>,
+    /// Between two writes of the request's body to the upstream (default: as `idleMs`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub send_ms: Option<u64>,
     /// From the whole request head to the whole answer (default: without limit).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_ms: Option<u64>,
@@ -330,15 +403,30 @@ pub enum MemberSource {
     },
 }
 
-/// TLS towards the members of a pool. The certificate is always verified.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// TLS towards the members of a pool.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BackendTls {
-    /// The name that the certificate must cover, and the SNI.
+    /// The name or IP address that the certificate must cover, and the SNI.
     pub server_name: String,
-    /// The digest of the PEM file with the authorities; the system's when not given.
+    /// The digest of the PEM file with the authorities and their revocation lists; the system's when not given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorities: Option<SecretDigest>,
+    /// The most certificates between the member's and an authority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub depth: Option<u8>,
+    /// Any certificate is taken.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub insecure_skip_verify: bool,
+    /// No SNI is sent.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub without_sni: bool,
+    /// The certificate that the proxy shows. If it is not live, neither is the pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_certificate: Option<CertificateName>,
+    /// The versions.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub versions: TlsVersions,
 }
 
 /// A policy over a member set.
@@ -350,7 +438,7 @@ pub struct PoolBody {
     /// What is spoken to them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub protocol: UpstreamProtocol,
-    /// TLS towards them (not built yet in `scalwsd`).
+    /// TLS towards them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<BackendTls>,
 }
@@ -363,14 +451,6 @@ pub struct CertificateBody {
     pub chain: String,
     /// The digest of the PEM file with the private key.
     pub key: SecretDigest,
-}
-
-/// A policy that several routes share. No kind of policy is built yet, so every one fails closed in `scalwsd`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct PolicyBody {
-    /// Addresses that are let in, as CIDR; all others get 403.
-    pub allow: Vec<String>,
 }
 
 impl Body {
@@ -430,6 +510,7 @@ impl Body {
             Body::Pool(PoolBody { tls: Some(BackendTls { authorities: Some(digest), .. }), .. }) => {
                 vec![digest.clone()]
             }
+            Body::Policy(PolicyBody { basic: Some(basic), .. }) => vec![basic.users.clone()],
             _ => Vec::new(),
         }
     }

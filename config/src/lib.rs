@@ -8,39 +8,55 @@
 
 mod check_body;
 mod check_claims;
+mod check_options;
 mod domain;
 mod envelope;
+mod forwarding;
 mod kinds;
 pub mod limits;
+mod listening;
 mod load;
 mod matching;
 mod name;
+mod network;
 mod path;
+mod pattern;
+mod policy;
 mod reference;
+mod references;
 mod resource;
 mod schema;
 mod standalone;
 mod standalone_resources;
-mod text;
+mod template;
+pub mod text;
 mod typed_name;
 
 pub use check_claims::{check_claims, check_match};
 
 pub use domain::{Domain, DomainError};
 pub use envelope::{Claims, Envelope, EnvelopeError, ObjectRef, Withheld};
+pub use forwarding::{
+    Affinity, BODY_BYTES_DEFAULT, Balancing, Canary, CanaryHeader, CanaryRule, ErrorPages, ForwardOptions, Mirror,
+    Replace, Retry, SameSite,
+};
 pub use kinds::{
-    Action, BackendTls, Body, CertificateBody, ClientAuth, ForwardAction, FragmentBody, HeaderChanges, HostBody,
-    HostTls, ListenerBody, ListenerProtocol, MemberSource, PathRewrite, PolicyBody, PoolBody, Redirect, RedirectPath,
+    Action, BackendTls, Body, CertificateBody, ClientAuth, ClientVerify, ForwardAction, FragmentBody, HeaderChanges,
+    HostBody, HostTls, ListenerBody, ListenerProtocol, MemberSource, PathRewrite, PoolBody, Redirect, RedirectPath,
     RouteAction, Share, Timeouts, ToHttps, UnknownName, UpstreamProtocol,
 };
 pub use limits::SCHEMA_VERSION;
+pub use listening::{AccessLogFormat, Forwarded, ListenerOptions, Recording, Span, TlsVersions, Traces};
 pub use load::{CODE_INVALID, CODE_UNSUPPORTED, Loaded, State, load};
 pub use matching::{HeaderMatch, Match, Method, OrderKey, OrderParts, PathMatch, QueryMatch, ValueMatch};
 pub use name::{
     CertificateName, FragmentName, HostName, Kind, ListenerName, MemberSetName, Name, NameError, PolicyName, PoolName,
     Transport,
 };
+pub use network::Network;
 pub use path::{PathError, Unspellable, check_spelling, compared, normalise, spellable_part};
+pub use pattern::{Captures, Pattern, literal_prefix};
+pub use policy::{AuthMethod, BasicAuth, Cors, ExternalAuth, Limits, PolicyBody, Rate, Satisfy};
 pub use reference::{reference_markdown, schema_json};
 pub use resource::{Resource, ResourceId, SecretDigest};
 pub use standalone::{
@@ -48,4 +64,5 @@ pub use standalone::{
     StandaloneFile,
 };
 pub use standalone_resources::{Standalone, StandaloneFiles};
+pub use template::{Piece, Template, UrlTemplate};
 pub use typed_name::TypedName;

@@ -36,6 +36,10 @@ pub const WEIGHT_MAX: u32 = 1_000_000;
 pub const CERTIFICATES_MAX: usize = 1_000;
 /// The most policies of one route.
 pub const POLICIES_MAX: usize = 64;
+/// The most pieces of a template.
+pub const PIECES_MAX: usize = 64;
+/// The most bytes of an answer's head that a route may ask for.
+pub const RESPONSE_HEAD_BYTES_MAX: u32 = 1 << 20;
 /// The greatest number of retries.
 pub const RETRIES_MAX: u8 = 10;
 /// The longest time that may be set, in milliseconds; no sum of such times overflows a clock.

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::{
     CertificateBody, CertificateName, Domain, Envelope, FragmentBody, FragmentName, HostBody, HostName, ListenerBody,
-    ListenerName, MemberSetName, PolicyBody, PolicyName, PoolBody, PoolName, SecretDigest, StandaloneFile,
+    ListenerName, MemberSetName, Network, PolicyBody, PolicyName, PoolBody, PoolName, SecretDigest, StandaloneFile,
 };
 
 /// Schemas of texts: a name, a sentence, and a pattern.
@@ -29,6 +29,7 @@ macro_rules! text_schema {
 text_schema! {
     Domain: "A host name in lower case, or a wildcard: `*.x` is one label, `**.x` one or more, `*` every name.",
         r"^(\*|(\*{1,2}\.)?[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*)$";
+    Network: "A network such as `10.0.0.0/8` or `2001:db8::/32`, or one address.", "^[0-9a-fA-F:.]{2,45}(/[0-9]{1,3})?$";
     SecretDigest: "The BLAKE3 digest of a secret file, 64 lower-case hexadecimal digits.", "^[0-9a-f]{64}$";
     ListenerName: "`transport/port`, such as `tcp/443`.", "^(tcp|udp)/[1-9][0-9]{0,4}$";
     HostName: "`transport/port/domain`.", "^(tcp|udp)/[1-9][0-9]{0,4}/[^/]+$";

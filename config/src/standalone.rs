@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    HeaderChanges, HeaderMatch, ListenerProtocol, PathMatch, PathRewrite, QueryMatch, Redirect, Timeouts, ToHttps,
-    Transport, UnknownName,
+    HeaderChanges, HeaderMatch, ListenerOptions, ListenerProtocol, PathMatch, PathRewrite, QueryMatch, Redirect,
+    Timeouts, ToHttps, Transport, UnknownName,
 };
 
 /// Everything that a proxy serves. One error anywhere refuses the whole file.
@@ -47,6 +47,9 @@ pub struct FileListener {
     /// For `raw`: the name of the pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<String>,
+    /// How it treats connections and requests.
+    #[serde(default)]
+    pub options: ListenerOptions,
 }
 
 /// A certificate and where its key lies.

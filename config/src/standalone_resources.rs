@@ -7,11 +7,11 @@ use crate::standalone::{
     FileCertificate, FileForward, FileHost, FileListener, FilePath, FilePool, FileRoute, StandaloneFile,
 };
 use crate::{
-    Action, Body, CertificateBody, CertificateName, Claims, Domain, Envelope, ForwardAction, FragmentBody,
-    FragmentName, HeaderMatch, HostBody, HostName, HostTls, Kind, ListenerBody, ListenerName, ListenerProtocol, Match,
-    MemberSetName, MemberSource, Method, Name, ObjectRef, OrderKey, PathMatch, PoolBody, PoolName, Resource,
-    ResourceId, RouteAction, SecretDigest, Share, State, ToHttps, Transport, UnknownName, check_spelling, compared,
-    load,
+    Action, Body, CertificateBody, CertificateName, Claims, Domain, Envelope, ForwardAction, ForwardOptions,
+    FragmentBody, FragmentName, HeaderMatch, HostBody, HostName, HostTls, Kind, ListenerBody, ListenerName,
+    ListenerProtocol, Match, MemberSetName, MemberSource, Method, Name, ObjectRef, OrderKey, PathMatch, PoolBody,
+    PoolName, Resource, ResourceId, RouteAction, SecretDigest, Share, State, ToHttps, Transport, UnknownName,
+    check_spelling, compared, load,
 };
 
 /// The namespace in the names of all that a file declares.
@@ -115,6 +115,7 @@ impl Reader<'_> {
             unknown_name: listener.unknown_name,
             default_certificate,
             pool,
+            options: listener.options.clone(),
         };
         let name = ListenerName { transport: listener.transport, port: listener.port };
         self.put(Kind::Listener, name.to_name(), None, &Body::Listener(body))
@@ -167,9 +168,10 @@ impl Reader<'_> {
             Some(_) if !host.routes.is_empty() || !host.certificates.is_empty() => {
                 return Err(".passthrough: it leaves no place for routes and certificates".to_owned());
             }
-            Some(pool) => {
-                HostTls::Passthrough { pool: self.pool_name(pool).map_err(|why| format!(".passthrough: {why}"))? }
-            }
+            Some(pool) => HostTls::Passthrough {
+                pool: self.pool_name(pool).map_err(|why| format!(".passthrough: {why}"))?,
+                policies: Vec::new(),
+            },
             None => {
                 let names = host.certificates.iter().map(|name| self.certificate_name(name));
                 let certificates = names.collect::<Result<_, _>>().map_err(|why| format!(".certificates: {why}"))?;
@@ -240,7 +242,7 @@ impl Reader<'_> {
     fn to_https(&self) -> Result<ToHttps, String> {
         let tls = self.file.listeners.iter().find(|listener| listener.protocol == ListenerProtocol::Tls);
         let port = tls.map(|listener| listener.port).ok_or(".redirectToHttps: there is no tls listener")?;
-        Ok(ToHttps { status: 308, port })
+        Ok(ToHttps { status: 308, port, trim_slash: false })
     }
 
     fn action(&self, route: &FileRoute, to_https: Option<&ToHttps>) -> Result<RouteAction, String> {
@@ -261,10 +263,9 @@ impl Reader<'_> {
             return Err(": rewrite, host, requestHeaders, timeouts and retries need forward".to_owned());
         }
         Ok(RouteAction {
-            action,
             to_https: route.to_https.as_ref().or(to_https).cloned(),
-            policies: Vec::new(),
             response_headers: route.response_headers.clone(),
+            ..RouteAction::of(action)
         })
     }
 
@@ -284,6 +285,7 @@ impl Reader<'_> {
             request_headers: route.request_headers.clone(),
             timeouts: route.timeouts.clone(),
             retries: route.retries.unwrap_or(ForwardAction::to(Vec::new()).retries),
+            options: Box::new(ForwardOptions::streaming()),
             ..ForwardAction::to(shares)
         }))
     }

@@ -22,12 +22,12 @@ const OWN_FIELDS: [&str; 11] = [
 ];
 
 /// Whether the text is a token (RFC 9110 section 5.6.2).
-pub(crate) fn is_token(text: &str) -> bool {
+pub fn is_token(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b))
 }
 
 /// Checks a header name in its normal form: a token in lower case.
-pub(crate) fn header_name(name: &str) -> Result<(), String> {
+pub fn header_name(name: &str) -> Result<(), String> {
     if name.len() > HEADER_NAME_BYTES_MAX {
         return Err(format!("a header name is longer than {HEADER_NAME_BYTES_MAX} bytes"));
     }
@@ -38,7 +38,7 @@ pub(crate) fn header_name(name: &str) -> Result<(), String> {
 }
 
 /// Checks the name of a header that a configuration wants to change.
-pub(crate) fn changeable_header(name: &str) -> Result<(), String> {
+pub fn changeable_header(name: &str) -> Result<(), String> {
     header_name(name)?;
     if OWN_FIELDS.contains(&name) {
         return Err(format!("the header {name:?} is written by the proxy alone; leave it out"));
@@ -47,7 +47,7 @@ pub(crate) fn changeable_header(name: &str) -> Result<(), String> {
 }
 
 /// Checks a header value (RFC 9110 section 5.5): no control bytes but tabs inside, no space at its ends.
-pub(crate) fn header_value(value: &str) -> Result<(), String> {
+pub fn header_value(value: &str) -> Result<(), String> {
     if value.len() > HEADER_VALUE_BYTES_MAX {
         return Err(format!("a header value is longer than {HEADER_VALUE_BYTES_MAX} bytes"));
     }
@@ -61,7 +61,7 @@ pub(crate) fn header_value(value: &str) -> Result<(), String> {
 }
 
 /// Checks a path that is sent on: it starts with `/` and holds only what a path may hold (RFC 3986 section 3.3).
-pub(crate) fn sent_path(path: &str) -> Result<(), String> {
+pub fn sent_path(path: &str) -> Result<(), String> {
     if !path.starts_with('/') {
         return Err(format!("the path {path:?} does not start with '/'"));
     }
@@ -84,7 +84,7 @@ pub(crate) fn sent_path(path: &str) -> Result<(), String> {
 }
 
 /// Checks the name of a server: an exact domain.
-pub(crate) fn server_name(name: &str) -> Result<(), String> {
+pub fn server_name(name: &str) -> Result<(), String> {
     let domain: Domain = name.parse().map_err(|e| format!("{e}"))?;
     if domain.is_wildcard() {
         return Err(format!("{name:?} must be one name, not a wildcard"));
@@ -96,7 +96,7 @@ pub(crate) fn server_name(name: &str) -> Result<(), String> {
 }
 
 /// Checks a host as it may stand in a location: an exact domain or an IP address, IPv6 in brackets.
-pub(crate) fn location_host(host: &str) -> Result<(), String> {
+pub fn location_host(host: &str) -> Result<(), String> {
     let address = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     match address {
         Some(inner) if matches!(inner.parse(), Ok(IpAddr::V6(_))) => Ok(()),
@@ -106,7 +106,7 @@ pub(crate) fn location_host(host: &str) -> Result<(), String> {
 }
 
 /// Checks an authority that is sent as Host: a host with or without a port.
-pub(crate) fn sent_authority(text: &str) -> Result<(), String> {
+pub fn sent_authority(text: &str) -> Result<(), String> {
     let (host, port) = match text.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (text, None),
@@ -121,7 +121,7 @@ pub(crate) fn sent_authority(text: &str) -> Result<(), String> {
 }
 
 /// A text that is safe in a message: bounded, and without control characters.
-pub(crate) fn tame(text: &str, chars_max: usize) -> String {
+pub fn tame(text: &str, chars_max: usize) -> String {
     let mut out: String =
         text.chars().take(chars_max).map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect();
     if text.chars().nth(chars_max).is_some() {

@@ -50,6 +50,7 @@ fn a_listener_at_its_defaults_says_only_its_protocol() {
         unknown_name: UnknownName::Default,
         default_certificate: None,
         pool: None,
+        options: Default::default(),
     };
     let wanted = r#"{"origin":[{"kind":"Ingress","namespace":"demo","name":"shop"}],"body":{"protocol":"http"}}"#;
     check(Kind::Listener, ListenerName::tcp(80).to_name(), None, Body::Listener(body), wanted);
@@ -62,6 +63,7 @@ fn a_full_listener() {
         unknown_name: UnknownName::Refuse,
         default_certificate: Some(certificate()),
         pool: None,
+        options: Default::default(),
     };
     let wanted = concat!(
         r#"{"origin":[{"kind":"Ingress","namespace":"demo","name":"shop"}],"#,
@@ -79,15 +81,22 @@ fn hosts_without_tls_with_termination_and_passed_through() {
     let tls = HostTls::Terminate { certificates: vec![], fallback: UnknownName::Default, client_auth: None };
     let wanted = format!(r#"{origin}{{"owner":"demo","tls":{{"terminate":{{}}}}}}}}"#);
     check(Kind::Host, name(443).to_name(), None, host(Some(tls)), &wanted);
-    let client_auth = Some(ClientAuth { authorities: digest(), optional: true });
+    let client_auth =
+        Some(ClientAuth { authorities: digest(), verify: ClientVerify::Optional, depth: None, subject: None });
     let tls = HostTls::Terminate { certificates: vec![certificate()], fallback: UnknownName::Refuse, client_auth };
     let wanted = format!(
-        r#"{origin}{{"owner":"demo","tls":{{"terminate":{{"certificates":["demo/shop-tls"],"fallback":"refuse","clientAuth":{{"authorities":"{}","optional":true}}}}}}}}}}"#,
+        r#"{origin}{{"owner":"demo","tls":{{"terminate":{{"certificates":["demo/shop-tls"],"fallback":"refuse","clientAuth":{{"authorities":"{}","verify":"optional"}}}}}}}}}}"#,
         digest()
     );
     check(Kind::Host, name(443).to_name(), None, host(Some(tls)), &wanted);
     let wanted = format!(r#"{origin}{{"owner":"demo","tls":{{"passthrough":{{"pool":"demo/web/80/"}}}}}}}}"#);
-    check(Kind::Host, name(443).to_name(), None, host(Some(HostTls::Passthrough { pool: pool() })), &wanted);
+    check(
+        Kind::Host,
+        name(443).to_name(),
+        None,
+        host(Some(HostTls::Passthrough { pool: pool(), policies: vec![] })),
+        &wanted,
+    );
 }
 
 fn fragment_name() -> Name {
@@ -97,7 +106,7 @@ fn fragment_name() -> Name {
 #[test]
 fn a_fragment_at_its_defaults() {
     let action = Action::Forward(ForwardAction::to(vec![Share::Pool { name: pool(), weight: 1 }]));
-    let route = RouteAction { action, to_https: None, policies: vec![], response_headers: HeaderChanges::default() };
+    let route = RouteAction::of(action);
     let wanted = concat!(
         r#"{"origin":[{"kind":"Ingress","namespace":"demo","name":"shop"}],"#,
         r#""claims":{"listeners":["tcp/80"],"host":"shop.io","matches":[{"path":{"prefix":"/"},"#,
@@ -125,10 +134,11 @@ fn a_full_fragment() {
         add: vec![("x-c".into(), "3".into())],
     };
     let forward = ForwardAction {
+        options: Box::default(),
         path: Some(PathRewrite::Prefix("/b".into())),
         host: Some("up.io:8080".into()),
         request_headers: headers.clone(),
-        timeouts: Timeouts { connect_ms: Some(1), idle_ms: Some(0), request_ms: Some(3) },
+        timeouts: Timeouts { connect_ms: Some(1), idle_ms: Some(0), request_ms: Some(3), send_ms: None },
         retries: 0,
         ..ForwardAction::to(vec![Share::Status { status: 503, weight: 1 }])
     };
@@ -141,9 +151,11 @@ fn a_full_fragment() {
     };
     let route = |action| RouteAction {
         action,
-        to_https: Some(ToHttps { status: 308, port: 443 }),
+        to_https: Some(ToHttps { status: 308, port: 443, trim_slash: false }),
         policies: vec![PolicyName { namespace: "demo".into(), name: "shop".into(), variant: "allow".into() }],
         response_headers: headers.clone(),
+        tls_only: false,
+        recording: Default::default(),
     };
     let plain = RouteAction {
         to_https: None,
@@ -184,7 +196,7 @@ fn pools_certificates_and_policies() {
     let body = PoolBody { members: MemberSource::Set(set), protocol: UpstreamProtocol::Http1, tls: None };
     let wanted = format!(r#"{origin}{{"members":{{"set":"demo/web:80/tcp"}}}}}}"#);
     check(Kind::Pool, pool().to_name(), None, Body::Pool(body), &wanted);
-    let tls = Some(BackendTls { server_name: "up.io".into(), authorities: Some(digest()) });
+    let tls = Some(BackendTls { server_name: "up.io".into(), authorities: Some(digest()), ..BackendTls::default() });
     let members = MemberSource::Dns { host: "up.io".into(), port: 443 };
     let body = PoolBody { members, protocol: UpstreamProtocol::H2, tls };
     let wanted = format!(
@@ -200,7 +212,7 @@ fn pools_certificates_and_policies() {
     let body = CertificateBody { chain, key: digest() };
     check(Kind::Certificate, certificate().to_name(), None, Body::Certificate(body), &wanted);
     let name = PolicyName { namespace: "demo".into(), name: "shop".into(), variant: String::new() };
-    let body = PolicyBody { allow: vec!["10.0.0.0/8".into()] };
+    let body = PolicyBody { allow: Some(vec!["10.0.0.0/8".parse().unwrap()]), ..PolicyBody::default() };
     check(Kind::Policy, name.to_name(), None, Body::Policy(body), &format!(r#"{origin}{{"allow":["10.0.0.0/8"]}}}}"#));
 }
 

@@ -149,7 +149,7 @@ fn a_body_against_a_rule_is_invalid_and_says_where() {
         (forward(r#","path":{"full":"b"}"#), "action.forward.path.full"),
         (forward(r#","path":{"full":"/b c"}"#), "must be percent-encoded"),
         (forward(r#","path":{"prefix":"/b?x=1"}"#), "must be percent-encoded"),
-        (forward(r#","path":{"template":"/$1"}"#), "only a regular expression"),
+        (forward(r#","path":{"template":[{"group":0}]}"#), "a group is 1 to 9"),
         (forward(r#","host":"a/b""#), "action.forward.host"),
         (forward(r#","host":"a.io:0""#), "no valid port"),
         (forward(r#","retries":11"#), "retries: 11"),
@@ -203,7 +203,7 @@ fn a_body_against_a_rule_is_invalid_and_says_where() {
             r#"{"chain":"-----BEGIN CERTIFICATE----------BEGIN EC PRIVATE KEY-----"}"#,
             "missing field",
         ),
-        (Kind::Policy, r#"{"allow":["10.0.0.0/8","10.0.0.0/33"]}"#, "allow[1]"),
+        (Kind::Policy, r#"{"allow":["10.0.0.0/8","10.0.0.0/33"]}"#, "/33\" is not a network"),
         (Kind::Policy, r#"{"allow":"10.0.0.0/8"}"#, "expected a sequence"),
     ] {
         cases.push((kind, format!(r#"{{"body":{body}}}"#), wanted));
@@ -231,7 +231,7 @@ fn bounds_hold_at_the_bound_and_one_above() {
         // `{"allow":["…"]}` without the text is 14 bytes.
         format!(r#"{{"body":{{"allow":["{}"]}}}}"#, "x".repeat(bytes - 14))
     };
-    assert!(not_live(Kind::Policy, &policy(limits::BODY_BYTES_MAX)).1.contains("allow[0]"));
+    assert!(not_live(Kind::Policy, &policy(limits::BODY_BYTES_MAX)).1.contains("not a network"));
     assert!(not_live(Kind::Policy, &policy(limits::BODY_BYTES_MAX + 1)).1.contains("a body of"));
     let matches = |count: usize| {
         let matches = vec![PREFIX; count].join(",");
@@ -307,10 +307,10 @@ fn action() -> impl Strategy<Value = Action> {
     let rewrite = prop_oneof![
         text().prop_map(PathRewrite::Full),
         text().prop_map(PathRewrite::Prefix),
-        text().prop_map(PathRewrite::Template),
+        text().prop_map(|text| PathRewrite::Template(Template::text(text))),
     ];
     let timeouts = (any::<Option<u64>>(), any::<Option<u64>>(), any::<Option<u64>>())
-        .prop_map(|(connect_ms, idle_ms, request_ms)| Timeouts { connect_ms, idle_ms, request_ms });
+        .prop_map(|(connect_ms, idle_ms, request_ms)| Timeouts { connect_ms, idle_ms, request_ms, send_ms: None });
     let forward = (
         prop::collection::vec(share, 0..3),
         prop::option::of(rewrite),
@@ -320,7 +320,15 @@ fn action() -> impl Strategy<Value = Action> {
         any::<u8>(),
     )
         .prop_map(|(shares, path, host, request_headers, timeouts, retries)| {
-            Action::Forward(ForwardAction { shares, path, host, request_headers, timeouts, retries })
+            Action::Forward(ForwardAction {
+                shares,
+                path,
+                host,
+                request_headers,
+                timeouts,
+                retries,
+                options: Box::default(),
+            })
         });
     let redirect_path = prop_oneof![text().prop_map(RedirectPath::Full), text().prop_map(RedirectPath::Prefix)];
     let redirect = (
@@ -336,16 +344,20 @@ fn action() -> impl Strategy<Value = Action> {
 
 fn body() -> impl Strategy<Value = Body> {
     let route = (action(), any::<Option<(u16, u16)>>(), headers()).prop_map(|(action, to_https, response_headers)| {
-        let to_https = to_https.map(|(status, port)| ToHttps { status, port });
-        RouteAction { action, to_https, policies: vec![], response_headers }
+        let to_https = to_https.map(|(status, port)| ToHttps { status, port, trim_slash: false });
+        RouteAction { to_https, response_headers, ..RouteAction::of(action) }
     });
     let fragment = prop::collection::vec(route, 0..4).prop_map(|actions| Body::Fragment(FragmentBody { actions }));
     let certificates = || {
         let name = (text(), text()).prop_map(|(namespace, name)| CertificateName { namespace, name });
         prop::collection::vec(name, 0..3)
     };
-    let client_auth = (text(), any::<bool>())
-        .prop_map(|(digest, optional)| ClientAuth { authorities: SecretDigest(digest.as_str().into()), optional });
+    let client_auth = (text(), any::<bool>()).prop_map(|(digest, optional)| ClientAuth {
+        authorities: SecretDigest(digest.as_str().into()),
+        verify: if optional { ClientVerify::Optional } else { ClientVerify::Required },
+        depth: None,
+        subject: None,
+    });
     let tls = prop_oneof![
         (certificates(), any::<bool>(), prop::option::of(client_auth)).prop_map(
             |(certificates, refuse, client_auth)| {
@@ -354,14 +366,17 @@ fn body() -> impl Strategy<Value = Body> {
             }
         ),
         (certificates(), pool_name()).prop_map(|(certificates, pool)| HostTls::Stream { certificates, pool }),
-        pool_name().prop_map(|pool| HostTls::Passthrough { pool }),
+        pool_name().prop_map(|pool| HostTls::Passthrough { pool, policies: vec![] }),
     ];
     let host = (text(), prop::option::of(tls)).prop_map(|(owner, tls)| Body::Host(HostBody { owner, tls }));
     let certificate = (text(), text())
         .prop_map(|(chain, key)| Body::Certificate(CertificateBody { chain, key: SecretDigest(key.as_str().into()) }));
-    let policy = prop::collection::vec(text(), 0..3).prop_map(|allow| Body::Policy(PolicyBody { allow }));
+    let policy = prop::collection::vec(text(), 0..3).prop_map(|response_headers| {
+        let external = Some(ExternalAuth { response_headers, ..Default::default() });
+        Body::Policy(PolicyBody { external, ..PolicyBody::default() })
+    });
     let pool = (text(), any::<u16>(), prop::option::of(text())).prop_map(|(host, port, server_name)| {
-        let tls = server_name.map(|server_name| BackendTls { server_name, authorities: None });
+        let tls = server_name.map(|server_name| BackendTls { server_name, ..BackendTls::default() });
         Body::Pool(PoolBody { members: MemberSource::Dns { host, port }, protocol: UpstreamProtocol::H2, tls })
     });
     prop_oneof![4 => fragment, 2 => host, 1 => certificate, 1 => policy, 1 => pool]

@@ -105,8 +105,8 @@ fn routes_of_a_file_are_tried_exact_first_then_expressions_then_the_longest_pref
     let headers: Vec<&str> = matches[1].headers.iter().map(|header| header.name.as_str()).collect();
     assert_eq!(headers, ["x-env", "x-any"]);
     let State::Live(Body::Fragment(body)) = loaded.state else { panic!("not live") };
-    assert_eq!(body.actions[0].to_https, Some(ToHttps { status: 308, port: 8443 }));
-    assert_eq!(body.actions[3].to_https, Some(ToHttps { status: 302, port: 443 }));
+    assert_eq!(body.actions[0].to_https, Some(ToHttps { status: 308, port: 8443, trim_slash: false }));
+    assert_eq!(body.actions[3].to_https, Some(ToHttps { status: 302, port: 443, trim_slash: false }));
 }
 
 #[test]

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use config::{
-    Claims, Domain, FragmentName, HeaderMatch, ListenerName, Match, Name, OrderParts, PathMatch, QueryMatch,
-    ValueMatch, compared,
+    Claims, Domain, FragmentName, HeaderMatch, ListenerName, Match, Name, OrderParts, PathMatch, Pattern, QueryMatch,
+    ValueMatch, compared, literal_prefix,
 };
 use http::HeaderName;
 
-use crate::pattern::{Pattern, literal_prefix};
 use crate::request::Request;
 
 /// The most memory of all expressions of one fragment, in bytes: one object cannot take all memory.

@@ -9,18 +9,23 @@
 //! The caller also brings the two texts of a request into their one form first: [`authority`] and [`normalise`].
 
 mod authority;
+mod facts;
 mod fragment;
 mod hosts;
-mod pattern;
+mod networks;
 mod readings;
+pub mod redirect;
 mod request;
+mod rewrite;
 mod routing;
 mod shared_map;
 mod table;
 
 pub use authority::{AuthorityError, authority};
-pub use config::{PathError, normalise};
+pub use config::{Captures, PathError, normalise};
+pub use facts::Facts;
 pub use fragment::{Fragment, Unbuilt};
-pub use pattern::Captures;
+pub use networks::Networks;
+pub use rewrite::upstream_target;
 pub use routing::{Change, Router};
 pub use table::{Ambiguous, Found, HostTable};

@@ -4,11 +4,10 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{HostName, compared};
+use config::{Captures, HostName, compared};
 use http::HeaderMap;
 
 use crate::fragment::{Fragment, PathRule, Rule};
-use crate::pattern::Captures;
 use crate::readings::readings;
 use crate::request::Request;
 use crate::shared_map::{Hasher, SharedMap};

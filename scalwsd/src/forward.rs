@@ -18,7 +18,7 @@ use crate::headers::{self, Changes, Origin};
 use crate::member::{ConnectError, Load};
 use crate::metrics::Metrics;
 use crate::pool::{Pool, Protocol};
-use crate::route::{Forward, rewrite};
+use crate::route::Forward;
 use crate::service::fixed;
 use crate::trace::Trace;
 use crate::tunnel;
@@ -67,9 +67,9 @@ impl Way<'_> {
         mut head: Parts,
         body: Incoming,
         upgrade: OnUpgrade,
-        authority: &Authority,
+        origin: &Origin<'_>,
     ) -> Response<ResponseBody> {
-        let Some(uri) = self.target(&head) else {
+        let Some(uri) = self.target(&head, origin) else {
             trace.because("the rewritten path cannot be sent");
             return fixed(trace, StatusCode::BAD_REQUEST);
         };
@@ -80,16 +80,10 @@ impl Way<'_> {
             trace.because("WebSocket with a body, or to members that speak HTTP/2");
             return fixed(trace, StatusCode::NOT_IMPLEMENTED);
         }
-        let origin = Origin {
-            client: trace.peer.client.ip().to_canonical(),
-            tls: trace.peer.tls,
-            port: trace.peer.listener.port,
-            authority,
-        };
         let te = self.pool.protocol == Protocol::Http2;
-        trace.id = Some(headers::prepare_request(&mut head.headers, &origin, te));
+        trace.id = Some(headers::prepare_request(&mut head.headers, origin, te));
         self.forward.request_headers.apply(&mut head.headers);
-        let Some(mut request) = self.request(head, uri, body, authority) else {
+        let Some(mut request) = self.request(head, uri, body, origin.authority) else {
             trace.because("the request cannot be written for the upstream");
             return fixed(trace, StatusCode::BAD_REQUEST);
         };
@@ -126,20 +120,13 @@ impl Way<'_> {
         }
     }
 
-    /// Path and query for the upstream: as the client wrote them, unless the route rewrites the path or dot segments were
-    /// resolved. What was matched must be what is served.
-    fn target(&self, head: &Parts) -> Option<http::uri::PathAndQuery> {
-        let written = head.uri.path_and_query()?;
-        let path = match &self.forward.path {
-            Some(change) => rewrite(change, self.path, self.covered, self.captures).ok()?,
-            None if has_dot_segment(written.path()) => self.path.to_owned(),
-            None => return Some(written.clone()),
-        };
-        let text = match written.query() {
-            Some(query) => format!("{path}?{query}"),
-            None => path,
-        };
-        text.try_into().ok()
+    /// Path and query for the upstream.
+    fn target(&self, head: &Parts, origin: &Origin<'_>) -> Option<http::uri::PathAndQuery> {
+        let facts = origin.facts(head, self.path, self.captures);
+        match router::upstream_target(self.forward.path.as_deref(), None, &facts, self.covered).ok()? {
+            Some(changed) => changed.try_into().ok(),
+            None => head.uri.path_and_query().cloned(),
+        }
     }
 
     fn request(
@@ -357,36 +344,9 @@ async fn within<F: Future>(
     }
 }
 
-/// Whether a path has a segment that means "here" or "above" (RFC 3986 section 5.2.4), in any spelling.
-fn has_dot_segment(path: &str) -> bool {
-    let dots = |segment: &str| {
-        let mut rest = segment;
-        let mut count = 0;
-        while !rest.is_empty() {
-            let shorter =
-                rest.strip_prefix('.').or_else(|| rest.strip_prefix("%2e")).or_else(|| rest.strip_prefix("%2E"));
-            let Some(shorter) = shorter else { return false };
-            rest = shorter;
-            count += 1;
-        }
-        count == 1 || count == 2
-    };
-    path.split('/').any(dots)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn dot_segments_are_seen_in_every_spelling() {
-        for path in ["/.", "/..", "/a/../b", "/a/%2e/b", "/%2E%2e/", "/.%2e"] {
-            assert!(has_dot_segment(path), "{path}");
-        }
-        for path in ["/", "/...", "/a.b/..c", "/%2e%2e%2e", "//", "/.well-known/x"] {
-            assert!(!has_dot_segment(path), "{path}");
-        }
-    }
 
     #[tokio::test]
     async fn waiting_ends_when_there_is_no_sign_of_life_or_at_the_deadline() {

@@ -83,6 +83,28 @@ pub struct Origin<'a> {
     pub authority: &'a Authority,
 }
 
+impl Origin<'_> {
+    /// The request as templates and policies see it; `path` is its normal form.
+    pub fn facts<'a>(
+        &'a self,
+        head: &'a http::request::Parts,
+        path: &'a str,
+        captures: Option<&'a router::Captures>,
+    ) -> router::Facts<'a> {
+        router::Facts {
+            client: self.client,
+            https: self.tls,
+            method: head.method.as_str(),
+            host: &self.authority.host,
+            authority: &self.authority.written,
+            target: head.uri.path_and_query().map_or("/", |target| target.as_str()),
+            path,
+            headers: &head.headers,
+            captures,
+        }
+    }
+}
+
 /// Prepares the headers of a request for the upstream; gives the request's id.
 ///
 /// What the client says about itself in `Forwarded`, `X-Forwarded-*` and `X-Real-IP` is replaced: no client is trusted.

@@ -32,7 +32,6 @@ pub mod poison;
 pub mod pool;
 pub mod process;
 pub mod proxy;
-pub mod redirect;
 pub mod route;
 pub mod run;
 pub mod service;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::{FragmentBody, Name, PathRewrite, Redirect, RedirectPath, RouteAction, Share, Timeouts};
+use config::{FragmentBody, Name, PathRewrite, Redirect, RouteAction, Share, Timeouts, UrlTemplate};
 use http::{HeaderValue, StatusCode};
 
 use crate::headers::Changes;
@@ -30,6 +30,8 @@ pub struct ToHttps {
     pub status: StatusCode,
     /// The port of the https listener.
     pub port: u16,
+    /// The path loses a `/` at its end.
+    pub trim_slash: bool,
 }
 
 /// What a route does.
@@ -44,6 +46,8 @@ pub enum Action {
         /// Its status.
         status: StatusCode,
     },
+    /// Redirect to a URL.
+    RedirectTo(StatusCode, Box<UrlTemplate>),
     /// A fixed answer.
     Respond(StatusCode),
     /// 503: something it needs is not live.
@@ -127,6 +131,7 @@ pub fn build(claims: &config::Claims, body: &FragmentBody, pools: &Pools) -> Res
 fn build_one(route: &RouteAction, pools: &Pools) -> Result<Route, String> {
     let action = match &route.action {
         _ if !route.policies.is_empty() => Action::Unavailable,
+        config::Action::RedirectTo { status: code, url } => Action::RedirectTo(status(*code)?, Box::new(url.clone())),
         config::Action::Respond(code) => Action::Respond(status(*code)?),
         config::Action::Redirect(redirect) => {
             Action::Redirect { redirect: Box::new(redirect.clone()), status: status(redirect.status)? }
@@ -148,7 +153,7 @@ fn build_one(route: &RouteAction, pools: &Pools) -> Result<Route, String> {
         }
     };
     let to_https = match &route.to_https {
-        Some(to) => Some(ToHttps { status: status(to.status)?, port: to.port }),
+        Some(to) => Some(ToHttps { status: status(to.status)?, port: to.port, trim_slash: to.trim_slash }),
         None => None,
     };
     let response_headers =
@@ -196,86 +201,9 @@ impl Forward {
     }
 }
 
-/// Puts `replacement` in place of the first `covered` bytes of a path (Gateway API, HTTPPathModifier).
-pub fn replace_prefix(path: &str, covered: usize, replacement: &str) -> String {
-    let rest = path.get(covered..).unwrap_or_default();
-    if rest.is_empty() {
-        return if replacement.is_empty() { "/".to_owned() } else { replacement.to_owned() };
-    }
-    let front = replacement.strip_suffix('/').unwrap_or(replacement);
-    if rest.starts_with('/') { format!("{front}{rest}") } else { format!("{front}/{rest}") }
-}
-
-/// The path that a rewrite makes.
-///
-/// # Errors
-/// When the result is spelled so that two servers may read it differently.
-pub fn rewrite(
-    rewrite: &PathRewrite,
-    path: &str,
-    covered: usize,
-    captures: Option<&router::Captures>,
-) -> Result<String, router::PathError> {
-    let new = match rewrite {
-        PathRewrite::Full(path) => path.clone(),
-        PathRewrite::Prefix(replacement) => replace_prefix(path, covered, replacement),
-        PathRewrite::Template(template) => expand(template, path, captures),
-    };
-    router::normalise(&new).map(std::borrow::Cow::into_owned)
-}
-
-/// Fills `$1` to `$9`; a group that took no part is empty.
-fn expand(template: &str, path: &str, captures: Option<&router::Captures>) -> String {
-    let mut out = String::with_capacity(template.len() + path.len());
-    let mut rest = template;
-    while let Some((text, after)) = rest.split_once('$') {
-        out.push_str(text);
-        match after.chars().next().and_then(|c| c.to_digit(10)).filter(|n| *n > 0) {
-            Some(group) => {
-                out.push_str(captures.map_or("", |c| c.text(path, group as usize)));
-                rest = after.get(1..).unwrap_or_default();
-            }
-            None => {
-                out.push('$');
-                rest = after;
-            }
-        }
-    }
-    out.push_str(rest);
-    if out.starts_with('/') { out } else { format!("/{out}") }
-}
-
-/// The path of a redirect.
-pub fn redirect_path(change: Option<&RedirectPath>, path: &str, covered: usize) -> String {
-    match change {
-        None => path.to_owned(),
-        Some(RedirectPath::Full(full)) => full.clone(),
-        Some(RedirectPath::Prefix(replacement)) => replace_prefix(path, covered, replacement),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn prefixes_are_replaced_as_the_gateway_api_says() {
-        for (path, prefix, replacement, wanted) in [
-            ("/foo/bar", "/foo", "/xyz", "/xyz/bar"),
-            ("/foo/bar", "/foo", "/xyz/", "/xyz/bar"),
-            ("/foo", "/foo", "/xyz", "/xyz"),
-            ("/foo/", "/foo", "/xyz", "/xyz/"),
-            ("/foo/bar", "/foo", "", "/bar"),
-            ("/foo/", "/foo", "", "/"),
-            ("/foo", "/foo", "", "/"),
-            ("/foo/", "/foo", "/", "/"),
-            ("/foo", "/foo", "/", "/"),
-            ("/a/b", "", "/x", "/x/a/b"),
-            ("/", "", "/x", "/x/"),
-        ] {
-            assert_eq!(replace_prefix(path, prefix.len(), replacement), wanted, "{path} {prefix} {replacement}");
-        }
-    }
 
     #[test]
     fn shares_get_traffic_by_weight_and_none_when_all_weigh_nothing() {
@@ -298,11 +226,5 @@ mod tests {
         assert_eq!(drawn, [201, 203, 203, 203]);
         assert_eq!(code(forward(vec![share(201, 0)]).choose()), 500);
         assert_eq!(code(forward(vec![share(201, 0), share(202, 0)]).choose()), 500);
-    }
-
-    #[test]
-    fn templates_without_groups_keep_their_text() {
-        assert_eq!(expand("/a/$b/$", "/x", None), "/a/$b/$");
-        assert_eq!(expand("$1x", "/x", None), "/x");
     }
 }

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, LOCATION};
 use http::{Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
+use router::redirect;
 
 use crate::body::ResponseBody;
 use crate::connection::Peer;
 use crate::edge;
 use crate::forward;
-use crate::headers::Changes;
+use crate::headers::{Changes, Origin};
 use crate::proxy::Proxy;
-use crate::redirect;
 use crate::route::{Action, Target};
 use crate::snapshot::Host;
 use crate::tls::Handshake;
@@ -85,8 +85,15 @@ pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Inc
         trace.because("the route is not live");
         return fixed(trace, StatusCode::SERVICE_UNAVAILABLE);
     };
-    if let Some(to) = route.to_https.filter(|_| !peer.tls) {
-        let location = redirect::to_https(&authority, to.port, &head.uri);
+    let origin = Origin {
+        client: peer.client.ip().to_canonical(),
+        tls: peer.tls,
+        port: peer.listener.port,
+        authority: &authority,
+    };
+    let facts = origin.facts(&head, &path, found.captures.as_ref());
+    if let Some(to) = route.to_https.filter(|_| !facts.https) {
+        let location = redirect::to_https(&facts, to.port, to.trim_slash);
         return redirected(trace, to.status, location, &route.response_headers);
     }
     match &route.action {
@@ -96,10 +103,10 @@ pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Inc
         }
         Action::Respond(status) => changed(fixed(trace, *status), &route.response_headers),
         Action::Redirect { redirect: change, status } => {
-            let at = redirect::At { authority: &authority, tls: peer.tls, port: peer.listener.port, path: &path };
-            let location = redirect::location(change, &at, found.covered, head.uri.query());
+            let location = redirect::location(change, &facts, found.covered, origin.port);
             redirected(trace, *status, location, &route.response_headers)
         }
+        Action::RedirectTo(status, url) => redirected(trace, *status, facts.url(url), &route.response_headers),
         Action::Forward(forward) => match forward.choose() {
             Target::Status(status) => {
                 trace.because("the share of the route answers by itself");
@@ -114,7 +121,7 @@ pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Inc
                     captures: found.captures.as_ref(),
                     response_headers: &route.response_headers,
                 };
-                way.go(trace, head, body, upgrade, &authority).await
+                way.go(trace, head, body, upgrade, &origin).await
             }
         },
     }

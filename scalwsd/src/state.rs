@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{Body, CertificateName, Kind, Loaded, PoolName, ResourceId, TypedName};
+use config::{CertificateName, Kind, Loaded, ResourceId, TypedName};
 use rustls::ServerConfig;
 use rustls::sign::CertifiedKey;
 
@@ -186,7 +186,10 @@ impl State {
     fn touch_referrers(&self, id: &ResourceId, touched: &mut BTreeSet<ResourceId>) {
         if let Some(referrers) = self.referrers.get(id) {
             referrers.each(|id| {
-                touched.insert(id.clone());
+                // What is built holds what it names: a route its policy, that its pool, that its certificate.
+                if touched.insert(id.clone()) {
+                    self.touch_referrers(id, touched);
+                }
             });
         }
     }
@@ -305,38 +308,5 @@ impl State {
 /// What a resource names, sorted, each once. Listeners are left out: nothing is rebuilt when one comes or goes.
 fn names_in(loaded: &Loaded) -> Names {
     let config::State::Live(body) = &loaded.state else { return Names::default() };
-    let certificate = |name: &CertificateName| ResourceId { kind: Kind::Certificate, name: name.to_name() };
-    let pool = |name: &PoolName| ResourceId { kind: Kind::Pool, name: name.to_name() };
-    let mut names = BTreeSet::new();
-    match body {
-        Body::Listener(body) => {
-            names.extend(body.default_certificate.as_ref().map(certificate));
-            names.extend(body.pool.as_ref().map(pool));
-        }
-        Body::Host(body) => match &body.tls {
-            Some(config::HostTls::Terminate { certificates, .. }) => names.extend(certificates.iter().map(certificate)),
-            Some(config::HostTls::Stream { certificates, pool: to }) => {
-                names.extend(certificates.iter().map(certificate));
-                names.insert(pool(to));
-            }
-            Some(config::HostTls::Passthrough { pool: to }) => {
-                names.insert(pool(to));
-            }
-            None => {}
-        },
-        Body::Fragment(body) => {
-            for action in &body.actions {
-                let policy = |name: &config::PolicyName| ResourceId { kind: Kind::Policy, name: name.to_name() };
-                names.extend(action.policies.iter().map(policy));
-                if let config::Action::Forward(forward) = &action.action {
-                    names.extend(forward.shares.iter().filter_map(|share| match share {
-                        config::Share::Pool { name, .. } => Some(pool(name)),
-                        config::Share::Status { .. } => None,
-                    }));
-                }
-            }
-        }
-        Body::Pool(_) | Body::Certificate(_) | Body::Policy(_) => {}
-    }
-    names.into_iter().collect()
+    body.references().into_iter().collect()
 }

@@ -152,7 +152,7 @@ hosts:
         respond: 200
       - path: { regex: "/v([0-9]+)/(.*)" }
         forward: web
-        rewrite: { template: "/$2" }
+        rewrite: { template: [{ text: / }, { group: 2 }] }
       - path: /api
         method: GET
         headers: [{ name: x-beta, value: { exact: "1" } }]

@@ -72,7 +72,7 @@ pub(crate) fn resolve(view: &View<'_>, ingress: &Ingress) -> Class {
         Some(Ok(name)) => name,
     };
     let why = match view.fleet_state(&name) {
-        Some(FleetState::Usable(_)) => return Class::Fleet(name),
+        Some(FleetState::Usable(..)) => return Class::Fleet(name),
         Some(FleetState::Refused) => "which is refused; its own findings say why",
         None => "which does not exist; create it or name another",
     };

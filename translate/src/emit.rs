@@ -21,7 +21,7 @@ fn object(kind: &str, namespace: &str, name: &str) -> ObjectRef {
 pub(crate) fn listeners(settings: &FleetSettings) -> Vec<Resource> {
     let ports = [(settings.http_port, ListenerProtocol::Http), (settings.https_port, ListenerProtocol::Tls)];
     let resources = ports.map(|(port, protocol)| {
-        let body = ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, pool: None };
+        let body = ListenerBody::of(protocol);
         let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
         Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))
     });

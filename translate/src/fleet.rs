@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::annotations::{self, Annotations};
 use crate::class;
 use crate::emit;
-use crate::objects::{FleetListener, FleetProtocol, GatewayObject, GatewayObjectSpec, Object, ProxyFleet};
+use crate::objects::{
+    FleetListener, FleetProtocol, GatewayObject, GatewayObjectSpec, IngressSettings, Object, ProxyFleet, Texts,
+};
 use crate::outcome::{Condition, Draft, Finding, Served, reasons};
 use crate::view::{Key, View};
 use crate::world::{BUILTIN_CLASS, FleetName, FleetSettings, Settings, World};
@@ -17,15 +20,45 @@ const DEFAULT: FleetSettings = FleetSettings { http_port: 80, https_port: 443 };
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FleetState {
     /// It is one.
-    Usable(FleetSettings),
+    Usable(FleetSettings, Arc<Rules>),
     /// Its ProxyFleet is refused: it is none.
     Refused,
 }
 
+/// What holds for all Ingresses of a fleet.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Rules {
+    pub(crate) settings: IngressSettings,
+    /// One for all Ingresses without annotations.
+    plain: Arc<Annotations>,
+}
+
+impl Rules {
+    pub(crate) fn new(settings: IngressSettings) -> Rules {
+        Rules { plain: Arc::new(annotations::read(&Texts::default(), "", &settings)), settings }
+    }
+
+    /// What the annotations of an Ingress of this namespace come to.
+    pub(crate) fn annotations(&self, texts: &Texts, namespace: &str) -> Arc<Annotations> {
+        if annotations::any(texts, &self.settings) {
+            Arc::new(annotations::read(texts, namespace, &self.settings))
+        } else {
+            Arc::clone(&self.plain)
+        }
+    }
+}
+
 impl FleetState {
+    pub(crate) fn rules(&self) -> Option<&Rules> {
+        match self {
+            FleetState::Usable(_, rules) => Some(rules),
+            FleetState::Refused => None,
+        }
+    }
+
     pub(crate) fn settings(&self) -> Option<&FleetSettings> {
         match self {
-            FleetState::Usable(settings) => Some(settings),
+            FleetState::Usable(settings, _) => Some(settings),
             FleetState::Refused => None,
         }
     }
@@ -60,10 +93,13 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
 /// What a fleet is like, given what the command line says of it and its ProxyFleet.
 pub(crate) fn state(world: &Settings, name: &FleetName, object: Option<&ProxyFleet>) -> Option<FleetState> {
     let fixed = world.fleets.get(name).copied();
+    let rules = Arc::new(Rules::new(object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default()));
     match (object, fixed) {
-        (Some(_), Some(fixed)) if world.fleets_are_fixed => Some(FleetState::Usable(fixed)),
-        (Some(object), _) => Some(settings(object).map_or(FleetState::Refused, FleetState::Usable)),
-        (None, Some(fixed)) => Some(FleetState::Usable(fixed)),
+        (Some(_), Some(fixed)) if world.fleets_are_fixed => Some(FleetState::Usable(fixed, rules)),
+        (Some(object), _) => {
+            Some(settings(object).map_or(FleetState::Refused, |ports| FleetState::Usable(ports, rules)))
+        }
+        (None, Some(fixed)) => Some(FleetState::Usable(fixed, rules)),
         (None, None) => None,
     }
 }

@@ -7,7 +7,7 @@
 //! No I/O, no clock, no randomness, and no map that shows an order other than that of its keys.
 
 mod address;
-mod annotations;
+pub mod annotations;
 mod backend;
 mod certificate;
 mod claims;

@@ -142,7 +142,9 @@ reasons! {
     CERTIFICATE_DEFAULT = "CertificateDefault";
     /// Plain http is redirected although the Ingress itself has no TLS.
     REDIRECTED = "RedirectedToHttps";
-    /// An annotation that is known but not supported yet has no effect.
+    /// There is no annotation of that name.
+    ANNOTATION_UNKNOWN = "AnnotationUnknown";
+    /// An annotation has no effect.
     ANNOTATION_IGNORED = "AnnotationIgnored";
     /// An annotation has a value that cannot be read.
     ANNOTATION_INVALID = "AnnotationInvalid";

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use config::{
-    Action, Body, Claims, Domain, Envelope, ForwardAction, FragmentBody, FragmentName, HeaderChanges, HostName, Kind,
-    ListenerName, Match, ObjectRef, PathMatch, PoolName, Resource, ResourceId, RouteAction, Share, State, Timeouts,
-    ToHttps, Withheld,
+    Action, Body, Claims, Domain, Envelope, ForwardAction, FragmentBody, FragmentName, HostName, Kind, ListenerName,
+    Match, ObjectRef, PathMatch, PoolName, Resource, ResourceId, RouteAction, Share, State, ToHttps, Withheld,
 };
 
 use crate::FleetName;
 use crate::address;
+use crate::annotations::Refusal;
 use crate::backend::Shape;
 use crate::claims::HostKey;
 use crate::host::HostState;
@@ -74,7 +74,7 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
     if let Some(fleet) = &parsed.fleet
         && let Some(settings) = view.fleet(fleet)
     {
-        if let Some((annotation, why)) = &parsed.policy.refusal {
+        for Refusal { annotation, why } in &parsed.annotations.refusals {
             let message = format!("not served because of the annotation {annotation}: {why}; its paths answer 503");
             let field = format!("metadata.annotations[{annotation}]");
             work.findings.push(Finding::warning(reasons::REJECTED, field, message));
@@ -82,8 +82,8 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
         for (domain, claim) in parsed.domains.iter() {
             work.domain(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, claim, settings);
         }
-        work.findings.extend(parsed.policy.findings.iter().cloned());
-        if parsed.policy.refusal.is_none()
+        work.findings.extend(parsed.annotations.findings.iter().cloned());
+        if parsed.annotations.refusals.is_empty()
             && let Some(tls) = view.tls(key)
         {
             work.findings.extend(tls.findings.iter().cloned());
@@ -131,7 +131,7 @@ impl Work<'_> {
         if !claim.routes.is_empty() {
             self.fragment(key, claim, host, settings);
         }
-        if self.parsed.policy.refusal.is_none() {
+        if self.parsed.annotations.refusals.is_empty() {
             self.certificate_conflict(&key.domain, host);
         }
     }
@@ -211,7 +211,7 @@ impl Work<'_> {
         let claims = Claims { matches, ..frame.clone() };
         let name = FragmentName { source: source.clone(), domain: key.domain.clone() };
         let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
-        let resource = if let Some((annotation, why)) = &parsed.policy.refusal {
+        let resource = if let Some(Refusal { annotation, why }) = parsed.annotations.refusals.first() {
             self.lost = true;
             let message = format!("{annotation}: {why}");
             let reason = Withheld { code: "AnnotationRefused".to_owned(), message };
@@ -272,10 +272,13 @@ impl Work<'_> {
         host: &HostState,
         settings: &FleetSettings,
     ) -> RouteAction {
-        let policy = &self.parsed.policy;
+        let policy = &self.parsed.annotations.routing;
         let redirect = policy.force_ssl_redirect || (policy.ssl_redirect && host.tls.is_some());
-        let to_https = (redirect && !config::compared(&route.path).starts_with(ACME))
-            .then_some(ToHttps { status: 308, port: settings.https_port });
+        let to_https = (redirect && !config::compared(&route.path).starts_with(ACME)).then_some(ToHttps {
+            status: 308,
+            port: settings.https_port,
+            trim_slash: false,
+        });
         // A route with a fault has no path to lose.
         let wins = route.fault.is_some() || self.contest(key, claim, route);
         let action = match self.backend(route) {
@@ -283,14 +286,7 @@ impl Work<'_> {
                 self.lost |= !wins;
                 self.resources.insert(ResourceId { kind: Kind::Pool, name: pool.to_name() });
                 self.pools.insert(pool.clone());
-                Action::Forward(ForwardAction {
-                    shares: vec![Share::Pool { name: pool, weight: 1 }],
-                    path: None,
-                    host: None,
-                    request_headers: HeaderChanges::default(),
-                    timeouts: Timeouts::default(),
-                    retries: 2,
-                })
+                Action::Forward(ForwardAction::to(vec![Share::Pool { name: pool, weight: 1 }]))
             }
             Err(finding) => {
                 self.lost = true;
@@ -299,7 +295,7 @@ impl Work<'_> {
                 Action::Respond(503)
             }
         };
-        RouteAction { action, to_https, policies: Vec::new(), response_headers: HeaderChanges::default() }
+        RouteAction { to_https, ..RouteAction::of(action) }
     }
 
     /// Whether this match has its path; the oldest Ingress of the namespace does. The router comes to the same by the
@@ -396,7 +392,7 @@ impl Work<'_> {
 
     fn finish(mut self) -> Output {
         let fleet = self.parsed.fleet.clone();
-        let refused = self.parsed.policy.refusal.is_some() || fleet.is_none();
+        let refused = !self.parsed.annotations.refusals.is_empty() || fleet.is_none();
         let faulty = self.parsed.findings.iter().any(|finding| finding.severity == Severity::Warning);
         let served = match (refused, self.lost || faulty) {
             (true, _) => Served::Refused,

@@ -1,15 +1,16 @@
 //! First stage: one Ingress to what it asks for, whoever else asks for the same.
 
 use std::fmt;
+use std::sync::Arc;
 
 use config::{Domain, Match, OrderKey, PathMatch};
 
 use crate::FleetName;
-use crate::annotations::{self, Policy};
+use crate::annotations::{self, Annotations};
 use crate::claims::{Claimant, Contender, HostKey, PathKind, PathSlot};
 use crate::class::{self, Class};
 use crate::few::Map;
-use crate::objects::{Backend, Ingress, NamespacedName, PortRef};
+use crate::objects::{Backend, Ingress, IngressSettings, NamespacedName, PortRef};
 use crate::outcome::{Finding, reasons};
 use crate::view::View;
 
@@ -27,7 +28,7 @@ pub(crate) struct Parsed {
     pub(crate) domains: Map<Domain, DomainClaim>,
     /// The entries of `spec.tls`.
     pub(crate) tls: Vec<TlsEntry>,
-    pub(crate) policy: Policy,
+    pub(crate) annotations: Arc<Annotations>,
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -117,7 +118,7 @@ impl Parsed {
 
     /// The Services that it may send requests to.
     pub(crate) fn services(&self) -> impl Iterator<Item = NamespacedName> {
-        let served = self.fleet.is_some() && self.policy.refusal.is_none();
+        let served = self.fleet.is_some() && self.annotations.refusals.is_empty();
         let routes = self.domains.values().flat_map(|claim| &claim.routes).filter(move |_| served);
         routes.filter_map(|route| {
             let (service, _) = route.service.as_ref()?;
@@ -172,9 +173,13 @@ pub(crate) fn parse(view: &View<'_>, key: &NamespacedName) -> Option<Parsed> {
             None
         }
     };
-    let policy = annotations::read(&ingress.metadata.annotations);
+    let texts = &ingress.metadata.annotations;
+    let annotations = match fleet.as_ref().and_then(|fleet| view.rules(fleet)) {
+        Some(rules) => rules.annotations(texts, &key.namespace),
+        None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
+    };
     let mut domains = domains(ingress, &mut findings);
-    if policy.canary {
+    if annotations.routing.canary.is_some() {
         // The paths of a canary are those of the Ingress that it shadows: claiming them would take them away from it.
         domains.iter_mut().for_each(|(_, claim)| claim.routes.clear());
     }
@@ -192,7 +197,7 @@ pub(crate) fn parse(view: &View<'_>, key: &NamespacedName) -> Option<Parsed> {
         fleet,
         domains,
         tls: tls.collect(),
-        policy,
+        annotations,
         findings,
     })
 }

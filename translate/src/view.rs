@@ -220,6 +220,11 @@ impl<'a> View<'a> {
         self.fleet_state(name)?.settings()
     }
 
+    /// What holds for all Ingresses of a fleet; none if it is no fleet.
+    pub(crate) fn rules(&self, name: &FleetName) -> Option<&'a fleet::Rules> {
+        self.fleet_state(name)?.rules()
+    }
+
     pub(crate) fn ingress(&self, key: &NamespacedName) -> Option<&'a Ingress> {
         self.reads(|| Key::Ingress(key.clone()));
         self.world.ingress(key)

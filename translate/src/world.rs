@@ -322,7 +322,7 @@ impl World {
         let declared = self.fleet_names().into_iter().filter_map(|name| {
             let object = self.proxy_fleet(&name);
             let state = fleet::state(&self.settings, &name, object)?;
-            matches!(state, FleetState::Usable(_)).then(|| (name, object.map(|object| object.spec.workload.clone())))
+            matches!(state, FleetState::Usable(..)).then(|| (name, object.map(|object| object.spec.workload.clone())))
         });
         declared.collect()
     }

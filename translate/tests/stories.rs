@@ -104,7 +104,7 @@ fn route(path: &PathMatch, action: Option<&config::RouteAction>) -> String {
     let Some(action) = action else { return format!("{path} -> withheld") };
     let target = match &action.action {
         Action::Respond(status) => status.to_string(),
-        Action::Redirect(_) => "redirect".to_owned(),
+        Action::Redirect(_) | Action::RedirectTo { .. } => "redirect".to_owned(),
         Action::Forward(forward) => match &forward.shares[..] {
             [Share::Pool { name, .. }] => format!("{}/{}:{}", name.namespace, name.service, name.port),
             other => format!("{other:?}"),

@@ -1,7 +1,9 @@
 //! Forwarding in all combinations of HTTP versions, and what reaches both ends.
 
 use bytes::Bytes;
-use config::{Action, HeaderChanges, PathMatch, PathRewrite, Redirect, RedirectPath, UpstreamProtocol};
+use config::{
+    Action, HeaderChanges, PathMatch, PathRewrite, Piece, Redirect, RedirectPath, Template, UpstreamProtocol,
+};
 use http::Request;
 use http_body_util::Full;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -157,7 +159,12 @@ async fn routes_change_path_host_and_headers() {
     prefix.request_headers =
         HeaderChanges { remove: vec!["x-gone".to_owned()], set: vec![pair("x-set", "1")], add: Vec::new() };
     let mut template = forward_to("s");
-    template.path = Some(PathRewrite::Template("/t/$2/$1".to_owned()));
+    template.path = Some(PathRewrite::Template(Template(vec![
+        Piece::Text("/t/".into()),
+        Piece::Group(2),
+        Piece::Text("/".into()),
+        Piece::Group(1),
+    ])));
     let mut changed = act(Action::Forward(prefix));
     changed.response_headers =
         HeaderChanges { remove: vec!["x-backend".to_owned()], set: vec![pair("x-answer", "2")], add: Vec::new() };

@@ -83,7 +83,8 @@ async fn a_new_connection_that_dies_before_an_answer_is_502_at_once() {
 
 fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut config::ForwardAction) {
     move |forward| {
-        forward.timeouts = Timeouts { connect_ms: None, idle_ms: Some(idle_ms), request_ms: Some(request_ms) };
+        forward.timeouts =
+            Timeouts { connect_ms: None, idle_ms: Some(idle_ms), request_ms: Some(request_ms), send_ms: None };
     }
 }
 

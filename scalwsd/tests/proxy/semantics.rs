@@ -157,9 +157,9 @@ async fn redirects_keep_what_they_do_not_change() {
         path: Some(RedirectPath::Prefix("/to".to_owned())),
     };
     let mut upgraded = act(Action::Respond(200));
-    upgraded.to_https = Some(ToHttps { status: 308, port: 443 });
+    upgraded.to_https = Some(ToHttps { status: 308, port: 443, trim_slash: false });
     let mut odd = upgraded.clone();
-    odd.to_https = Some(ToHttps { status: 301, port: 8443 });
+    odd.to_https = Some(ToHttps { status: 301, port: 8443, trim_slash: false });
     let routes = vec![("/from", act(Action::Redirect(redirect))), ("/up", upgraded), ("/odd", odd)];
     let ports = [site.http, site.https];
     let edits = [
@@ -184,7 +184,7 @@ async fn redirects_keep_what_they_do_not_change() {
 #[tokio::test]
 async fn kinds_that_are_not_built_yet_fail_closed() {
     let mut site = Site::new().await;
-    let passthrough = HostTls::Passthrough { pool: pool_name("s") };
+    let passthrough = HostTls::Passthrough { pool: pool_name("s"), policies: Vec::new() };
     let edits = [
         raw(
             pool_id("s"),

@@ -172,7 +172,7 @@ fn put(kind: Kind, name: Name, claims: Option<Claims>, body: &Body) -> Edit {
 }
 
 pub(crate) fn listener_on(port: u16, protocol: ListenerProtocol) -> Edit {
-    let body = ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, pool: None };
+    let body = ListenerBody::of(protocol);
     put(Kind::Listener, ListenerName::tcp(port).to_name(), None, &Body::Listener(body))
 }
 
@@ -183,6 +183,7 @@ pub(crate) fn listener_with_default(port: u16, certificate: &str) -> Edit {
         unknown_name: UnknownName::Default,
         default_certificate: Some(certificate_name(certificate)),
         pool: None,
+        options: Default::default(),
     };
     put(Kind::Listener, ListenerName::tcp(port).to_name(), None, &Body::Listener(body))
 }
@@ -238,11 +239,12 @@ pub(crate) fn forward_to(service: &str) -> ForwardAction {
         request_headers: HeaderChanges::default(),
         timeouts: Timeouts::default(),
         retries: 2,
+        options: Box::new(config::ForwardOptions::streaming()),
     }
 }
 
 pub(crate) fn act(action: Action) -> RouteAction {
-    RouteAction { action, to_https: None, policies: Vec::new(), response_headers: HeaderChanges::default() }
+    RouteAction::of(action)
 }
 
 pub(crate) fn fragment_id(domain: &str) -> ResourceId {

@@ -168,7 +168,12 @@ async fn a_missing_key_file_blames_nobody_and_is_tried_again() {
 #[tokio::test]
 async fn a_host_with_client_authentication_is_never_reached_without_it() {
     let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    let auth = ClientAuth { authorities: SecretDigest("a".repeat(64).into()), optional: false };
+    let auth = ClientAuth {
+        authorities: SecretDigest("a".repeat(64).into()),
+        verify: Default::default(),
+        depth: None,
+        subject: None,
+    };
     let strict = HostTls::Terminate { certificates: vec![], fallback: UnknownName::Default, client_auth: Some(auth) };
     serve(&mut site, &backend, "open.example", terminate(&[])).await;
     serve(&mut site, &backend, "strict.example", Some(strict.clone())).await;

@@ -5,6 +5,7 @@ mod decode;
 mod definition;
 mod gateway;
 mod ingress;
+mod ingress_settings;
 mod meta;
 mod proxy_fleet;
 mod secret;
@@ -22,6 +23,7 @@ pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
+pub use ingress_settings::{Caps, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, Texts};
 pub use proxy_fleet::{
     FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec, ProxyFleetStatus,

@@ -61,6 +61,10 @@ pub struct ProxyFleetSpec {
         }]),
     )]
     pub addresses: Vec<String>,
+    /// What holds for all Ingresses of the fleet.
+    #[serde(default)]
+    #[schemars(skip)]
+    pub ingress: Box<super::IngressSettings>,
 }
 
 /// A workload of apps/v1.

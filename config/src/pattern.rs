@@ -2,12 +2,13 @@
 
 use std::ops::Range;
 
-use config::limits::MATCH_TEXT_BYTES_MAX;
 use regex_automata::meta::{Config, Regex};
 use regex_automata::util::captures::Captures as Slots;
 use regex_automata::{Anchored, Input};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Hir, Look};
+
+use crate::limits::MATCH_TEXT_BYTES_MAX;
 
 /// The most memory of one compiled expression, in bytes.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
@@ -16,7 +17,7 @@ const NESTING_MAX: u32 = 64;
 
 /// A compiled expression.
 #[derive(Clone, Debug)]
-pub(crate) struct Pattern(Regex);
+pub struct Pattern(Regex);
 
 /// The parts of a path that the groups of an expression took. Group 0 is the whole match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,13 +32,18 @@ impl Captures {
 
 impl Pattern {
     /// An expression for paths: it must match from the first character on, and may end anywhere.
-    pub(crate) fn of_path(text: &str) -> Result<Pattern, String> {
+    pub fn of_path(text: &str) -> Result<Pattern, String> {
         Pattern::build(text, |hir| vec![Hir::look(Look::Start), hir])
     }
 
     /// An expression for values: it must match the whole value.
-    pub(crate) fn of_value(text: &str) -> Result<Pattern, String> {
+    pub fn of_value(text: &str) -> Result<Pattern, String> {
         Pattern::build(text, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])
+    }
+
+    /// An expression that is searched for: it may begin and end anywhere.
+    pub fn anywhere(text: &str) -> Result<Pattern, String> {
+        Pattern::build(text, |hir| vec![hir])
     }
 
     // The anchors are put around the parsed expression, so no text can reach out of them.
@@ -63,15 +69,17 @@ impl Pattern {
     }
 
     /// The memory it holds, in bytes.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.0.memory_usage()
     }
 
-    pub(crate) fn is_match(&self, text: &[u8]) -> bool {
-        self.0.is_match(Input::new(text).anchored(Anchored::Yes))
+    /// Whether it matches.
+    pub fn is_match(&self, text: &[u8]) -> bool {
+        self.0.is_match(text)
     }
 
-    pub(crate) fn captures(&self, path: &str) -> Captures {
+    /// What its groups take of a path.
+    pub fn captures(&self, path: &str) -> Captures {
         let mut slots: Slots = self.0.create_captures();
         self.0.search_captures(&Input::new(path).anchored(Anchored::Yes), &mut slots);
         Captures(slots.iter().map(|span| span.map(|span| span.range())).collect())
@@ -89,7 +97,7 @@ fn reason(error: &regex_syntax::Error) -> String {
 
 /// A text that every match of an expression of paths begins with, at worst `/`. It spares most searches, and stands in for
 /// an expression that cannot be built; so it may be too short but never too long.
-pub(crate) fn literal_prefix(text: &str) -> String {
+pub fn literal_prefix(text: &str) -> String {
     let text = text.strip_prefix('^').unwrap_or(text);
     // Alternatives, and flags that change how literals are read, leave nothing certain.
     if text.contains('|') || text.contains("(?") || !text.starts_with('/') {

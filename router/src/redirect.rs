@@ -1,28 +1,14 @@
 //! Where redirects lead (RFC 9110 section 10.2.2; Gateway API, HTTPRequestRedirectFilter).
 
-use config::Redirect;
-use http::Uri;
+use config::{Redirect, RedirectPath};
 
-use crate::edge::Authority;
-use crate::route::redirect_path;
+use crate::Facts;
+use crate::rewrite::replace_prefix;
 
-/// Where a request is.
-#[derive(Clone, Copy, Debug)]
-pub struct At<'a> {
-    /// What it is addressed to.
-    pub authority: &'a Authority,
-    /// Whether it came over TLS.
-    pub tls: bool,
-    /// The listener's port.
-    pub port: u16,
-    /// Its path in normal form.
-    pub path: &'a str,
-}
-
-/// The same host, path and query on https. Port 443 is not written.
-pub fn to_https(authority: &Authority, port: u16, target: &Uri) -> String {
-    let path = target.path_and_query().map_or("/", |p| p.as_str());
-    let host = &authority.host;
+/// The same host, path and query on https, as [`config::ToHttps`] says. Port 443 is not written.
+pub fn to_https(at: &Facts<'_>, port: u16, trim_slash: bool) -> String {
+    let trimmed = at.target.strip_suffix('/').filter(|rest| trim_slash && !rest.is_empty() && !rest.contains('?'));
+    let (host, path) = (at.host, trimmed.unwrap_or(at.target));
     if port == 443 { format!("https://{host}{path}") } else { format!("https://{host}:{port}{path}") }
 }
 
@@ -30,19 +16,23 @@ pub fn to_https(authority: &Authority, port: u16, target: &Uri) -> String {
 ///
 /// Without a port, a given scheme brings its well-known one, and otherwise the listener's stays (Gateway API,
 /// HTTPRequestRedirectFilter.port).
-pub fn location(change: &Redirect, at: &At<'_>, covered: usize, query: Option<&str>) -> String {
-    let own = if at.tls { "https" } else { "http" };
+pub fn location(change: &Redirect, at: &Facts<'_>, covered: usize, listener_port: u16) -> String {
+    let own = if at.https { "https" } else { "http" };
     let scheme = change.scheme.as_deref().unwrap_or(own);
     let well_known = if scheme == "https" { 443 } else { 80 };
-    let port = change.port.unwrap_or(if change.scheme.is_some() { well_known } else { at.port });
-    let host = change.host.as_deref().unwrap_or(&at.authority.host);
-    let path = redirect_path(change.path.as_ref(), at.path, covered);
+    let port = change.port.unwrap_or(if change.scheme.is_some() { well_known } else { listener_port });
+    let host = change.host.as_deref().unwrap_or(at.host);
+    let path = match &change.path {
+        None => at.path.to_owned(),
+        Some(RedirectPath::Full(full)) => full.clone(),
+        Some(RedirectPath::Prefix(replacement)) => replace_prefix(at.path, covered, replacement),
+    };
     let mut out = format!("{scheme}://{host}");
     if port != well_known {
         out.push_str(&format!(":{port}"));
     }
     out.push_str(&path);
-    if let Some(query) = query {
+    if let Some(query) = at.query() {
         out.push('?');
         out.push_str(query);
     }
@@ -52,16 +42,14 @@ pub fn location(change: &Redirect, at: &At<'_>, covered: usize, query: Option<&s
 #[cfg(test)]
 mod tests {
     use super::*;
-    use config::RedirectPath;
 
-    fn authority() -> Authority {
-        Authority { written: "A.example:8080".to_owned(), host: "a.example".to_owned() }
+    fn at<'a>(target: &'a str, headers: &'a http::HeaderMap) -> Facts<'a> {
+        let (client, host, authority, path) = ([10, 0, 0, 1].into(), "a.example", "A.example:8080", "/foo/bar");
+        Facts { client, https: false, method: "GET", host, authority, target, path, headers, captures: None }
     }
 
     fn led(change: &Redirect, covered: usize) -> String {
-        let authority = authority();
-        let at = At { authority: &authority, tls: false, port: 8080, path: "/foo/bar" };
-        location(change, &at, covered, Some("q=1"))
+        location(change, &at("/foo/bar?q=1", &http::HeaderMap::new()), covered, 8080)
     }
 
     fn plain() -> Redirect {
@@ -70,9 +58,12 @@ mod tests {
 
     #[test]
     fn to_https_keeps_host_path_and_query_and_omits_the_usual_port() {
-        let uri: Uri = "/a%2Fb?x=%20".parse().unwrap();
-        assert_eq!(to_https(&authority(), 443, &uri), "https://a.example/a%2Fb?x=%20");
-        assert_eq!(to_https(&authority(), 8443, &uri), "https://a.example:8443/a%2Fb?x=%20");
+        let led = |target, port, trim| to_https(&at(target, &http::HeaderMap::new()), port, trim);
+        assert_eq!(led("/a%2Fb?x=%20", 443, false), "https://a.example/a%2Fb?x=%20");
+        assert_eq!(led("/a/", 8443, false), "https://a.example:8443/a/");
+        for (target, trimmed) in [("/a/", "/a"), ("/", "/"), ("/a/?to=/", "/a/?to=/")] {
+            assert_eq!(led(target, 443, true), format!("https://a.example{trimmed}"));
+        }
     }
 
     #[test]

@@ -1,0 +1,169 @@
+//! What policies, templates, and the options of routes and listeners must be beyond their types.
+
+use crate::check_body::{at_most, check_headers, digest};
+use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, PIECES_MAX, RESPONSE_HEAD_BYTES_MAX, TIMEOUT_MS_MAX};
+use crate::text::{changeable_header, header_name, header_value, is_token, sent_authority};
+use crate::{
+    Balancing, Canary, CanaryHeader, ClientAuth, ClientVerify, Cors, ErrorPages, ExternalAuth, ForwardOptions, Limits,
+    ListenerOptions, Pattern, Piece, PolicyBody, Template, UrlTemplate,
+};
+
+type Checked = Result<(), String>;
+
+/// Checks what a field holds, be it optional or a list.
+fn each<T>(field: &str, values: impl IntoIterator<Item = T>, check: impl FnMut(T) -> Checked) -> Checked {
+    values.into_iter().try_for_each(check).map_err(|why| format!("{field}: {why}"))
+}
+
+fn must(holds: bool, rule: &str) -> Checked {
+    if holds { Ok(()) } else { Err(rule.to_owned()) }
+}
+
+fn error_status(status: &u16) -> Checked {
+    must((400..=599).contains(status), "a status of an error is 400 to 599")
+}
+
+pub(crate) fn check_template(template: &Template) -> Checked {
+    at_most("pieces", template.0.len(), PIECES_MAX)?;
+    template.0.iter().try_for_each(|piece| match piece {
+        Piece::Text(text) | Piece::IfQuery(text) => {
+            at_most("bytes of a text", text.len(), HEADER_VALUE_BYTES_MAX)?;
+            must(!text.contains(char::is_control), "a text holds a control character")
+        }
+        Piece::Group(group) => must((1..=9).contains(group), "a group is 1 to 9"),
+        Piece::Header(name) => header_name(name),
+        Piece::Cookie(name) | Piece::Parameter(name) => must(is_token(name), "a name is no token"),
+        Piece::Escaped(inner) => {
+            // Each level could make the text three times as long.
+            must(!inner.0.iter().any(|piece| matches!(piece, Piece::Escaped(_))), "escaped twice")?;
+            check_template(inner)
+        }
+        _ => Ok(()),
+    })
+}
+
+pub(crate) fn check_url(url: &UrlTemplate) -> Checked {
+    each("url", [&url.origin, &url.target], check_template)?;
+    each("url.origin", &url.origin.0, |piece| {
+        let fixed = matches!(piece, Piece::Text(_) | Piece::Scheme | Piece::Host | Piece::Port);
+        must(fixed, "only text, scheme, host and port may stand in it")
+    })
+}
+
+fn check_computed(field: &str, headers: &[(String, Template)]) -> Checked {
+    at_most(field, headers.len(), HEADER_CHANGES_MAX)?;
+    each(field, headers, |(name, value)| {
+        if name != "host" {
+            changeable_header(name)?;
+        }
+        check_template(value)
+    })
+}
+
+pub(crate) fn check_policy(policy: &PolicyBody) -> Checked {
+    each("basic", &policy.basic, |basic| header_value(&basic.realm).and(digest("users", &basic.users)))?;
+    each("external", &policy.external, check_external)?;
+    each("limits", &policy.limits, check_limits)?;
+    each("cors", &policy.cors, check_cors)
+}
+
+fn check_external(external: &ExternalAuth) -> Checked {
+    each("host", external.host.as_deref(), sent_authority)?;
+    each("target", [&external.target], check_template)?;
+    check_computed("requestHeaders", &external.request_headers)?;
+    at_most("responseHeaders", external.response_headers.len(), HEADER_CHANGES_MAX)?;
+    each("responseHeaders", &external.response_headers, |name| changeable_header(name))?;
+    each("signin", &external.signin, check_url)
+}
+
+fn check_limits(limits: &Limits) -> Checked {
+    at_most("rates", limits.rates.len(), 4)?;
+    each("rates", &limits.rates, |rate| {
+        must(rate.requests > 0 && rate.seconds > 0, "requests and seconds are at least 1")
+    })?;
+    each("status", [&limits.status], error_status)
+}
+
+fn check_cors(cors: &Cors) -> Checked {
+    let mut values = cors.origins.iter().chain([&cors.methods, &cors.headers]).chain(&cors.expose);
+    values.try_for_each(|value| header_value(value))
+}
+
+pub(crate) fn check_client_auth(auth: &ClientAuth) -> Checked {
+    digest("authorities", &auth.authorities)?;
+    each("subject", &auth.subject, |subject| {
+        must(
+            auth.verify != ClientVerify::ReportOnly,
+            "anybody can write the subject of a certificate that is not verified",
+        )?;
+        Pattern::anywhere(subject).map(drop)
+    })
+}
+
+pub(crate) fn check_forwarding(options: &ForwardOptions) -> Checked {
+    each("query", &options.query, check_template)?;
+    check_computed("computedHeaders", &options.computed_headers)?;
+    each("responseHeadBytes", options.response_head_bytes, |bytes| {
+        must(bytes <= RESPONSE_HEAD_BYTES_MAX, "more than a MiB")
+    })?;
+    each("retry.onStatus", &options.retry.on_status, error_status)?;
+    must(options.retry.within_ms <= TIMEOUT_MS_MAX, "retry.withinMs: longer than any timeout")?;
+    check_balancing(&options.balancing)?;
+    each("canary", options.canary.as_deref(), check_canary)?;
+    each("mirror", options.mirror.iter().flat_map(|mirror| [&mirror.host, &mirror.target]), check_template)?;
+    each("errorPages", options.error_pages.as_deref(), check_error_pages)?;
+    let replaced = [
+        ("location", &options.location),
+        ("cookieDomain", &options.cookie_domain),
+        ("cookiePath", &options.cookie_path),
+    ];
+    replaced
+        .into_iter()
+        .try_for_each(|(field, replace)| each(field, replace, |r| header_value(&r.from).and(check_template(&r.to))))
+}
+
+fn check_balancing(balancing: &Balancing) -> Checked {
+    match balancing {
+        Balancing::LeastLoaded | Balancing::RoundRobin => Ok(()),
+        Balancing::Hash(key) => each("balancing.hash", [key], check_template),
+        Balancing::Cookie(cookie) => {
+            must(is_token(&cookie.name), "balancing.cookie.name: no token (RFC 6265 section 4.1.1)")?;
+            each("balancing.cookie", cookie.domain.iter().chain([&cookie.path]), |value| {
+                header_value(value).and(must(!value.contains(';'), "';' would end the attribute"))
+            })
+        }
+    }
+}
+
+fn check_canary(canary: &Canary) -> Checked {
+    let rule = &canary.rule;
+    must(rule.total >= rule.weight.max(1), "rule.total: it is at least 1, and at least the weight")?;
+    each("rule.cookie", &rule.cookie, |name| must(is_token(name), "no token"))?;
+    each("rule.header", &rule.header, |(name, wanted)| {
+        header_name(name)?;
+        match wanted {
+            CanaryHeader::AlwaysOrNever => Ok(()),
+            CanaryHeader::Value(value) => header_value(value),
+            CanaryHeader::Pattern(pattern) => Pattern::anywhere(pattern).map(drop),
+        }
+    })?;
+    check_balancing(&canary.balancing)
+}
+
+fn check_error_pages(pages: &ErrorPages) -> Checked {
+    each("statuses", &pages.statuses, error_status)?;
+    at_most("headers", pages.headers.len(), HEADER_CHANGES_MAX)?;
+    each("headers", &pages.headers, |(name, value)| changeable_header(name).and(header_value(value)))
+}
+
+pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
+    each(
+        "forwarded.header",
+        options.forwarded.iter().filter_map(|forwarded| forwarded.header.as_deref()),
+        header_name,
+    )?;
+    each("requestHeaders", [&options.request_headers], check_headers)?;
+    each("responseHeaders", [&options.response_headers], check_headers)?;
+    each("hsts", options.hsts.as_deref(), header_value)?;
+    each("traces", &options.traces, |traces| must(traces.sampled_per_million <= 1_000_000, "more than all are sampled"))
+}

@@ -1,0 +1,66 @@
+//! Which other resources a body names.
+
+use std::collections::BTreeSet;
+
+use crate::{Action, Body, ForwardAction, HostTls, Kind, Name, PoolName, ResourceId, Share};
+
+impl Body {
+    /// The resources that this body names. Each is of a kind that stands before its own in [`Kind::ALL`].
+    pub fn references(&self) -> BTreeSet<ResourceId> {
+        let mut named = Named::default();
+        match self {
+            Body::Listener(body) => {
+                named.add(Kind::Certificate, &body.default_certificate);
+                named.add(Kind::Pool, &body.pool);
+                named.add(Kind::Pool, body.options.traces.as_ref().map(|traces| &traces.pool));
+            }
+            Body::Host(body) => match &body.tls {
+                Some(HostTls::Terminate { certificates, .. }) => named.add(Kind::Certificate, certificates),
+                Some(HostTls::Stream { certificates, pool }) => {
+                    named.add(Kind::Certificate, certificates);
+                    named.add(Kind::Pool, [pool]);
+                }
+                Some(HostTls::Passthrough { pool, policies }) => {
+                    named.add(Kind::Pool, [pool]);
+                    named.add(Kind::Policy, policies);
+                }
+                None => {}
+            },
+            Body::Fragment(body) => {
+                for route in &body.actions {
+                    named.add(Kind::Policy, &route.policies);
+                    if let Action::Forward(forward) = &route.action {
+                        named.add(Kind::Pool, forward.pools());
+                    }
+                }
+            }
+            Body::Pool(body) => named.add(Kind::Certificate, body.tls.iter().flat_map(|tls| &tls.client_certificate)),
+            Body::Policy(body) => named.add(Kind::Pool, body.external.iter().flat_map(|external| &external.pool)),
+            Body::Certificate(_) => {}
+        }
+        named.0
+    }
+}
+
+impl ForwardAction {
+    /// Every pool that it may send to.
+    pub fn pools(&self) -> impl Iterator<Item = &PoolName> {
+        let shares = self.shares.iter().filter_map(|share| match share {
+            Share::Pool { name, .. } => Some(name),
+            Share::Status { .. } => None,
+        });
+        shares
+            .chain(self.options.canary.iter().map(|canary| &canary.pool))
+            .chain(self.options.mirror.iter().map(|mirror| &mirror.pool))
+            .chain(self.options.error_pages.iter().map(|pages| &pages.pool))
+    }
+}
+
+#[derive(Default)]
+struct Named(BTreeSet<ResourceId>);
+
+impl Named {
+    fn add(&mut self, kind: Kind, names: impl IntoIterator<Item = impl Into<Name>>) {
+        self.0.extend(names.into_iter().map(|name| ResourceId { kind, name: name.into() }));
+    }
+}

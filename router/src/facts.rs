@@ -1,0 +1,169 @@
+//! What is known of a routed request, and the texts that templates make of it.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use config::{Captures, Piece, Template, UrlTemplate};
+use http::HeaderMap;
+use http::header::COOKIE;
+use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
+
+/// All but the unreserved characters (RFC 3986 section 2.3).
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+/// What may stand nowhere in a path or query.
+const ILLEGAL: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'<').add(b'>').add(b'\\').add(b'`');
+/// That, and what would end the value of a parameter.
+const ENDS_VALUE: &AsciiSet = &ILLEGAL.add(b'&').add(b'+').add(b';');
+
+/// A request, as far as it is believed.
+#[derive(Clone, Copy, Debug)]
+pub struct Facts<'a> {
+    /// The client's address.
+    pub client: IpAddr,
+    /// Whether the client used https.
+    pub https: bool,
+    /// The method.
+    pub method: &'a str,
+    /// The host, in lower case and without port.
+    pub host: &'a str,
+    /// Host and port as the client wrote them.
+    pub authority: &'a str,
+    /// Path and query as the client wrote them.
+    pub target: &'a str,
+    /// The path in normal form.
+    pub path: &'a str,
+    /// The headers.
+    pub headers: &'a HeaderMap,
+    /// The groups of the expression that matched the path.
+    pub captures: Option<&'a Captures>,
+}
+
+impl<'a> Facts<'a> {
+    /// The query, without its `?`; an empty one is none.
+    pub fn query(&self) -> Option<&'a str> {
+        self.target.split_once('?').map(|(_, query)| query).filter(|query| !query.is_empty())
+    }
+
+    /// Every value of a cookie, in the order in which they were sent (RFC 6265 section 5.4).
+    pub fn cookies(&self, name: &str) -> impl Iterator<Item = &'a str> {
+        let pairs = self.headers.get_all(COOKIE).into_iter().flat_map(|line| line.as_bytes().split(|b| *b == b';'));
+        pairs.filter_map(move |pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
+    }
+
+    /// A template as plain text: for a header, or a key to hash.
+    pub fn text(&self, template: &Template) -> String {
+        template.0.iter().map(|piece| self.piece(piece)).collect()
+    }
+
+    /// A template as a path, with its query if it has one. It begins with `/`.
+    pub fn target(&self, template: &Template) -> String {
+        let filled = self.in_url(template, false);
+        if filled.starts_with('/') { filled } else { format!("/{filled}") }
+    }
+
+    /// A template as a query.
+    pub fn filled_query(&self, template: &Template) -> String {
+        self.in_url(template, true)
+    }
+
+    /// A template as a URL. Whatever the request says, it names the server of the template's origin.
+    pub fn url(&self, url: &UrlTemplate) -> String {
+        let (origin, target) = (self.text(&url.origin), self.in_url(&url.target, false));
+        if origin.is_empty() {
+            // `//name` would be another server (RFC 3986 section 4.2).
+            return format!("/{}", target.trim_start_matches('/'));
+        }
+        let apart = target.is_empty() || target.starts_with(['/', '?', '#']);
+        format!("{origin}{}{target}", if apart { "" } else { "/" })
+    }
+
+    /// Fills a part of a URL. What the client chose adds no parameter to the query, unless it is the query.
+    fn in_url(&self, template: &Template, mut in_query: bool) -> String {
+        let mut out = String::new();
+        for piece in &template.0 {
+            let text = self.piece(piece);
+            match piece {
+                Piece::Text(_) | Piece::IfQuery(_) => out.push_str(&text),
+                Piece::Header(_) | Piece::Cookie(_) => out.extend(utf8_percent_encode(&text, RESERVED)),
+                Piece::Parameter(_) if !in_query => out.extend(utf8_percent_encode(&text, RESERVED)),
+                Piece::Group(_) | Piece::Path | Piece::Target | Piece::Method if in_query => {
+                    out.extend(utf8_percent_encode(&text, ENDS_VALUE));
+                }
+                _ => out.extend(utf8_percent_encode(&text, ILLEGAL)),
+            }
+            in_query = in_query || out.contains('?');
+        }
+        out
+    }
+
+    fn piece<'p>(&'p self, piece: &'p Piece) -> Cow<'p, str> {
+        Cow::Borrowed(match piece {
+            Piece::Text(text) => text,
+            Piece::IfQuery(text) => self.query().map_or("", |_| text),
+            Piece::Group(group) => self.captures.map_or("", |groups| groups.text(self.path, usize::from(*group))),
+            Piece::Scheme if self.https => "https",
+            Piece::Scheme => "http",
+            Piece::Host => self.host,
+            Piece::Port => {
+                let port = self.authority.rfind(':').map(|colon| &self.authority[colon..]);
+                port.filter(|port| !port.ends_with([']', ':'])).unwrap_or("")
+            }
+            Piece::Method => self.method,
+            Piece::Path => self.path,
+            Piece::Query => self.query().unwrap_or(""),
+            Piece::Target => self.target,
+            Piece::ClientAddress => return self.client.to_string().into(),
+            Piece::Header(name) => {
+                return String::from_utf8_lossy(self.headers.get(name).map_or(b"", |v| v.as_bytes()));
+            }
+            Piece::Cookie(name) => self.cookies(name).next().unwrap_or(""),
+            Piece::Parameter(name) => {
+                let mut pairs = self.query().unwrap_or("").split('&');
+                pairs.find_map(|pair| pair.strip_prefix(name.as_str())?.strip_prefix('=')).unwrap_or("")
+            }
+            Piece::Escaped(inner) => return utf8_percent_encode(&self.text(inner), RESERVED).to_string().into(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn url(origin: &str, pieces: &[Piece], target: &str) -> String {
+        let path = target.split('?').next().unwrap();
+        let captures = config::Pattern::of_path("/(.*)").unwrap().captures(path);
+        let headers = HeaderMap::from_iter([(COOKIE, "xa=0; a=1&b/2".parse().unwrap())]);
+        let (client, host, authority) = ([10, 0, 0, 1].into(), "a.test", "A.test:81");
+        let facts = Facts {
+            client,
+            https: false,
+            method: "GET",
+            host,
+            authority,
+            target,
+            path,
+            headers: &headers,
+            captures: Some(&captures),
+        };
+        facts.url(&UrlTemplate { origin: Template::text(origin), target: Template(pieces.to_vec()) })
+    }
+
+    #[test]
+    fn no_request_changes_the_server_of_a_url() {
+        assert_eq!(url("https://b.test", &[Piece::Group(1)], "/@evil.test"), "https://b.test/@evil.test");
+        assert_eq!(url("https://b.test", &[Piece::Group(1)], "/.evil.test"), "https://b.test/.evil.test");
+        assert_eq!(url("", &[Piece::Target], "//evil.test"), "/evil.test");
+        assert_eq!(url("", &[Piece::Query], "/?\\evil.test"), "/%5Cevil.test");
+    }
+
+    #[test]
+    fn no_request_adds_a_parameter_where_one_value_is_meant() {
+        let value = |piece, target| url("", &[Piece::Text("/?v=".into()), piece], target);
+        assert_eq!(value(Piece::Group(1), "/x&admin=1"), "/?v=x%26admin=1");
+        assert_eq!(value(Piece::Target, "/x?a&admin=1"), "/?v=/x?a%26admin=1");
+        assert_eq!(value(Piece::Cookie("a".into()), "/"), "/?v=1%26b%2F2");
+        assert_eq!(value(Piece::Parameter("a".into()), "/?aa=0&a=1&b"), "/?v=1");
+        assert_eq!(value(Piece::Escaped(Template::own_origin()), "/"), "/?v=http%3A%2F%2Fa.test%3A81");
+    }
+}

@@ -1,0 +1,103 @@
+//! The path and query that an upstream gets.
+
+use config::{PathError, PathRewrite, Template, normalise};
+
+use crate::Facts;
+
+/// Path and query for the upstream; none: as the client wrote them. What was matched must be what is served, so dot segments are
+/// resolved. `covered` is how many bytes of the path a prefix match covered.
+///
+/// # Errors
+/// When the result is spelled so that two servers may read it differently, or the request makes it leave the path that a rewrite names.
+pub fn upstream_target(
+    path: Option<&PathRewrite>,
+    query: Option<&Template>,
+    facts: &Facts<'_>,
+    covered: usize,
+) -> Result<Option<String>, PathError> {
+    let (written, written_query) = facts.target.split_at(facts.target.find('?').unwrap_or(facts.target.len()));
+    let mut target = match path {
+        Some(rewrite) => normalise(&rewritten(rewrite, facts, covered)?)?.into_owned(),
+        None if has_dot_segment(written) => facts.path.to_owned(),
+        None if query.is_none() => return Ok(None),
+        None => written.to_owned(),
+    };
+    match query.map(|query| facts.filled_query(query)) {
+        None => target.push_str(written_query),
+        Some(query) if query.is_empty() => {}
+        Some(query) => target.extend(["?", &query]),
+    }
+    Ok(Some(target))
+}
+
+fn rewritten(rewrite: &PathRewrite, facts: &Facts<'_>, covered: usize) -> Result<String, PathError> {
+    match rewrite {
+        PathRewrite::Full(path) => Ok(path.clone()),
+        PathRewrite::Prefix(replacement) => Ok(replace_prefix(facts.path, covered, replacement)),
+        // `/a(.*)` to `/public/$1` must not make `/admin` of `/a../admin`.
+        PathRewrite::Template(template) => {
+            Some(facts.target(template)).filter(|path| !has_dot_segment(path)).ok_or(PathError::AmbiguousDots)
+        }
+    }
+}
+
+/// Puts `replacement` in place of the first `covered` bytes of a path (Gateway API, HTTPPathModifier).
+pub(crate) fn replace_prefix(path: &str, covered: usize, replacement: &str) -> String {
+    let rest = path.get(covered..).unwrap_or_default();
+    if rest.is_empty() {
+        return if replacement.is_empty() { "/".to_owned() } else { replacement.to_owned() };
+    }
+    let front = replacement.strip_suffix('/').unwrap_or(replacement);
+    if rest.starts_with('/') { format!("{front}{rest}") } else { format!("{front}/{rest}") }
+}
+
+/// Whether a path has a segment that means "here" or "above" (RFC 3986 section 5.2.4), in any spelling.
+fn has_dot_segment(path: &str) -> bool {
+    let dots = |segment: &str| {
+        let mut rest = segment;
+        let mut count = 0;
+        while !rest.is_empty() {
+            let shorter =
+                rest.strip_prefix('.').or_else(|| rest.strip_prefix("%2e")).or_else(|| rest.strip_prefix("%2E"));
+            let Some(shorter) = shorter else { return false };
+            rest = shorter;
+            count += 1;
+        }
+        count == 1 || count == 2
+    };
+    path.split('/').any(dots)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dot_segments_are_seen_in_every_spelling() {
+        for path in ["/.", "/..", "/a/../b", "/a/%2e/b", "/%2E%2e/", "/.%2e"] {
+            assert!(has_dot_segment(path), "{path}");
+        }
+        for path in ["/", "/...", "/a.b/..c", "/%2e%2e%2e", "//", "/.well-known/x"] {
+            assert!(!has_dot_segment(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn prefixes_are_replaced_as_the_gateway_api_says() {
+        for (path, prefix, replacement, wanted) in [
+            ("/foo/bar", "/foo", "/xyz", "/xyz/bar"),
+            ("/foo/bar", "/foo", "/xyz/", "/xyz/bar"),
+            ("/foo", "/foo", "/xyz", "/xyz"),
+            ("/foo/", "/foo", "/xyz", "/xyz/"),
+            ("/foo/bar", "/foo", "", "/bar"),
+            ("/foo/", "/foo", "", "/"),
+            ("/foo", "/foo", "", "/"),
+            ("/foo/", "/foo", "/", "/"),
+            ("/foo", "/foo", "/", "/"),
+            ("/a/b", "", "/x", "/x/a/b"),
+            ("/", "", "/x", "/x/"),
+        ] {
+            assert_eq!(replace_prefix(path, prefix.len(), replacement), wanted, "{path} {prefix} {replacement}");
+        }
+    }
+}

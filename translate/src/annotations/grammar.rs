@@ -1,0 +1,289 @@
+//! The classes of values, each with its one rule. A rule is about the whole text.
+
+use config::{
+    AuthMethod, ClientVerify, Domain, Network, Pattern, Retry, SameSite, Satisfy, TlsVersions, UpstreamProtocol, text,
+};
+
+/// The most bytes of a value, and of a list of networks; the API server takes 256 KiB for all annotations together.
+const VALUE_BYTES_MAX: usize = 4 << 10;
+const NETWORKS_BYTES_MAX: usize = 256 << 10;
+/// The most entries of a list of names.
+const NAMES_MAX: usize = 128;
+
+/// A class of values, for people.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Class {
+    /// Its name, such as `SIZE`.
+    pub name: &'static str,
+    /// What is allowed.
+    pub allowed: &'static str,
+    /// A value that is.
+    pub example: &'static str,
+}
+
+/// A value, or what is wrong with the text beyond that it is not of its class; that may be empty.
+pub(super) type Read<T> = Result<T, String>;
+
+/// A class of values, for the code.
+pub(super) trait Grammar {
+    type Value;
+    const CLASS: Class;
+    fn read(text: &str) -> Read<Self::Value>;
+}
+
+macro_rules! classes {
+    ($($class:ident($name:literal, $allowed:expr, $example:literal) -> $value:ty = $read:expr;)*) => {$(
+        pub(super) struct $class;
+        impl Grammar for $class {
+            type Value = $value;
+            const CLASS: Class = Class { name: $name, allowed: $allowed, example: $example };
+            fn read(text: &str) -> Read<$value> {
+                let read: fn(&str) -> Read<$value> = $read;
+                read(text)
+            }
+        }
+    )*};
+}
+pub(super) use classes;
+
+/// Classes that are one of a few words, in any case. The first word is the example.
+macro_rules! words {
+    ($($class:ident -> $value:ty { $first:literal = $one:expr $(, $word:literal = $other:expr)* })*) => {$(
+        classes! {
+            $class("ENUM", concat!($first $(, " or ", $word)*), $first) -> $value =
+                |text| one_of(line(text)?, [($first, $one) $(, ($word, $other))*]);
+        }
+    )*};
+}
+
+classes! {
+    Bool("BOOL", "true or false (also 1, t, T, TRUE, True and their opposites)", "true") -> bool = boolean;
+    Count("INT", "a whole number from 0, without unit", "10") -> u32 = |text| integer(text, 0, i32::MAX);
+    Positive("INT", "a whole number from 1, without unit", "1000") -> u32 = |text| integer(text, 1, i32::MAX);
+    Depth("INT", "a whole number from 0 to 100", "2") -> u8 = |text| integer(text, 0, 100);
+    Seconds("INT", "a whole number of seconds from 1, without unit", "120") -> u32 = |text| integer(text, 1, i32::MAX);
+    Size("SIZE", "digits and at most one of b, k, m, g (powers of 1024)", "8m") -> u64 = size;
+    Networks("CIDR", "networks or addresses with commas between them", "10.0.0.0/8, 2001:db8::1") -> Vec<Network> = networks;
+    Token("NAME", "letters, digits, '-', '.', '_' and '~'", "beta") -> String = |text| token(line(text)?);
+    Text("TEXT", "one line of text", "Staff") -> String = |text| line(text).map(str::to_owned);
+    Headers("HDRS", "names of headers with commas between them", "X-User, X-Email") -> Vec<String> = |text| list(text, header);
+    Tokens("LIST", "names, or *, with commas between them", "GET, X-Custom") -> String = tokens;
+    Statuses("CODES", "statuses from 400 to 599 with commas between them", "404,503") -> Vec<u16> =
+        |text| list(text, |one| integer(one, 400, 599));
+    Reference("REF", "name or namespace/name, in the namespace of the Ingress", "example") -> (Option<String>, String) = reference;
+    Service("SVC", "the name of a Service in the namespace of the Ingress", "errors") -> String = |text| label(line(text)?);
+    HostName("HOST", "a DNS name", "app.example.com") -> String = |text| host_name(line(text)?);
+    CookieDomain("DOMAIN", "a DNS name, with or without a dot before it", ".example.com") -> String = cookie_domain;
+    CookiePath("PATH", "a path without ';'", "/app") -> String = cookie_path;
+    Hosts("HOSTS", "DNS names or *.names with commas between them, no ~expressions", "shop.example.org") -> Vec<Domain> = hosts;
+    Origins("ORIGINS", "*, or null and scheme://[*.]host[:port] with commas between them", "https://*.example.com") -> Vec<String> = origins;
+    Regex("REGEX", "a regular expression without lookaround and backreferences", "^beta-[0-9]+$") -> String = regex;
+    Subject("DN", "a regular expression that begins with CN=", "CN=(alice|bob)(,|$)") -> String =
+        |text| regex(text).and_then(|text| only(text.starts_with("CN="), text));
+    Versions("VERSIONS", "TLSv1.2, TLSv1.3 or both", "TLSv1.3") -> TlsVersions = versions;
+    Conditions(
+        "WORDS",
+        "off, or some of error, timeout, invalid_header, non_idempotent and http_403, 404, 429, 500, 502, 503, 504",
+        "error timeout http_502"
+    ) -> Retry = conditions;
+}
+
+words! {
+    Switch -> bool { "on" = true, "off" = false }
+    RedirectCode -> u16 { "308" = 308, "307" = 307, "303" = 303, "302" = 302, "301" = 301 }
+    AuthType -> () { "basic" = () }
+    IsMap -> bool { "auth-map" = true, "auth-file" = false }
+    Satisfies -> Satisfy { "any" = Satisfy::Any, "all" = Satisfy::All }
+    Method -> AuthMethod { "POST" = AuthMethod::Post, "GET" = AuthMethod::Get, "HEAD" = AuthMethod::Head }
+    Verify -> Option<ClientVerify> {
+        "optional" = Some(ClientVerify::Optional),
+        "on" = Some(ClientVerify::Required),
+        "optional_no_ca" = Some(ClientVerify::ReportOnly),
+        "off" = None
+    }
+    ProtocolAndTls -> (UpstreamProtocol, bool) {
+        "HTTPS" = (UpstreamProtocol::Http1, true),
+        "HTTP" = (UpstreamProtocol::Http1, false),
+        "GRPC" = (UpstreamProtocol::H2, false),
+        "GRPCS" = (UpstreamProtocol::H2, true)
+    }
+    HttpVersion -> () { "1.1" = () }
+    Cookie -> () { "cookie" = () }
+    IsPersistent -> bool { "persistent" = true, "balanced" = false }
+    IsLegacy -> bool { "legacy" = true, "sticky" = false }
+    IsRoundRobin -> bool { "round_robin" = true, "ewma" = false }
+    Site -> SameSite { "Lax" = SameSite::Lax, "Strict" = SameSite::Strict, "None" = SameSite::None }
+}
+
+pub(super) fn only<T>(holds: bool, value: T) -> Read<T> {
+    if holds { Ok(value) } else { Err(String::new()) }
+}
+
+fn one_of<T, const N: usize>(text: &str, words: [(&str, T); N]) -> Read<T> {
+    words.into_iter().find(|(word, _)| word.eq_ignore_ascii_case(text)).map(|(_, value)| value).ok_or_else(String::new)
+}
+
+/// A text without the white space that a block of YAML leaves around it.
+fn trimmed(text: &str) -> &str {
+    text.trim_matches([' ', '\t', '\n'])
+}
+
+fn bounded(text: &str, bytes_max: usize) -> Read<&str> {
+    if text.len() > bytes_max { Err(format!("it is longer than {bytes_max} bytes")) } else { Ok(text) }
+}
+
+/// One line: bounded, not empty, and without control characters (CVE-2024-7646).
+pub(super) fn line(text: &str) -> Read<&str> {
+    let text = trimmed(bounded(text, VALUE_BYTES_MAX)?);
+    if text.contains(char::is_control) {
+        return Err("it holds a control character".to_owned());
+    }
+    only(!text.is_empty(), text)
+}
+
+/// At least one entry. One bad entry makes the list bad: half a list means something else.
+fn entries<T>(text: &str, read: impl Fn(&str) -> Read<T>) -> Read<Vec<T>> {
+    let texts = text.split(',').map(trimmed).filter(|one| !one.is_empty());
+    let values = texts.map(|one| read(one).map_err(|_| format!("because of the entry {:?}", text::tame(one, 64))));
+    values.collect::<Read<Vec<T>>>().and_then(|values| only(!values.is_empty(), values))
+}
+
+fn list<T>(text: &str, read: impl Fn(&str) -> Read<T>) -> Read<Vec<T>> {
+    let values = entries(bounded(text, VALUE_BYTES_MAX)?, read)?;
+    if values.len() > NAMES_MAX { Err(format!("it has more than {NAMES_MAX} entries")) } else { Ok(values) }
+}
+
+/// The words of Go's `strconv.ParseBool`, no others.
+fn boolean(text: &str) -> Read<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
+        _ => Err(String::new()),
+    }
+}
+
+/// As Go's `strconv.Atoi`, within bounds.
+fn integer<T: TryFrom<i32>>(text: &str, min: i32, max: i32) -> Read<T> {
+    let number = text.parse().ok().filter(|number| (min..=max).contains(number));
+    number.and_then(|number| T::try_from(number).ok()).ok_or_else(String::new)
+}
+
+fn size(text: &str) -> Read<u64> {
+    let text = line(text)?;
+    let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let factor = one_of(unit, [("", 1), ("b", 1), ("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30)])?;
+    digits.parse::<u64>().ok().and_then(|number| number.checked_mul(factor)).ok_or_else(String::new)
+}
+
+fn networks(text: &str) -> Read<Vec<Network>> {
+    let mut networks = entries(bounded(text, NETWORKS_BYTES_MAX)?, str::parse::<Network>)?;
+    networks.sort_unstable();
+    networks.dedup();
+    Ok(networks)
+}
+
+fn token(text: &str) -> Read<String> {
+    let plain = text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._~".contains(&b));
+    only(plain && text.len() <= config::limits::HEADER_NAME_BYTES_MAX, text.to_owned())
+}
+
+fn header(text: &str) -> Read<String> {
+    let name = token(text)?.to_ascii_lowercase();
+    text::changeable_header(&name).map(|()| name)
+}
+
+/// The list as it is written, on one line: it is sent as it is.
+fn tokens(text: &str) -> Read<String> {
+    list(text, |one| if one == "*" { Ok(()) } else { token(one).map(drop) })?;
+    Ok(text.split_ascii_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+/// A DNS label in lower case (RFC 1123 section 2.1), as the names of Services and namespaces are.
+fn label(text: &str) -> Read<String> {
+    only(text.len() <= 63 && !text.contains('.'), object_name(text)?)
+}
+
+fn object_name(text: &str) -> Read<String> {
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    let part =
+        |part: &str| part.starts_with(plain) && part.ends_with(plain) && part.chars().all(|c| plain(c) || c == '-');
+    only(text.len() <= 253 && text.split('.').all(part), text.to_owned())
+}
+
+fn reference(text: &str) -> Read<(Option<String>, String)> {
+    let text = line(text)?;
+    let (namespace, name) = text.split_once('/').map_or((None, text), |(namespace, name)| (Some(namespace), name));
+    Ok((namespace.map(label).transpose()?, object_name(name)?))
+}
+
+pub(super) fn host_name(text: &str) -> Read<String> {
+    let domain: Domain = text.parse().map_err(|_| String::new())?;
+    only(!domain.is_wildcard(), domain.to_string())
+}
+
+fn cookie_domain(text: &str) -> Read<String> {
+    let text = line(text)?;
+    host_name(text.strip_prefix('.').unwrap_or(text)).map(|_| text.to_owned())
+}
+
+fn cookie_path(text: &str) -> Read<String> {
+    let text = line(text)?;
+    only(text::sent_path(text).is_ok() && !text.contains([';', '$']), text.to_owned())
+}
+
+fn hosts(text: &str) -> Read<Vec<Domain>> {
+    list(&text.replace(' ', ","), |one| {
+        host_name(one.strip_prefix("*.").unwrap_or(one))?;
+        one.parse().map_err(|_| String::new())
+    })
+}
+
+fn origins(text: &str) -> Read<Vec<String>> {
+    let origins = entries(bounded(text, 8 * VALUE_BYTES_MAX)?, |one| {
+        let origin = line(one)?.to_ascii_lowercase();
+        if origin != "*" && origin != "null" {
+            let (scheme, authority) = origin.split_once("://").ok_or_else(String::new)?;
+            only(scheme.starts_with(|c: char| c.is_ascii_lowercase()), token(scheme)?)?;
+            text::sent_authority(authority.strip_prefix("*.").unwrap_or(authority))?;
+        }
+        Ok(origin)
+    })?;
+    Ok(if origins.iter().any(|origin| origin == "*") { vec!["*".to_owned()] } else { origins })
+}
+
+fn regex(text: &str) -> Read<String> {
+    let text = line(text)?;
+    Pattern::anywhere(text).map(|_| text.to_owned())
+}
+
+/// Older versions may stand beside these; they are never spoken (RFC 8996).
+fn versions(text: &str) -> Read<TlsVersions> {
+    let minor = |word: &str| one_of(word, [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)]);
+    let named = list(&line(text)?.replace(' ', ","), minor)?;
+    match (named.contains(&2), named.contains(&3)) {
+        (true, true) => Ok(TlsVersions::Both),
+        (true, false) => Ok(TlsVersions::Tls12),
+        (false, newest) => only(newest, TlsVersions::Tls13),
+    }
+}
+
+fn conditions(text: &str) -> Read<Retry> {
+    let never = Retry { on_error: false, on_timeout: false, ..Retry::default() };
+    let (mut retry, mut off) = (never.clone(), false);
+    for word in line(text)?.split_ascii_whitespace() {
+        match word {
+            "off" => off = true,
+            "error" | "invalid_header" => retry.on_error = true,
+            "timeout" => retry.on_timeout = true,
+            "non_idempotent" => retry.non_idempotent = true,
+            _ => {
+                let status =
+                    [403, 404, 429, 500, 502, 503, 504].into_iter().find(|status| word == format!("http_{status}"));
+                retry.on_status.push(status.ok_or_else(String::new)?);
+            }
+        }
+    }
+    retry.on_status.sort_unstable();
+    retry.on_status.dedup();
+    Ok(if off { never } else { retry })
+}

@@ -1,0 +1,185 @@
+//! `ProxyFleet.spec.ingress`: what the owner of a fleet decides for all its Ingresses.
+//!
+//! The name in brackets is the key of the ConfigMap of ingress-nginx, or its flag.
+
+use std::collections::BTreeMap;
+
+use config::Network;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Where an ACME server looks for the answer to its challenge (RFC 8555 section 8.3).
+const ACME: &str = "/.well-known/acme-challenge";
+
+/// What holds for all Ingresses of the fleet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct IngressSettings {
+    /// What the names of annotations begin with, before the `/` (`--annotations-prefix`).
+    pub annotations_prefix: String,
+    /// What an Ingress gets that does not have the annotation of the same name.
+    pub defaults: RouteDefaults,
+    /// The status of redirects to https and between a host and its www twin (`http-redirect-code`).
+    pub redirect_code: u16,
+    /// Paths of Ingresses at or below these are never redirected to https (`no-tls-redirect-locations`).
+    pub no_redirect_paths: Vec<String>,
+    /// Paths of Ingresses at or below these ask for no password and no external authentication (`no-auth-locations`).
+    pub no_auth_paths: Vec<String>,
+    /// The status for a request above a limit (`limit-req-status-code`, `limit-conn-status-code`).
+    pub limit_status: u16,
+    /// Clients that get 403 from every Ingress, whatever it says (`block-cidrs`).
+    pub blocked_sources: Vec<Network>,
+    /// External authentication for every Ingress.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub global_auth: Option<GlobalAuth>,
+    /// What namespaces may do.
+    pub tenancy: Tenancy,
+}
+
+impl Default for IngressSettings {
+    fn default() -> IngressSettings {
+        IngressSettings {
+            annotations_prefix: "nginx.ingress.kubernetes.io".to_owned(),
+            defaults: RouteDefaults::default(),
+            redirect_code: 308,
+            no_redirect_paths: vec![ACME.to_owned()],
+            no_auth_paths: vec![ACME.to_owned()],
+            limit_status: 503,
+            blocked_sources: Vec::new(),
+            global_auth: None,
+            tenancy: Tenancy::default(),
+        }
+    }
+}
+
+/// What an Ingress gets that does not have the annotation of the same name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RouteDefaults {
+    /// Redirect to https where the host has TLS (`ssl-redirect`).
+    pub ssl_redirect: bool,
+    /// Redirect to https in any case (`force-ssl-redirect`).
+    pub force_ssl_redirect: bool,
+    /// The redirect to https keeps a slash at the end (`preserve-trailing-slash`).
+    pub preserve_trailing_slash: bool,
+    /// The most bytes of a request's body; 0 is without limit (`proxy-body-size`).
+    pub proxy_body_size: u64,
+    /// Seconds to a connection with the backend (`proxy-connect-timeout`).
+    pub proxy_connect_timeout: u32,
+    /// Seconds between two writes to the backend (`proxy-send-timeout`).
+    pub proxy_send_timeout: u32,
+    /// Seconds between two reads from the backend (`proxy-read-timeout`).
+    pub proxy_read_timeout: u32,
+    /// What makes another try, in the words of the annotation (`proxy-next-upstream`).
+    pub proxy_next_upstream: Vec<String>,
+    /// The most tries (`proxy-next-upstream-tries`).
+    pub proxy_next_upstream_tries: u32,
+    /// Seconds after which no try begins; 0 is without limit (`proxy-next-upstream-timeout`).
+    pub proxy_next_upstream_timeout: u32,
+    /// Read a request's body before a backend is chosen (`proxy-request-buffering`).
+    pub proxy_request_buffering: bool,
+    /// Read an answer ahead of a slow client (`proxy-buffering`).
+    pub proxy_buffering: bool,
+    /// Take endpoints one after the other, not the less loaded of two (`load-balance`).
+    pub round_robin: bool,
+    /// Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
+    pub service_upstream: bool,
+    /// Statuses whose answers come from the default backend (`custom-http-errors`).
+    pub custom_http_errors: Vec<u16>,
+    /// Clients that are let in; empty: all (`whitelist-source-range`).
+    pub allowlist_source_range: Vec<Network>,
+    /// Clients that get 403 (`denylist-source-range`).
+    pub denylist_source_range: Vec<Network>,
+    /// Each request is a span (`enable-opentelemetry`).
+    pub enable_opentelemetry: bool,
+    /// A span joins the trace that the client names (`opentelemetry-trust-incoming-span`).
+    pub opentelemetry_trust_incoming_span: bool,
+}
+
+impl Default for RouteDefaults {
+    fn default() -> RouteDefaults {
+        RouteDefaults {
+            ssl_redirect: true,
+            force_ssl_redirect: false,
+            preserve_trailing_slash: false,
+            proxy_body_size: config::BODY_BYTES_DEFAULT,
+            proxy_connect_timeout: 5,
+            proxy_send_timeout: 60,
+            proxy_read_timeout: 60,
+            proxy_next_upstream: vec!["error".to_owned(), "timeout".to_owned()],
+            proxy_next_upstream_tries: 3,
+            proxy_next_upstream_timeout: 0,
+            proxy_request_buffering: true,
+            proxy_buffering: false,
+            round_robin: false,
+            service_upstream: false,
+            custom_http_errors: Vec::new(),
+            allowlist_source_range: Vec::new(),
+            denylist_source_range: Vec::new(),
+            enable_opentelemetry: false,
+            opentelemetry_trust_incoming_span: true,
+        }
+    }
+}
+
+/// External authentication for every Ingress; the values are as in the annotations `auth-*`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct GlobalAuth {
+    /// The service that decides (`global-auth-url`).
+    pub url: String,
+    /// GET, HEAD or POST (`global-auth-method`).
+    pub method: String,
+    /// Where a 401 leads (`global-auth-signin`).
+    pub signin: String,
+    /// The parameter of that URL that says where the client came from (`global-auth-signin-redirect-param`).
+    pub signin_redirect_param: String,
+    /// Headers of the service's answer that go to the backend (`global-auth-response-headers`).
+    pub response_headers: Vec<String>,
+}
+
+/// What namespaces may do. By default none can weaken a protection or take part of another's host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Tenancy {
+    /// Other namespaces may add paths to a host. Its certificates, TLS mode and regex mode stay its owner's.
+    pub cross_namespace_paths: bool,
+    /// Where `proxy-ssl-verify: "off"` is honoured.
+    pub unverified_backends: Namespaces,
+    /// Where `enable-global-auth: "false"` is honoured, and `auth-url` replaces the global one instead of adding to it.
+    pub global_auth_opt_out: Namespaces,
+    /// Where snippets and ModSecurity are ignored with a warning, and the Ingress is served without them.
+    pub ignore_snippets: Namespaces,
+    /// The headers that `custom-headers` may set (`global-allowed-response-headers`).
+    pub allowed_response_headers: Vec<String>,
+    /// How much each namespace may have.
+    pub caps: Caps,
+    /// Caps of single namespaces, in place of those.
+    pub namespace_caps: BTreeMap<String, Caps>,
+}
+
+/// Names of namespaces; `*` is all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub struct Namespaces(pub Vec<String>);
+
+impl Namespaces {
+    /// Whether a namespace is one of them.
+    pub fn contains(&self, namespace: &str) -> bool {
+        self.0.iter().any(|one| one == "*" || one == namespace)
+    }
+}
+
+/// How much one namespace may have in the fleet; 0 is without limit. Its youngest Ingresses above a cap are refused.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Caps {
+    /// Hosts.
+    pub hosts: u32,
+    /// Paths, over all hosts.
+    pub routes: u32,
+    /// Pools.
+    pub pools: u32,
+    /// Bytes of the ConfigMaps that its Ingresses name.
+    pub config_map_bytes: u32,
+}
