@@ -6,7 +6,7 @@ use std::sync::Arc;
 use config::{Domain, Match, OrderKey, PathMatch};
 
 use crate::FleetName;
-use crate::annotations::{self, Annotations};
+use crate::annotations::{self, Annotations, Routing};
 use crate::claims::{Claimant, Contender, HostKey, PathKind, PathSlot};
 use crate::class::{self, Class};
 use crate::few::Map;
@@ -73,8 +73,12 @@ impl fmt::Display for Field {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) kind: PathKind,
-    /// As it is written, or what is claimed in its place.
+    /// What is claimed: the path without the slashes at the end of a prefix, or what stands in for one with a fault.
     pub(crate) path: Box<str>,
+    /// See [`Route::written`]. None: the same as `path`.
+    written: Option<Box<str>>,
+    /// What is written is a regular expression.
+    pub(crate) regex: bool,
     /// Why no request can have the path that is written. The route answers 503.
     pub(crate) fault: Option<Box<str>>,
     /// Its number within the Ingress. A route with a fault comes after all others, so that it takes no path from them.
@@ -133,6 +137,11 @@ impl Parsed {
 }
 
 impl Route {
+    /// The path as it is written; `/` if none is.
+    pub(crate) fn written(&self) -> &str {
+        self.written.as_deref().unwrap_or(&self.path)
+    }
+
     /// The field of its backend.
     pub(crate) fn backend_field(&self) -> String {
         match self.field {
@@ -178,7 +187,7 @@ pub(crate) fn parse(view: &View<'_>, key: &NamespacedName) -> Option<Parsed> {
         Some(rules) => rules.annotations(texts, &key.namespace),
         None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
     };
-    let mut domains = domains(ingress, &mut findings);
+    let mut domains = domains(ingress, &annotations.routing, &mut findings);
     if annotations.routing.canary.is_some() {
         // The paths of a canary are those of the Ingress that it shadows: claiming them would take them away from it.
         domains.iter_mut().for_each(|(_, claim)| claim.routes.clear());
@@ -210,7 +219,7 @@ fn hosts(texts: &[String]) -> Box<[Domain]> {
     hosts.into()
 }
 
-fn domains(ingress: &Ingress, findings: &mut Vec<Finding>) -> Map<Domain, DomainClaim> {
+fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<Finding>) -> Map<Domain, DomainClaim> {
     let spec = &ingress.spec;
     let namespace = ingress.metadata.namespace();
     let mut domains: Map<Domain, DomainClaim> = Map::default();
@@ -243,10 +252,12 @@ fn domains(ingress: &Ingress, findings: &mut Vec<Finding>) -> Map<Domain, Domain
             claim.field = field;
         }
         for (j, path) in rule.http.iter().flat_map(|http| &http.paths).enumerate() {
-            let (kind, text, fault) = read_path(path.path.as_deref().unwrap_or_default(), &path.path_type);
+            let written = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
+            let (kind, text, fault) = read_path(written, &path.path_type);
+            let (regex, written) = (routing.is_regex(written), (*text != *written).then(|| written.into()));
             let field = Field::Path(i, j);
             let service = service(&path.backend);
-            claim.routes.push(Route { kind, path: text, fault, number, service, field });
+            claim.routes.push(Route { kind, path: text, written, regex, fault, number, service, field });
             number += 1;
         }
     }
@@ -303,6 +314,8 @@ fn domains(ingress: &Ingress, findings: &mut Vec<Finding>) -> Map<Domain, Domain
             claim.routes.push(Route {
                 kind: PathKind::Default,
                 path: "/".into(),
+                written: None,
+                regex: false,
                 fault: None,
                 number,
                 service: service.clone(),

@@ -1,0 +1,87 @@
+//! The units of one Ingress.
+
+use std::sync::Arc;
+
+use super::Engine;
+use crate::objects::{NamespacedName, ObjectId};
+use crate::output::Output;
+use crate::stages::IngressStages;
+use crate::view::{Key, Unit, View};
+use crate::{output, parse, tls};
+
+impl Engine {
+    pub(super) fn parse(&mut self, unit: &Unit, key: &NamespacedName) {
+        let exists = self.world.ingress(key).is_some();
+        let refs = if exists { unit.refs(&self.world, &self.stages) } else { Vec::new() };
+        self.declare(unit, refs);
+        let new = parse::parse(&View::new(&self.world, &self.stages, unit), key);
+        let ours = new.is_some();
+        let ingress = self.stages.ingresses.or_default(key);
+        if ingress.parsed.as_deref() == new.as_ref() {
+            self.prune(key);
+            return;
+        }
+        ingress.parsed = new.map(Arc::new);
+        for later in [Unit::Tls(key.clone()), Unit::Output(key.clone())] {
+            let refs = if ours { later.refs(&self.world, &self.stages) } else { Vec::new() };
+            self.declare(&later, refs);
+            self.queue.insert(later);
+        }
+    }
+
+    pub(super) fn tls(&mut self, unit: &Unit, key: &NamespacedName) {
+        let new = tls::choose(&View::new(&self.world, &self.stages, unit), key);
+        let ingress = self.stages.ingresses.or_default(key);
+        if ingress.tls.as_deref() != new.as_ref() {
+            ingress.tls = new.map(Arc::new);
+            self.touch(&Key::Tls(key.clone()));
+        }
+        self.register(key);
+    }
+
+    pub(super) fn output(&mut self, unit: &Unit, key: &NamespacedName) {
+        let new = output::output(&View::new(&self.world, &self.stages, unit), key);
+        let ingress = self.stages.ingresses.or_default(key);
+        if ingress.output.as_deref() == new.as_ref() {
+            self.prune(key);
+            return;
+        }
+        let new = new.map(Arc::new);
+        let old = std::mem::replace(&mut ingress.output, new.clone());
+        self.count(new.as_deref(), true);
+        self.count(old.as_deref(), false);
+        if let Some(old) = &old
+            && let Some(fleet) = &old.fleet
+        {
+            let stays = |id| new.as_ref().is_some_and(|new| new.fleet == old.fleet && new.fragment(id).is_some());
+            for id in old.fragments.iter().map(|resource| &resource.id).filter(|id| !stays(id)) {
+                self.ledger.resource(fleet, id, None);
+            }
+        }
+        let draft = new.as_ref().map(|new| Arc::clone(&new.draft));
+        self.ledger.draft(&ObjectId::new("Ingress", key.clone()), draft);
+        if let Some(new) = &new
+            && let Some(fleet) = &new.fleet
+        {
+            for resource in &new.fragments {
+                self.ledger.resource(fleet, &resource.id, Some(resource.clone()));
+            }
+        }
+        self.prune(key);
+    }
+
+    fn count(&mut self, output: Option<&Output>, more: bool) {
+        let Some(output) = output else { return };
+        if let Some(fleet) = &output.fleet {
+            output.pools.iter().for_each(|pool| self.needs.pool(fleet, pool, more));
+        }
+        output.backends.iter().for_each(|backend| self.needs.backend(backend, more));
+    }
+
+    /// Forgets an Ingress of which nothing is left.
+    fn prune(&mut self, key: &NamespacedName) {
+        if self.stages.ingresses.get(key).is_some_and(|ingress| *ingress == IngressStages::default()) {
+            self.stages.ingresses.remove(key);
+        }
+    }
+}

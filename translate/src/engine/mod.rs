@@ -1,0 +1,150 @@
+//! The engine: changes in, differences out, at the cost of the change.
+
+mod hosts;
+mod ingress;
+mod referents;
+mod waking;
+
+use std::collections::BTreeSet;
+
+use crate::few::Set;
+use crate::fleet::FleetState;
+use crate::ledger::Ledger;
+use crate::needs::Needs;
+use crate::objects::ObjectId;
+use crate::outcome::{Delta, Translation};
+use crate::stages::Stages;
+use crate::table::Table;
+use crate::view::{Key, Unit, View};
+use crate::world::{Change, FleetName, Settings, World};
+use crate::{emit, fleet, gateway};
+
+/// Keeps a world and its translation, and tells what each change makes different.
+///
+/// After every step the translation equals [`crate::translate`] of the world. Units run in fixed stages; those run whose
+/// declared reads changed, and a unit whose result stays the same wakes nobody.
+#[derive(Debug)]
+pub struct Engine {
+    world: World,
+    stages: Stages,
+    ledger: Ledger,
+    needs: Needs,
+    dependents: Table<Key, Set<Unit>>,
+    host_reads: Table<Unit, Box<[Key]>>,
+    queue: BTreeSet<Unit>,
+    started: bool,
+    units_run: usize,
+}
+
+impl Engine {
+    /// Over an empty world. Nothing is translated before the first [`Engine::apply`], whose delta holds everything.
+    pub fn new(settings: Settings) -> Engine {
+        Engine {
+            world: World::new(settings),
+            stages: Stages::default(),
+            ledger: Ledger::default(),
+            needs: Needs::default(),
+            dependents: Table::default(),
+            host_reads: Table::default(),
+            queue: BTreeSet::new(),
+            started: false,
+            units_run: 0,
+        }
+    }
+
+    /// Takes in changes, in their order, as one step.
+    ///
+    /// The cost of an object is that of what depends on it, however large the world is. An IngressClass costs what all
+    /// its Ingresses cost, and so does a ProxyFleet; other settings cost what the whole world costs.
+    pub fn apply(&mut self, changes: Vec<Change>) -> Delta {
+        self.units_run = 0;
+        let anew = !self.started
+            || changes.iter().any(|change| matches!(change, Change::Settings(new) if new != self.world.settings()));
+        if anew {
+            changes.iter().for_each(|change| self.world.apply(change));
+            return self.start_anew();
+        }
+        for change in &changes {
+            self.take(change);
+        }
+        self.run();
+        self.ledger.finish()
+    }
+
+    /// What the world comes to now. Costs what the world is large.
+    pub fn translation(&self) -> Translation {
+        self.ledger.translation()
+    }
+
+    /// The world.
+    pub fn world(&self) -> &World {
+        &self.world
+    }
+
+    /// How many units the last step ran: the measure of what it cost.
+    pub fn units_run(&self) -> usize {
+        self.units_run
+    }
+
+    fn start_anew(&mut self) -> Delta {
+        let old = self.started.then(|| self.translation());
+        let world = std::mem::replace(&mut self.world, World::new(Settings::local(80, 443)));
+        *self = Engine { world, started: true, ..Engine::new(Settings::local(80, 443)) };
+        for object in self.world.gateway_objects() {
+            self.ledger.draft(&object.id(), gateway::draft(object));
+        }
+        self.queue.extend(self.world.fleet_names().into_iter().map(Unit::Fleet));
+        self.queue.extend(self.world.ingress_keys().cloned().map(Unit::Parse));
+        self.run();
+        let whole = self.ledger.finish();
+        // What was made anew is not what changed, unless there was nothing before.
+        old.map_or(whole, |old| old.difference(&self.translation()))
+    }
+
+    fn run(&mut self) {
+        // Units wake only later units, so each runs once.
+        while let Some(unit) = self.queue.pop_first() {
+            self.units_run += 1;
+            match &unit {
+                Unit::Fleet(name) => self.fleet(&unit, name),
+                Unit::Parse(key) => self.parse(&unit, key),
+                Unit::Backend(key) => self.backend(&unit, key),
+                Unit::Certificate(key) => self.certificate(&unit, key),
+                Unit::Tls(key) => self.tls(&unit, key),
+                Unit::Host(_, key) => self.host(&unit, key),
+                Unit::Output(key) => self.output(&unit, key),
+            }
+            debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
+        }
+        self.needs.settle(&self.stages, &mut self.ledger);
+    }
+
+    fn fleet(&mut self, unit: &Unit, name: &FleetName) {
+        let view = View::new(&self.world, &self.stages, unit);
+        let draft = fleet::draft(&view, name);
+        let new = fleet::state(self.world.settings(), name, view.proxy_fleet(name));
+        self.ledger.draft(&ObjectId::new("ProxyFleet", name.key().clone()), draft);
+        let old = match &new {
+            Some(new) => self.stages.fleets.insert(name.clone(), new.clone()),
+            None => self.stages.fleets.remove(name),
+        };
+        if old == new {
+            return;
+        }
+        let listeners = |state: &Option<FleetState>| state.as_ref().and_then(FleetState::settings).map(emit::listeners);
+        match listeners(&new) {
+            None => self.ledger.end_fleet(name),
+            Some(new) => {
+                self.ledger.fleet(name);
+                for listener in listeners(&old).into_iter().flatten() {
+                    self.ledger.resource(name, &listener.id, None);
+                }
+                for listener in new {
+                    let id = listener.id.clone();
+                    self.ledger.resource(name, &id, Some(listener));
+                }
+            }
+        }
+        self.touch(&Key::Fleet(name.clone()));
+    }
+}

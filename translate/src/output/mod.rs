@@ -1,0 +1,169 @@
+//! Last stage of an Ingress: its fragments, the pools that they need, and what is to be said about it.
+
+mod action;
+mod backend;
+mod conflicts;
+mod fragment;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use config::{HostName, Kind, ListenerName, ObjectRef, PoolName, Resource, ResourceId};
+
+use crate::FleetName;
+use crate::annotations::Refusal;
+use crate::claims::HostKey;
+use crate::objects::NamespacedName;
+use crate::outcome::{BackendRef, Draft, FINDINGS_MAX, Finding, Served, Severity, reasons};
+use crate::parse::{DomainClaim, Parsed};
+use crate::view::View;
+use crate::world::FleetSettings;
+
+/// What one Ingress comes to.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Output {
+    /// The fleet that the resources are for.
+    pub(crate) fleet: Option<FleetName>,
+    /// In the order of their ids.
+    pub(crate) fragments: Box<[Resource]>,
+    /// The pools that the fragments name, sorted.
+    pub(crate) pools: Box<[PoolName]>,
+    /// Every Service port that was found, served or not, sorted.
+    pub(crate) backends: Box<[BackendRef]>,
+    pub(crate) draft: Arc<Draft>,
+}
+
+impl Output {
+    /// A fragment by its id.
+    pub(crate) fn fragment(&self, id: &ResourceId) -> Option<&Resource> {
+        let at = self.fragments.binary_search_by(|resource| resource.id.cmp(id)).ok()?;
+        Some(&self.fragments[at])
+    }
+}
+
+/// The object that an Ingress is.
+pub(crate) fn reference(key: &NamespacedName) -> ObjectRef {
+    ObjectRef { kind: "Ingress".to_owned(), namespace: key.namespace.to_string(), name: key.name.to_string() }
+}
+
+/// Works out an Ingress of ours.
+pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
+    let parsed = view.parsed(key)?;
+    let mut work = Work {
+        view,
+        parsed,
+        findings: parsed.findings.clone(),
+        fragments: BTreeMap::new(),
+        pools: BTreeSet::new(),
+        backends: BTreeSet::new(),
+        resources: BTreeSet::new(),
+        lost: false,
+        more: 0,
+    };
+    if let Some(fleet) = &parsed.fleet
+        && let Some(settings) = view.fleet(fleet)
+    {
+        for Refusal { annotation, why } in &parsed.annotations.refusals {
+            let message = format!("not served because of the annotation {annotation}: {why}; its paths answer 503");
+            let field = format!("metadata.annotations[{annotation}]");
+            work.findings.push(Finding::warning(reasons::REJECTED, field, message));
+        }
+        for (domain, claim) in parsed.domains.iter() {
+            work.domain(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, claim, settings);
+        }
+        work.findings.extend(parsed.annotations.findings.iter().cloned());
+        if parsed.annotations.refusals.is_empty()
+            && let Some(tls) = view.tls(key)
+        {
+            work.findings.extend(tls.findings.iter().cloned());
+        }
+    }
+    Some(work.finish())
+}
+
+struct Work<'a> {
+    view: &'a View<'a>,
+    parsed: &'a Parsed,
+    findings: Vec<Finding>,
+    fragments: BTreeMap<ResourceId, Resource>,
+    pools: BTreeSet<PoolName>,
+    backends: BTreeSet<BackendRef>,
+    resources: BTreeSet<ResourceId>,
+    lost: bool,
+    /// Findings that are not listed.
+    more: usize,
+}
+
+impl Work<'_> {
+    fn say(&mut self, finding: Finding) {
+        if self.findings.len() >= FINDINGS_MAX {
+            self.more += 1;
+        } else if !self.findings.contains(&finding) {
+            self.findings.push(finding);
+        }
+    }
+
+    fn domain(&mut self, key: &HostKey, claim: &DomainClaim, settings: &FleetSettings) {
+        let Some(host) = self.view.host(key) else { return };
+        if host.namespace() != &*self.parsed.key.namespace {
+            self.conflict(&key.domain, host, claim);
+            return;
+        }
+        let listeners = [settings.http_port, settings.https_port].map(ListenerName::tcp);
+        for listener in listeners {
+            let name = HostName { listener, domain: key.domain.clone() };
+            self.resources.insert(ResourceId { kind: Kind::Host, name: name.to_name() });
+        }
+        for certificate in host.tls.iter().flat_map(|tls| &tls.certificates) {
+            self.resources.insert(ResourceId { kind: Kind::Certificate, name: certificate.to_name() });
+        }
+        if !claim.routes.is_empty() {
+            self.fragment(key, claim, host, settings);
+        }
+        if self.parsed.annotations.refusals.is_empty() {
+            self.certificate_conflict(&key.domain, host);
+        }
+    }
+
+    fn finish(mut self) -> Output {
+        let fleet = self.parsed.fleet.clone();
+        let refused = !self.parsed.annotations.refusals.is_empty() || fleet.is_none();
+        let faulty = self.parsed.findings.iter().any(|finding| finding.severity == Severity::Warning);
+        let served = match (refused, self.lost || faulty) {
+            (true, _) => Served::Refused,
+            (false, true) => Served::Partly,
+            (false, false) => Served::Full,
+        };
+        if self.more > 0 {
+            let message = format!("{} more findings are not listed; mend the listed ones first", self.more);
+            self.findings.push(Finding::warning(reasons::MORE, "", message));
+        }
+        // Loud ones first; within them the order in which they were found, which is that of the fields.
+        self.findings.sort_by_key(|finding| finding.severity);
+        debug_assert!(Severity::Warning < Severity::Note);
+        let resources = fleet.iter().flat_map(|fleet| self.resources.iter().map(|id| (fleet.clone(), id.clone())));
+        let draft = Draft {
+            conditions: Vec::new(),
+            served,
+            fleets: fleet.iter().cloned().collect(),
+            resources: resources.collect(),
+            findings: self.findings,
+        };
+        Output {
+            fleet,
+            fragments: self.fragments.into_values().collect(),
+            pools: self.pools.into_iter().collect(),
+            backends: self.backends.into_iter().collect(),
+            draft: Arc::new(draft),
+        }
+    }
+}
+
+/// At most 200 characters of a text, for a message.
+fn shorten(text: &str) -> String {
+    let mut short: String = text.chars().take(200).collect();
+    if short.len() < text.len() {
+        short.push_str("...");
+    }
+    short
+}
