@@ -6,6 +6,7 @@
 //!
 //! No I/O, no clock, no randomness.
 
+mod certificate;
 mod check_body;
 mod check_claims;
 mod check_options;
@@ -32,6 +33,7 @@ mod template;
 pub mod text;
 mod typed_name;
 
+pub use certificate::Leaf;
 pub use check_claims::{check_claims, check_match};
 
 pub use domain::{Domain, DomainError};

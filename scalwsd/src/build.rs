@@ -54,7 +54,7 @@ impl Builder {
             }
             (TypedName::Certificate(name), Some(Body::Certificate(body))) => {
                 state.certificates.remove(&name);
-                certificate::load(&body, &self.keys, self.tls.provider()).map(|certificate| {
+                certificate::load(&body, &self.keys).map(|certificate| {
                     state.certificates.insert(name, certificate);
                 })
             }

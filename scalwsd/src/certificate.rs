@@ -7,8 +7,7 @@ use journal::admin::codes;
 use rustls::crypto::CryptoProvider;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::PrivateKeyDer;
 
 use crate::keys::Keys;
 use crate::not_live::Fault;
@@ -17,23 +16,12 @@ use crate::not_live::Fault;
 ///
 /// # Errors
 /// `key_missing` when the key file is not there or is another; `invalid` when chain and key cannot be used.
-pub fn load(body: &CertificateBody, keys: &Keys, provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, Fault> {
-    let invalid = |message: String| Fault { code: codes::INVALID, message };
-    let chain = CertificateDer::pem_slice_iter(body.chain.as_bytes())
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|e| invalid(format!("chain: {e}")))?;
-    if chain.is_empty() {
-        return Err(invalid("chain: there is no certificate in it".to_owned()));
-    }
+pub fn load(body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fault> {
     let pem = keys.read(&body.key).map_err(|why| Fault {
         code: codes::KEY_MISSING,
         message: format!("the key file {} cannot be used: {why}", body.key),
     })?;
-    // What the parser says could quote the file.
-    let key = PrivateKeyDer::from_pem_slice(&pem)
-        .map_err(|_| invalid("key: it is no private key in PEM (PKCS#8, PKCS#1 or SEC1)".to_owned()))?;
-    let certified = CertifiedKey::from_der(chain, key, provider).map_err(|e| invalid(format!("key: {e}")))?;
-    Ok(Arc::new(certified))
+    body.with_key(&pem).map(Arc::new).map_err(Fault::invalid)
 }
 
 /// Serves the first of several certificates whose key the client can verify (RFC 8446 section 4.4.2.2).

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use config::{Domain, SecretDigest};
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer};
-use x509_parser::extensions::GeneralName;
+use config::{CertificateBody, Domain, Leaf, SecretDigest};
+use rustls_pki_types::{PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer};
 use x509_parser::prelude::{FromDer, X509Certificate};
 use zeroize::Zeroizing;
 
@@ -23,8 +22,8 @@ pub(crate) struct Certificate {
     pub(crate) digest: SecretDigest,
     /// The key file: one PEM block.
     pub(crate) key: SecretBytes,
-    /// The names that the leaf covers, lower case.
-    pub(crate) names: Vec<String>,
+    /// What its leaf says.
+    pub(crate) leaf: Leaf,
 }
 
 /// What a Secret holds for us. Missing Secrets and unusable ones differ in what is said about them.
@@ -39,17 +38,9 @@ pub(crate) enum CertificateState {
 }
 
 impl Certificate {
-    /// Whether the leaf covers a domain: only subject alternative names count (RFC 9525 section 2), and a `*` in front
-    /// covers exactly one label (RFC 9525 section 6.3). A wildcard domain needs the same wildcard in the certificate.
+    /// Whether the leaf covers a domain.
     pub(crate) fn covers(&self, domain: &Domain) -> bool {
-        self.names.iter().any(|name| {
-            if name == domain.as_str() {
-                return true;
-            }
-            let Some(suffix) = name.strip_prefix('*') else { return false };
-            !domain.is_wildcard()
-                && domain.as_str().strip_suffix(suffix).is_some_and(|label| !label.is_empty() && !label.contains('.'))
-        })
+        self.leaf.covers(domain)
     }
 }
 
@@ -91,10 +82,6 @@ fn usable(secret: &Secret) -> Result<Certificate, String> {
     }
     let leaf = links.iter().position(|link| link.public_key == key.public);
     let leaf = leaf.ok_or("tls.key does not belong to any certificate of tls.crt")?;
-    // The same reading that the proxy does.
-    let end_entity = CertificateDer::from(chain[leaf].as_slice());
-    rustls::server::ParsedCertificate::try_from(&end_entity)
-        .map_err(|_| "the certificate cannot be used for a TLS server".to_owned())?;
     let mut text = String::new();
     for i in order(&links, leaf) {
         text.push_str(&pem::write("CERTIFICATE", &chain[i]));
@@ -104,8 +91,11 @@ fn usable(secret: &Secret) -> Result<Certificate, String> {
     }
     let key = pem::write(&key.label, &key.der);
     let digest = SecretDigest(blake3::hash(key.as_bytes()).to_hex().as_str().into());
-    let names = std::mem::take(&mut links[leaf].names);
-    Ok(Certificate { chain: text, digest, key: SecretBytes::new(key.as_bytes().to_vec()), names })
+    let body = CertificateBody { chain: text, key: digest };
+    // The very bytes that a proxy gets, through the very code that it loads them with.
+    body.with_key(key.as_bytes())?;
+    let leaf = body.leaf()?;
+    Ok(Certificate { chain: body.chain, digest: body.key, key: SecretBytes::new(key.as_bytes().to_vec()), leaf })
 }
 
 struct Key {
@@ -143,28 +133,14 @@ struct Link {
     public_key: Vec<u8>,
     subject: Vec<u8>,
     issuer: Vec<u8>,
-    names: Vec<String>,
 }
 
 impl Link {
     fn of(certificate: &X509Certificate<'_>) -> Link {
-        let mut names = Vec::new();
-        if let Ok(Some(extension)) = certificate.subject_alternative_name() {
-            for name in &extension.value.general_names {
-                // What is no domain covers none, and must not reach a message.
-                if let GeneralName::DNSName(name) = name
-                    && let Ok(domain) = name.parse::<Domain>()
-                    && !domain.is_any()
-                {
-                    names.push(domain.to_string());
-                }
-            }
-        }
         Link {
             public_key: certificate.public_key().raw.to_vec(),
             subject: certificate.subject().as_raw().to_vec(),
             issuer: certificate.issuer().as_raw().to_vec(),
-            names,
         }
     }
 }
@@ -246,7 +222,7 @@ mod tests {
         let c = chain(&["h.x.io"]);
         let read = read_ok(&format!("{}{}{}", c.root, c.intermediate, c.leaf), &c.key.serialize_pem());
         assert_eq!(ders(&read.chain), ders(&format!("{}{}{}", c.leaf, c.intermediate, c.root)));
-        assert_eq!(read.names, ["h.x.io"]);
+        assert_eq!(read.leaf.names, ["h.x.io".parse().unwrap()]);
     }
 
     #[test]
@@ -281,8 +257,9 @@ mod tests {
                 &c.leaf,
                 &format!("-----BEGIN EC PARAMETERS-----\nBgUrgQQAIg==\n-----END EC PARAMETERS-----\n{}", &*older)
             )
+            .leaf
             .names,
-            ["h.x.io"]
+            ["h.x.io".parse().unwrap()]
         );
     }
 
@@ -314,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_wildcard_covers_one_label() {
-        let c = chain(&["*.x.io", "Upper.Y.io"]);
+        let c = chain(&["*.x.io", "Upper.Y.io", "**.x.io", "*"]);
         let read = read_ok(&c.leaf, &c.key.serialize_pem());
         let covers = |name: &str| read.covers(&name.parse().unwrap());
         assert!(covers("a.x.io") && covers("*.x.io") && covers("upper.y.io"));

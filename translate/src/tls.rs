@@ -83,7 +83,8 @@ impl Search<'_> {
                 None => {}
                 Some((_, Err(_))) => self.complain(i),
                 Some((secret, Ok(certificate))) if !certificate.covers(domain) => {
-                    let names = certificate.names.iter().take(5).map(String::as_str).collect::<Vec<_>>().join(", ");
+                    let names =
+                        certificate.leaf.names.iter().take(5).map(Domain::as_str).collect::<Vec<_>>().join(", ");
                     let message = format!(
                         "the certificate of Secret {secret} does not cover {domain} (it covers: {names}); another one is served"
                     );
