@@ -72,8 +72,11 @@ impl Builder {
                 state.pools.remove(&id.name);
                 Ok(())
             }
-            (TypedName::Policy(_), Some(_)) => Err(Fault::unsupported("policies are not built yet")),
-            (TypedName::Policy(_), None) => Ok(()),
+            (TypedName::Policy(name), Some(Body::Policy(body))) => state.policies.build(&name, &body),
+            (TypedName::Policy(name), _) => {
+                state.policies.remove(&name);
+                Ok(())
+            }
             (TypedName::Host(name), body) => {
                 let built = match body {
                     Some(Body::Host(body)) => self.host(&body, state, batch).map(Host::Live),
@@ -187,7 +190,7 @@ fn fragment(
     let built = body.map(|body| {
         #[cfg(all(feature = "poison", debug_assertions))]
         crate::poison::look_at(body)?;
-        route::build(&claims, body, &state.pools)
+        route::build(&claims, body, &state.pools, &state.policies)
     });
     let (routes, fault) = match built {
         Some(Ok(routes)) => (Some(routes), None),

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::body::{Progress, RequestBody, ResponseBody, Watch};
 use crate::clock;
 use crate::edge::Authority;
-use crate::headers::{self, Changes, Origin};
+use crate::headers::{self, Origin};
 use crate::member::{ConnectError, Load};
 use crate::metrics::Metrics;
 use crate::pool::{Pool, Protocol};
@@ -36,8 +36,8 @@ pub struct Way<'a> {
     pub covered: usize,
     /// The groups of the expression that matched.
     pub captures: Option<&'a router::Captures>,
-    /// Changes to the answer's headers.
-    pub response_headers: &'a Changes,
+    /// What authentication services say of the client. It is set last, so that nothing takes it away.
+    pub identity: &'a [(http::HeaderName, HeaderValue)],
 }
 
 /// How one try ended.
@@ -83,6 +83,7 @@ impl Way<'_> {
         let te = self.pool.protocol == Protocol::Http2;
         trace.id = Some(headers::prepare_request(&mut head.headers, origin, te));
         self.forward.request_headers.apply(&mut head.headers);
+        crate::policy::set_identity(self.identity, &mut head.headers);
         let Some(mut request) = self.request(head, uri, body, origin.authority) else {
             trace.because("the request cannot be written for the upstream");
             return fixed(trace, StatusCode::BAD_REQUEST);
@@ -249,7 +250,6 @@ impl Way<'_> {
         }
         let (mut head, body) = response.into_parts();
         headers::remove_hop_by_hop(&mut head.headers);
-        self.response_headers.apply(&mut head.headers);
         flight.trace.answered(head.status);
         let body = ResponseBody::upstream(body, self.forward.limits.idle_ms, deadline, Box::new(flight));
         let mut response = Response::new(body);

@@ -29,6 +29,7 @@ pub mod not_live;
 // Never in an optimised build: one of the whole workspace has the features of its tests.
 #[cfg(all(feature = "poison", debug_assertions))]
 pub mod poison;
+pub mod policy;
 pub mod pool;
 pub mod process;
 pub mod proxy;

@@ -11,6 +11,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
+use crate::policy::Reason;
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Class {
     code: &'static str,
@@ -21,11 +23,17 @@ struct Result {
     result: &'static str,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Denied {
+    reason: &'static str,
+}
+
 /// All handles are taken out of their families once: counting a request takes no lock.
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
     by_class: [Counter; 5],
+    by_reason: [Counter; Reason::LABELS.len()],
     /// Seconds from a request's head to the end of its answer.
     pub duration: Histogram,
     /// Requests under way.
@@ -87,6 +95,10 @@ impl Metrics {
             requests.clone(),
         );
         let by_class = CLASSES.map(|code| requests.get_or_create_owned(&Class { code }));
+        let denials = Family::<Denied, Counter>::default();
+        let help = format!("Requests that were not let in, by reason: `{}`", Reason::LABELS.join("`, `"));
+        registry.register("requests_denied", help, denials.clone());
+        let by_reason = Reason::LABELS.map(|reason| denials.get_or_create_owned(&Denied { reason }));
         let reload_results = Family::<Result, Counter>::default();
         registry.register(
             "reloads",
@@ -114,6 +126,7 @@ impl Metrics {
         let r = &mut registry;
         Metrics {
             by_class,
+            by_reason,
             duration,
             reload_duration,
             requests_active: gauge(r, "requests_active", "Requests under way"),
@@ -142,6 +155,13 @@ impl Metrics {
     pub fn answered(&self, status: http::StatusCode) {
         let class = usize::from(status.as_u16() / 100).clamp(1, 5) - 1;
         if let Some(counter) = self.by_class.get(class) {
+            counter.inc();
+        }
+    }
+
+    /// Counts a request that was not let in.
+    pub fn denied(&self, reason: Reason) {
+        if let Some(counter) = self.by_reason.get(reason as usize) {
             counter.inc();
         }
     }

@@ -7,6 +7,7 @@ use config::{FragmentBody, Name, PathRewrite, Redirect, RouteAction, Share, Time
 use http::{HeaderValue, StatusCode};
 
 use crate::headers::Changes;
+use crate::policy::{Policies, Policy};
 use crate::pool::Pool;
 
 /// The actions of a fragment, by number of the match; or nothing, and every match answers 503. Matches of one action share it.
@@ -17,6 +18,10 @@ pub type Routes = Option<Box<[Arc<Route>]>>;
 pub struct Route {
     /// On a connection without TLS: redirect to https first.
     pub to_https: Option<ToHttps>,
+    /// On a connection without TLS: 403.
+    pub tls_only: bool,
+    /// What a request must pass.
+    pub policies: Box<[Arc<Policy>]>,
     /// The main thing.
     pub action: Action,
     /// Changes to the answer's headers.
@@ -104,14 +109,24 @@ impl From<&Timeouts> for Limits {
 /// The pools that are live, by encoded name.
 pub type Pools = BTreeMap<Name, Arc<Pool>>;
 
+/// The route of a match that won, if it is live.
+pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Route> {
+    let routes = found.fragment.payload().as_ref().filter(|_| found.built)?;
+    routes.get(found.claim).map(|route| &**route)
+}
+
 /// Builds the routes of a fragment.
 ///
-/// `pools` has those that are live; a share of another pool answers 503. No policy is built yet, so a route that names one
-/// answers 503.
+/// `pools` has those that are live; a share of another pool answers 503. So does a route with a policy that is not live.
 ///
 /// # Errors
 /// A sentence when the body cannot be built.
-pub fn build(claims: &config::Claims, body: &FragmentBody, pools: &Pools) -> Result<Box<[Arc<Route>]>, String> {
+pub fn build(
+    claims: &config::Claims,
+    body: &FragmentBody,
+    pools: &Pools,
+    policies: &Policies,
+) -> Result<Box<[Arc<Route>]>, String> {
     if claims.matches.len() != body.actions.len() {
         return Err(format!("{} matches and {} actions", claims.matches.len(), body.actions.len()));
     }
@@ -121,16 +136,17 @@ pub fn build(claims: &config::Claims, body: &FragmentBody, pools: &Pools) -> Res
         let before = number.checked_sub(1).and_then(|before| Some((body.actions.get(before)?, routes.get(before)?)));
         let route = match before {
             Some((same, route)) if same == action => Arc::clone(route),
-            _ => Arc::new(build_one(action, pools).map_err(|why| format!("actions[{number}]: {why}"))?),
+            _ => Arc::new(build_one(action, pools, policies).map_err(|why| format!("actions[{number}]: {why}"))?),
         };
         routes.push(route);
     }
     Ok(routes.into())
 }
 
-fn build_one(route: &RouteAction, pools: &Pools) -> Result<Route, String> {
+fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<Route, String> {
+    let policies = policies.all(&route.policies);
     let action = match &route.action {
-        _ if !route.policies.is_empty() => Action::Unavailable,
+        _ if policies.is_none() => Action::Unavailable,
         config::Action::RedirectTo { status: code, url } => Action::RedirectTo(status(*code)?, Box::new(url.clone())),
         config::Action::Respond(code) => Action::Respond(status(*code)?),
         config::Action::Redirect(redirect) => {
@@ -158,7 +174,7 @@ fn build_one(route: &RouteAction, pools: &Pools) -> Result<Route, String> {
     };
     let response_headers =
         Changes::compile(&route.response_headers).map_err(|why| format!("responseHeaders: {why}"))?;
-    Ok(Route { to_https, action, response_headers })
+    Ok(Route { to_https, tls_only: route.tls_only, policies: policies.unwrap_or_default(), action, response_headers })
 }
 
 fn build_share(share: &Share, pools: &Pools) -> Result<(u32, Target), String> {

@@ -1,23 +1,42 @@
-//! From a request to its answer: the edge's checks, host, route, action.
+//! From a request to its answer: find the route, admit, act, decorate.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, LOCATION};
+use http::request::Parts;
 use http::{Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
+use hyper::upgrade::OnUpgrade;
 use router::redirect;
 
 use crate::body::ResponseBody;
 use crate::connection::Peer;
 use crate::edge;
 use crate::forward;
-use crate::headers::{Changes, Origin};
+use crate::headers::Origin;
+use crate::policy::{Admission, Admitted, Denial, Reason};
 use crate::proxy::Proxy;
-use crate::route::{Action, Target};
-use crate::snapshot::Host;
+use crate::route::{self, Action, Route, Routes, Target};
+use crate::snapshot::{Host, HostTable, Snapshot};
 use crate::tls::Handshake;
 use crate::trace::Trace;
+
+/// A request, taken apart.
+struct Exchange {
+    trace: Trace,
+    head: Parts,
+    body: Incoming,
+    upgrade: OnUpgrade,
+}
+
+/// The route that a request takes.
+struct Routed<'a> {
+    route: &'a Route,
+    found: router::Found<'a, Routes>,
+    /// The path in normal form.
+    path: String,
+}
 
 /// Answers a request.
 pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Incoming>) -> Response<ResponseBody> {
@@ -36,92 +55,144 @@ pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Inc
     trace.authority = Some(authority.clone());
     // Everything below looks at this one picture, whatever is loaded meanwhile.
     let snapshot = proxy.snapshot.load_full();
-    let path = match router::normalise(head.uri.path()) {
-        Ok(path) => path.into_owned(),
-        Err(error) => {
-            proxy.metrics.rejected.inc();
-            trace.because(error.to_string());
-            return fixed(trace, StatusCode::BAD_REQUEST);
-        }
-    };
-    let Some(table) = snapshot.router.find_host(peer.listener, &authority.host) else {
-        trace.because("no such host");
-        return fixed(trace, StatusCode::NOT_FOUND);
-    };
-    match table.host().map(|host| &**host) {
-        Some(Host::Live(Some(Handshake::Serve(_) | Handshake::Default))) => {}
-        Some(Host::Live(_)) if !peer.tls => {}
-        _ if peer.tls => {
-            // A handshake for this host would have been refused: this connection was made for another one.
-            trace.because("the host takes no handshakes");
-            return closing(fixed(trace, StatusCode::MISDIRECTED_REQUEST), head.version);
-        }
-        _ => {
-            trace.because("the host is not live");
-            return fixed(trace, StatusCode::SERVICE_UNAVAILABLE);
-        }
-    }
-    let found = match table.route(head.method.as_str(), &path, &head.headers, head.uri.query()) {
-        Ok(Some(found)) => found,
-        Ok(None) => {
-            trace.because("no such route");
-            return fixed(trace, StatusCode::NOT_FOUND);
-        }
-        Err(ambiguous) => {
-            proxy.metrics.rejected.inc();
-            trace.because(ambiguous.to_string());
-            return fixed(trace, StatusCode::BAD_REQUEST);
-        }
-    };
-    let fragment = Arc::clone(found.fragment);
-    if proxy.log.is_on() {
-        trace.fragment = Some(fragment.name().clone());
-    }
-    let route = match fragment.payload() {
-        Some(routes) if found.built => routes.get(found.claim),
-        _ => None,
-    };
-    let Some(route) = route else {
-        trace.because("the route is not live");
-        return fixed(trace, StatusCode::SERVICE_UNAVAILABLE);
-    };
     let origin = Origin {
         client: peer.client.ip().to_canonical(),
         tls: peer.tls,
         port: peer.listener.port,
         authority: &authority,
     };
-    let facts = origin.facts(&head, &path, found.captures.as_ref());
-    if let Some(to) = route.to_https.filter(|_| !facts.https) {
-        let location = redirect::to_https(&facts, to.port, to.trim_slash);
-        return redirected(trace, to.status, location, &route.response_headers);
+    let routed = match find_route(&snapshot, &authority.host, &head, &mut trace) {
+        Ok(routed) => routed,
+        Err(status @ StatusCode::MISDIRECTED_REQUEST) => return closing(fixed(trace, status), head.version),
+        Err(status) => return fixed(trace, status),
+    };
+    let mut admission = Admission::new(&routed.route.policies, &head.headers);
+    let mut response = match admit(&routed, &origin, &head, &mut admission, &mut trace).await {
+        Ok(()) => act(&routed, &origin, &admission, Exchange { trace, head, body, upgrade }).await,
+        Err(Instead::Redirect(status, location)) => redirected(trace, status, location),
+        Err(Instead::Preflight) => fixed(trace, StatusCode::NO_CONTENT),
+        Err(Instead::Denied(denial)) => denial.answer(trace),
+    };
+    // Every answer of a route comes by here: the backend's, the proxy's own, and 101.
+    routed.route.response_headers.apply(response.headers_mut());
+    admission.decorate(&mut response);
+    response
+}
+
+/// The route of a request, or the status for having none.
+fn find_route<'a>(
+    snapshot: &'a Snapshot,
+    host: &str,
+    head: &Parts,
+    trace: &mut Trace,
+) -> Result<Routed<'a>, StatusCode> {
+    let path = router::normalise(head.uri.path()).map_err(|error| ambiguous(trace, &error))?.into_owned();
+    let table = find_host(snapshot, host, trace)?;
+    let found = table
+        .route(head.method.as_str(), &path, &head.headers, head.uri.query())
+        .map_err(|error| ambiguous(trace, &error))?
+        .ok_or_else(|| because(trace, "no such route", StatusCode::NOT_FOUND))?;
+    if trace.proxy().log.is_on() {
+        trace.fragment = Some(found.fragment.name().clone());
     }
+    let route =
+        route::of(&found).ok_or_else(|| because(trace, "the route is not live", StatusCode::SERVICE_UNAVAILABLE))?;
+    Ok(Routed { route, found, path })
+}
+
+/// The routes of a host that this connection may ask.
+fn find_host<'a>(snapshot: &'a Snapshot, host: &str, trace: &mut Trace) -> Result<&'a HostTable, StatusCode> {
+    let Some(table) = snapshot.router.find_host(trace.peer.listener, host) else {
+        return Err(because(trace, "no such host", StatusCode::NOT_FOUND));
+    };
+    match table.host().map(|host| &**host) {
+        Some(Host::Live(Some(Handshake::Serve(_) | Handshake::Default))) => Ok(table),
+        Some(Host::Live(_)) if !trace.peer.tls => Ok(table),
+        // A handshake for this host would have been refused: this connection was made for another one.
+        _ if trace.peer.tls => Err(because(trace, "the host takes no handshakes", StatusCode::MISDIRECTED_REQUEST)),
+        _ => Err(because(trace, "the host is not live", StatusCode::SERVICE_UNAVAILABLE)),
+    }
+}
+
+fn because(trace: &mut Trace, why: &str, status: StatusCode) -> StatusCode {
+    trace.because(why);
+    status
+}
+
+fn ambiguous(trace: &mut Trace, error: &impl ToString) -> StatusCode {
+    trace.proxy().metrics.rejected.inc();
+    because(trace, &error.to_string(), StatusCode::BAD_REQUEST)
+}
+
+/// What is answered instead of a route's action.
+enum Instead {
+    Redirect(StatusCode, String),
+    Preflight,
+    Denied(Denial),
+}
+
+/// Whether a request reaches the action of its route.
+async fn admit(
+    routed: &Routed<'_>,
+    origin: &Origin<'_>,
+    head: &Parts,
+    admission: &mut Admission<'_>,
+    trace: &mut Trace,
+) -> Result<(), Instead> {
+    let Routed { route, found, path, .. } = routed;
+    let facts = origin.facts(head, path, found.captures.as_ref());
+    // First, so that nobody is asked for a password in the clear.
+    if let Some(to) = route.to_https.filter(|_| !facts.https) {
+        return Err(Instead::Redirect(to.status, redirect::to_https(&facts, to.port, to.trim_slash)));
+    }
+    // What a proxy in front says of the scheme does not count: the certificate is shown on this connection.
+    if route.tls_only && !trace.peer.tls {
+        return Err(Instead::Denied(Denial::new(Reason::TlsOnly, StatusCode::FORBIDDEN, "the route is for TLS alone")));
+    }
+    if route.policies.is_empty() {
+        return Ok(());
+    }
+    match admission.decide(&facts).map_err(Instead::Denied)? {
+        Admitted::Request => Ok(()),
+        Admitted::Preflight => Err(Instead::Preflight),
+    }
+}
+
+/// Does what the route says.
+async fn act(
+    routed: &Routed<'_>,
+    origin: &Origin<'_>,
+    admission: &Admission<'_>,
+    exchange: Exchange,
+) -> Response<ResponseBody> {
+    let Exchange { mut trace, head, body, upgrade } = exchange;
+    let Routed { route, found, path, .. } = routed;
+    let facts = origin.facts(&head, path, found.captures.as_ref());
     match &route.action {
         Action::Unavailable => {
             trace.because("a policy of the route is not live");
             fixed(trace, StatusCode::SERVICE_UNAVAILABLE)
         }
-        Action::Respond(status) => changed(fixed(trace, *status), &route.response_headers),
+        Action::Respond(status) => fixed(trace, *status),
         Action::Redirect { redirect: change, status } => {
-            let location = redirect::location(change, &facts, found.covered, origin.port);
-            redirected(trace, *status, location, &route.response_headers)
+            redirected(trace, *status, redirect::location(change, &facts, found.covered, origin.port))
         }
-        Action::RedirectTo(status, url) => redirected(trace, *status, facts.url(url), &route.response_headers),
+        Action::RedirectTo(status, url) => redirected(trace, *status, facts.url(url)),
         Action::Forward(forward) => match forward.choose() {
             Target::Status(status) => {
                 trace.because("the share of the route answers by itself");
-                changed(fixed(trace, status), &route.response_headers)
+                fixed(trace, status)
             }
             Target::Pool(pool) => {
                 let way = forward::Way {
                     forward,
                     pool: &pool,
-                    path: &path,
+                    path,
                     covered: found.covered,
                     captures: found.captures.as_ref(),
-                    response_headers: &route.response_headers,
+                    identity: &admission.identity,
                 };
-                way.go(trace, head, body, upgrade, &origin).await
+                way.go(trace, head, body, upgrade, origin).await
             }
         },
     }
@@ -153,12 +224,7 @@ fn closing(mut response: Response<ResponseBody>, version: Version) -> Response<R
     response
 }
 
-fn changed(mut response: Response<ResponseBody>, changes: &Changes) -> Response<ResponseBody> {
-    changes.apply(response.headers_mut());
-    response
-}
-
-fn redirected(mut trace: Trace, status: StatusCode, location: String, changes: &Changes) -> Response<ResponseBody> {
+fn redirected(mut trace: Trace, status: StatusCode, location: String) -> Response<ResponseBody> {
     // Host and path were checked; should a value not be sendable all the same, nothing is redirected.
     let Ok(location) = HeaderValue::try_from(location) else {
         trace.because("the redirect cannot be written");
@@ -166,5 +232,5 @@ fn redirected(mut trace: Trace, status: StatusCode, location: String, changes: &
     };
     let mut response = fixed(trace, status);
     response.headers_mut().insert(LOCATION, location);
-    changed(response, changes)
+    response
 }

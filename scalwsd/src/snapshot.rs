@@ -20,6 +20,9 @@ pub enum Host {
 /// The router of a proxy.
 pub type Router = router::Router<Routes, Host>;
 
+/// The routes of one host.
+pub type HostTable = router::HostTable<Routes, Host>;
+
 /// What speaks on a port.
 #[derive(Clone, Debug)]
 pub enum Speaks {

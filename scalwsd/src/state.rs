@@ -10,6 +10,7 @@ use rustls::sign::CertifiedKey;
 
 use crate::build::Builder;
 use crate::not_live::{Fault, Faults};
+use crate::policy::Policies;
 use crate::route::Pools;
 use crate::snapshot::{Host, Router, Snapshot, Speaks};
 
@@ -40,6 +41,7 @@ pub struct State {
     referrers: HashMap<ResourceId, Referrers>,
     faults: Faults,
     pub(crate) pools: Pools,
+    pub(crate) policies: Policies,
     pub(crate) certificates: BTreeMap<CertificateName, Arc<CertifiedKey>>,
     snapshot: Snapshot,
 }
@@ -286,7 +288,7 @@ impl State {
             TypedName::Pool(_) => {
                 self.pools.remove(&id.name);
             }
-            TypedName::Policy(_) => {}
+            TypedName::Policy(name) => self.policies.remove(&name),
             TypedName::Host(name) => batch.router.push(router::Change::NoHost(name)),
             TypedName::Fragment(name) => batch.router.push(router::Change::NoFragment(name)),
         }

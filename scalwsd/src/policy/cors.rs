@@ -1,0 +1,50 @@
+//! The headers of cross-origin resource sharing on an answer (WHATWG Fetch, "CORS protocol").
+
+use http::header::{
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, HeaderMap, HeaderName,
+    HeaderValue, VARY,
+};
+
+use crate::headers::has_token;
+use crate::not_live::Fault;
+
+/// [`config::Cors`], built.
+#[derive(Debug)]
+pub(super) struct Cors {
+    pub(super) origins: Box<[String]>,
+    /// What an allowed origin is told.
+    granted: Box<[(HeaderName, HeaderValue)]>,
+}
+
+impl Cors {
+    pub(super) fn build(cors: &config::Cors) -> Result<Cors, Fault> {
+        let max_age = cors.max_age.to_string();
+        let all = [
+            (ACCESS_CONTROL_ALLOW_CREDENTIALS, cors.credentials.then_some("true")),
+            (ACCESS_CONTROL_ALLOW_METHODS, Some(&cors.methods)),
+            (ACCESS_CONTROL_ALLOW_HEADERS, Some(&cors.headers)),
+            (ACCESS_CONTROL_EXPOSE_HEADERS, cors.expose.as_deref()),
+            (ACCESS_CONTROL_MAX_AGE, Some(&max_age)),
+        ];
+        let given = all.into_iter().filter_map(|(name, text)| Some(HeaderValue::from_str(text?).map(|v| (name, v))));
+        let granted = given.collect::<Result<_, _>>().map_err(|_| Fault::invalid("cors: a value cannot be sent"))?;
+        Ok(Cors { origins: cors.origins.as_slice().into(), granted })
+    }
+
+    /// Writes the headers for the origin that was allowed, if one was. A backend can grant no other origin, and no credentials.
+    pub(super) fn decorate(&self, allowed: Option<HeaderValue>, headers: &mut HeaderMap) {
+        headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
+        headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
+        if let Some(origin) = allowed {
+            headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+            for (name, value) in &self.granted {
+                headers.insert(name, value.clone());
+            }
+        }
+        // Also without a grant: a cache must not give that answer to an origin that has one.
+        if !router::cors::is_any(&self.origins) && !has_token(headers, &VARY, "origin") {
+            headers.append(VARY, HeaderValue::from_static("Origin"));
+        }
+    }
+}

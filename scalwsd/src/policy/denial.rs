@@ -1,0 +1,63 @@
+//! Why a request is not let in, and the answer that says so.
+
+use std::borrow::Cow;
+
+use http::{HeaderName, HeaderValue, Response, StatusCode};
+
+use crate::body::ResponseBody;
+use crate::service::fixed;
+use crate::trace::Trace;
+
+/// What denied a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// A route for TLS alone.
+    TlsOnly,
+    /// A list of networks.
+    Address,
+    /// A rate.
+    Rate,
+    /// The limit of requests under way.
+    Concurrent,
+    /// No password, or a wrong one.
+    Basic,
+    /// Too many passwords wait to be checked.
+    BasicBusy,
+    /// The authentication service said no.
+    External,
+    /// The authentication service said neither yes nor no.
+    ExternalError,
+}
+
+impl Reason {
+    /// The label of each in metrics, in their order.
+    pub const LABELS: [&str; 8] =
+        ["tls_only", "address", "rate", "concurrent", "basic", "basic_busy", "external", "external_error"];
+}
+
+/// A request that is not let in.
+#[derive(Debug)]
+pub struct Denial {
+    pub(super) reason: Reason,
+    pub(super) status: StatusCode,
+    /// For the access log.
+    why: Cow<'static, str>,
+    /// A challenge, or a location.
+    pub(super) headers: Vec<(HeaderName, HeaderValue)>,
+}
+
+impl Denial {
+    /// A denial whose answer has no headers of its own. `why` goes to the access log, never to the client.
+    pub fn new(reason: Reason, status: StatusCode, why: impl Into<Cow<'static, str>>) -> Denial {
+        Denial { reason, status, why: why.into(), headers: Vec::new() }
+    }
+
+    /// Counts it, and answers.
+    pub fn answer(self, mut trace: Trace) -> Response<ResponseBody> {
+        trace.proxy().metrics.denied(self.reason);
+        trace.because(self.why);
+        let mut response = fixed(trace, self.status);
+        response.headers_mut().extend(self.headers);
+        response
+    }
+}
