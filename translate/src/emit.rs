@@ -1,9 +1,8 @@
-//! The resources that do not belong to one Ingress: listeners, hosts, pools and certificates.
+//! The resources that do not belong to one Ingress: hosts, pools and certificates.
 
 use config::{
-    Body, CertificateBody, CertificateName, Envelope, HostBody, HostName, HostTls, Kind, ListenerBody, ListenerName,
-    ListenerProtocol, MemberSetName, MemberSource, ObjectRef, PoolBody, PoolName, Resource, ResourceId, Transport,
-    UnknownName, UpstreamProtocol,
+    Body, CertificateBody, CertificateName, Envelope, HostBody, HostName, HostTls, Kind, ListenerName, MemberSetName,
+    MemberSource, ObjectRef, PoolBody, PoolName, Resource, ResourceId, Transport, UnknownName, UpstreamProtocol,
 };
 
 use crate::backend::Shape;
@@ -15,17 +14,6 @@ use crate::world::FleetSettings;
 
 fn object(kind: &str, namespace: &str, name: &str) -> ObjectRef {
     ObjectRef { kind: kind.to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
-}
-
-/// The two listeners of a fleet. They are open even while nothing is served.
-pub(crate) fn listeners(settings: &FleetSettings) -> Vec<Resource> {
-    let ports = [(settings.http_port, ListenerProtocol::Http), (settings.https_port, ListenerProtocol::Tls)];
-    let resources = ports.map(|(port, protocol)| {
-        let body = ListenerBody::of(protocol);
-        let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
-        Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))
-    });
-    resources.into()
 }
 
 /// The names of a host's resources, on both listeners.

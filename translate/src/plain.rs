@@ -84,9 +84,9 @@ fn fleets(world: &World, stages: &mut Stages, translation: &mut Translation) {
         let draft = fleet::draft(&view, &name);
         translation.drafts.extend(draft.map(|draft| (ObjectId::new("ProxyFleet", name.key().clone()), draft)));
         let Some(state) = fleet::state(world.settings(), &name, view.proxy_fleet(&name)) else { continue };
-        if let Some(settings) = state.settings() {
+        if let Some(listeners) = state.listeners() {
             let fleet = translation.fleets.entry(name.clone()).or_default();
-            fleet.resources.extend(emit::listeners(settings).into_iter().map(|r| (r.id.clone(), r)));
+            fleet.resources.extend(listeners.into_iter().map(|r| (r.id.clone(), r)));
         }
         stages.fleets.insert(name, state);
     }

@@ -73,6 +73,8 @@ pub struct Settings {
     /// Whether these have the listeners that stand here even when there is a ProxyFleet of their name: whoever runs the
     /// proxies has opened their ports already.
     pub fleets_are_fixed: bool,
+    /// Whether in these fleets other namespaces may add paths to a host, whatever a ProxyFleet says.
+    pub cross_namespace_paths: bool,
     /// The fleet of classes without parameters.
     pub default_fleet: FleetName,
     /// The controller name of our classes: [`INGRESS_CONTROLLER`] unless there are several of us.
@@ -90,6 +92,7 @@ impl Settings {
         Settings {
             fleets: BTreeMap::from([(default_fleet.clone(), FleetSettings { http_port, https_port })]),
             fleets_are_fixed: true,
+            cross_namespace_paths: false,
             default_fleet,
             ingress_controller: INGRESS_CONTROLLER.to_owned(),
             allow_loopback_endpoints: false,

@@ -39,7 +39,7 @@ pub(crate) struct Annotations {
 /// One reason why an Ingress is not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    /// The annotation, with its prefix.
+    /// The annotation, with its prefix; empty where the reason is a setting of the fleet.
     pub(crate) annotation: String,
     /// What is wrong, and the way out.
     pub(crate) why: String,

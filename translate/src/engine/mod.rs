@@ -131,7 +131,7 @@ impl Engine {
         if old == new {
             return;
         }
-        let listeners = |state: &Option<FleetState>| state.as_ref().and_then(FleetState::settings).map(emit::listeners);
+        let listeners = |state: &Option<FleetState>| state.as_ref().and_then(FleetState::listeners);
         match listeners(&new) {
             None => self.ledger.end_fleet(name),
             Some(new) => {

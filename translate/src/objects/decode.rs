@@ -10,7 +10,7 @@ use zeroize::Zeroize;
 
 use super::check;
 use super::gateway::Whole;
-use super::{GatewayObjectSpec, NamespacedName, Object, ObjectMeta, Secret, SecretBytes};
+use super::{GatewayObjectSpec, NamespacedName, Object, ObjectMeta, ProxyFleet, Secret, SecretBytes};
 
 /// Why a document is no object of ours.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -126,7 +126,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         "Secret" => secret(value).map(Object::Secret),
         "ConfigMap" => typed(value).map(Object::ConfigMap),
         "Namespace" => typed(value).map(Object::Namespace),
-        "ProxyFleet" => typed(value).map(Object::ProxyFleet),
+        "ProxyFleet" => proxy_fleet(value).map(Object::ProxyFleet),
         "GatewayClass" => gateway(value, GatewayObjectSpec::GatewayClass),
         "Gateway" => gateway(value, GatewayObjectSpec::Gateway),
         "HTTPRoute" => gateway(value, GatewayObjectSpec::HttpRoute),
@@ -178,6 +178,12 @@ fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
         let shown = seen.map_or_else(|| "not given".to_owned(), Value::to_string);
         (path, shown, error.into_inner().to_string())
     })
+}
+
+/// A bad setting does not make the object unreadable: that would end the fleet, or leave it with an older, laxer version.
+fn proxy_fleet(mut value: Value) -> Result<ProxyFleet, Fault> {
+    let bad = value.pointer_mut("/spec/ingress").map(super::remove_bad_settings).unwrap_or_default();
+    Ok(ProxyFleet { bad_settings: bad.into(), ..typed(value)? })
 }
 
 fn gateway<S: DeserializeOwned>(value: Value, wrap: fn(S) -> GatewayObjectSpec) -> Result<Object, Fault> {

@@ -1,7 +1,7 @@
 //! The definition of ProxyFleet for an API server (CustomResourceDefinition), made from the types that are read.
 
+use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
-use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use super::proxy_fleet::{GROUP, ProxyFleetSpec, ProxyFleetStatus, VERSION};
@@ -23,14 +23,7 @@ const COLUMNS: [(&str, &str, &str); 7] = [
 
 /// The CustomResourceDefinition of ProxyFleet.
 pub fn fleet_definition() -> Value {
-    let mut generator = SchemaSettings::openapi3()
-        .with(|settings| {
-            // A structural schema refers to nothing (Kubernetes reference, "specifying a structural schema").
-            settings.inline_subschemas = true;
-            settings.meta_schema = None;
-        })
-        .into_generator();
-    let (spec, status) = (schema::<ProxyFleetSpec>(&mut generator), schema::<ProxyFleetStatus>(&mut generator));
+    let (spec, status) = (schema::<ProxyFleetSpec>(), schema::<ProxyFleetStatus>());
     let columns = COLUMNS.map(|(name, kind, path)| json!({ "name": name, "type": kind, "jsonPath": path }));
     json!({
         "apiVersion": "apiextensions.k8s.io/v1",
@@ -70,8 +63,20 @@ pub fn fleet_definition() -> Value {
     })
 }
 
-fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Value {
-    let mut schema = T::json_schema(generator).to_value();
+/// The part of it that is about `spec.ingress`.
+pub fn settings_schema() -> Value {
+    schema::<super::IngressSettings>()
+}
+
+fn schema<T: JsonSchema>() -> Value {
+    let mut generator = SchemaSettings::openapi3()
+        .with(|settings| {
+            // A structural schema refers to nothing (Kubernetes reference, "specifying a structural schema").
+            settings.inline_subschemas = true;
+            settings.meta_schema = None;
+        })
+        .into_generator();
+    let mut schema = T::json_schema(&mut generator).to_value();
     make_structural(&mut schema);
     schema
 }
@@ -86,8 +91,18 @@ fn make_structural(schema: &mut Value) {
         // A line break of a comment is none of the text.
         *text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     }
-    if let Some(items) = fields.get_mut("items") {
-        make_structural(items);
+    // Kubernetes has no unsigned numbers, and YAML tools keep only 53 bits.
+    let signed = match fields.get("format").and_then(Value::as_str) {
+        Some("uint16" | "uint32") => Some(("int32", i64::from(i32::MAX))),
+        Some("uint64") => Some(("int64", 1 << 50)),
+        _ => None,
+    };
+    if let Some((format, maximum)) = signed {
+        fields.insert("format".to_owned(), format.into());
+        fields.entry("maximum").or_insert(maximum.into());
+    }
+    for inner in ["items", "additionalProperties"] {
+        fields.get_mut(inner).into_iter().for_each(make_structural);
     }
     let properties = fields.get_mut("properties").and_then(Value::as_object_mut);
     properties.into_iter().flat_map(Map::values_mut).for_each(make_structural);
@@ -100,8 +115,7 @@ mod tests {
     /// Everything that the reference forbids in a structural schema, or that a reader of ours would not understand.
     fn faults(schema: &Value, at: &str, out: &mut Vec<String>) {
         let fields = schema.as_object().unwrap();
-        for field in ["$ref", "additionalProperties", "allOf", "anyOf", "oneOf", "not", "nullable", "default", "title"]
-        {
+        for field in ["$ref", "allOf", "anyOf", "oneOf", "not", "nullable", "default", "title"] {
             if fields.contains_key(field) {
                 out.push(format!("{at}: {field}"));
             }
@@ -115,7 +129,10 @@ mod tests {
         {
             out.push(format!("{at}: no description"));
         }
-        if let Some(items) = fields.get("items") {
+        if fields.contains_key("properties") && fields.contains_key("additionalProperties") {
+            out.push(format!("{at}: both properties and additionalProperties"));
+        }
+        if let Some(items) = fields.get("items").or(fields.get("additionalProperties")) {
             faults(items, &format!("{at}[]"), out);
         }
         for (name, property) in fields.get("properties").and_then(Value::as_object).into_iter().flatten() {

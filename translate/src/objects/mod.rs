@@ -6,10 +6,13 @@ mod definition;
 mod gateway;
 mod ingress;
 mod ingress_settings;
+mod listener_settings;
 mod meta;
 mod proxy_fleet;
 mod secret;
 mod service;
+mod settings_check;
+mod settings_schema;
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,13 +20,16 @@ use std::sync::Arc;
 use config::ObjectRef;
 
 pub use decode::DecodeError;
-pub use definition::fleet_definition;
+pub use definition::{fleet_definition, settings_schema};
 pub use gateway::{GatewayObject, GatewayObjectSpec};
 pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
 pub use ingress_settings::{Caps, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
+pub use listener_settings::{
+    AccessLog, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings, TlsVersion, Tracing,
+};
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, Texts};
 pub use proxy_fleet::{
     FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec, ProxyFleetStatus,
@@ -34,6 +40,7 @@ pub use service::{
     AddressType, Endpoint, EndpointConditions, EndpointPort, EndpointSlice, IntOrString, LoadBalancerIngress,
     LoadBalancerStatus, Service, ServicePort, ServiceSpec, ServiceStatus, TargetRef,
 };
+pub use settings_check::{BadSetting, remove_bad_settings};
 
 /// One object of the cluster.
 #[derive(Clone, Debug, PartialEq)]

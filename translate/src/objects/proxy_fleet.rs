@@ -18,6 +18,9 @@ pub struct ProxyFleet {
     pub metadata: ObjectMeta,
     /// What it declares.
     pub spec: ProxyFleetSpec,
+    /// What stood in `spec.ingress` and cannot be used.
+    #[serde(skip)]
+    pub bad_settings: Box<[super::BadSetting]>,
 }
 
 /// What the fleet is: the pods that may be its proxies, and the ports that they listen on. Which classes it serves is not said
@@ -63,7 +66,6 @@ pub struct ProxyFleetSpec {
     pub addresses: Vec<String>,
     /// What holds for all Ingresses of the fleet.
     #[serde(default)]
-    #[schemars(skip)]
     pub ingress: Box<super::IngressSettings>,
 }
 

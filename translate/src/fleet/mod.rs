@@ -1,13 +1,15 @@
 //! The stage before all others: what a fleet is like, and what is said about the ProxyFleet that declares it.
 
+mod listeners;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::annotations::{self, Annotations};
+use crate::annotations::{self, Annotations, External, Refusal};
 use crate::class;
-use crate::emit;
 use crate::objects::{
-    FleetListener, FleetProtocol, GatewayObject, GatewayObjectSpec, IngressSettings, Object, ProxyFleet, Texts,
+    BadSetting, FleetListener, FleetProtocol, GatewayObject, GatewayObjectSpec, IngressSettings, NamespacedName,
+    Object, ProxyFleet, Texts,
 };
 use crate::outcome::{Condition, Draft, Finding, Served, reasons};
 use crate::view::{Key, View};
@@ -29,26 +31,71 @@ pub(crate) enum FleetState {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rules {
     pub(crate) settings: IngressSettings,
+    /// The port by which clients reach the listener without TLS.
+    pub(crate) http_port: u16,
+    /// The port by which clients reach the listener with TLS: where redirects lead.
+    pub(crate) https_port: u16,
+    /// The Service for what no rule matches and for error pages, and its port if that is not the first.
+    pub(crate) default_backend: Option<(NamespacedName, Option<u16>)>,
+    /// `settings.global_auth`, read.
+    pub(crate) global_auth: Option<External>,
+    /// What of the settings is not used.
+    bad: Vec<BadSetting>,
+    /// Why no Ingress is served: a setting that was to keep somebody out cannot be used.
+    closed: Option<Refusal>,
     /// One for all Ingresses without annotations.
     plain: Arc<Annotations>,
 }
 
 impl Rules {
-    pub(crate) fn new(settings: IngressSettings) -> Rules {
-        Rules { plain: Arc::new(annotations::read(&Texts::default(), "", &settings)), settings }
+    /// `public` are the ports by which clients reach the fleet, unless its settings name others.
+    fn new(world: &Settings, name: &FleetName, object: Option<&ProxyFleet>, public: FleetSettings) -> Rules {
+        let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
+        settings.tenancy.cross_namespace_paths |= world.cross_namespace_paths && world.fleets.contains_key(name);
+        let mut bad = object.map(|object| object.bad_settings.to_vec()).unwrap_or_default();
+        let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|why| {
+            bad.insert(0, BadSetting { field: "spec.ingress.globalAuth".to_owned(), why, guards: true });
+            None
+        });
+        let closed = bad.iter().find(|setting| setting.guards).map(|setting| Refusal {
+            annotation: String::new(),
+            why: format!(
+                "{} of ProxyFleet {name} controls access and cannot be used; its owner must mend it",
+                setting.field
+            ),
+        });
+        let mut plain = annotations::read(&Texts::default(), "", &settings);
+        plain.refusals.extend(closed.clone());
+        let backend = settings.default_backend.as_ref();
+        Rules {
+            http_port: settings.public_ports.http.unwrap_or(public.http_port),
+            https_port: settings.public_ports.https.unwrap_or(public.https_port),
+            default_backend: backend
+                .map(|backend| (NamespacedName::new(&name.namespace, &backend.service), backend.port)),
+            global_auth,
+            bad,
+            closed,
+            plain: Arc::new(plain),
+            settings,
+        }
     }
 
     /// What the annotations of an Ingress of this namespace come to.
     pub(crate) fn annotations(&self, texts: &Texts, namespace: &str) -> Arc<Annotations> {
-        if annotations::any(texts, &self.settings) {
-            Arc::new(annotations::read(texts, namespace, &self.settings))
-        } else {
-            Arc::clone(&self.plain)
+        if !annotations::any(texts, &self.settings) {
+            return Arc::clone(&self.plain);
         }
+        let mut read = annotations::read(texts, namespace, &self.settings);
+        read.refusals.extend(self.closed.clone());
+        Arc::new(read)
     }
 }
 
 impl FleetState {
+    pub(crate) fn listeners(&self) -> Option<[config::Resource; 2]> {
+        Some(listeners::listeners(self.settings()?, self.rules()?, None, None))
+    }
+
     pub(crate) fn rules(&self) -> Option<&Rules> {
         match self {
             FleetState::Usable(_, rules) => Some(rules),
@@ -93,13 +140,12 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
 /// What a fleet is like, given what the command line says of it and its ProxyFleet.
 pub(crate) fn state(world: &Settings, name: &FleetName, object: Option<&ProxyFleet>) -> Option<FleetState> {
     let fixed = world.fleets.get(name).copied();
-    let rules = Arc::new(Rules::new(object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default()));
+    let usable = |ports, public| FleetState::Usable(ports, Arc::new(Rules::new(world, name, object, public)));
     match (object, fixed) {
-        (Some(_), Some(fixed)) if world.fleets_are_fixed => Some(FleetState::Usable(fixed, rules)),
-        (Some(object), _) => {
-            Some(settings(object).map_or(FleetState::Refused, |ports| FleetState::Usable(ports, rules)))
-        }
-        (None, Some(fixed)) => Some(FleetState::Usable(fixed, rules)),
+        (Some(_), Some(fixed)) if world.fleets_are_fixed => Some(usable(fixed, fixed)),
+        // Pods stand behind a Service: their own ports must not get into a redirect.
+        (Some(object), _) => Some(settings(object).map_or(FleetState::Refused, |ports| usable(ports, DEFAULT))),
+        (None, Some(fixed)) => Some(usable(fixed, fixed)),
         (None, None) => None,
     }
 }
@@ -148,7 +194,7 @@ pub(crate) fn draft(view: &View<'_>, name: &FleetName) -> Option<Arc<Draft>> {
     } else {
         condition("Consented", false, reasons::NO_CLASS, "no class names the fleet; it serves nothing".to_owned())
     };
-    let resources = usable.iter().flat_map(|settings| emit::listeners(settings));
+    let resources = state.iter().filter_map(FleetState::listeners).flatten();
     let mut resources: Vec<_> = resources.map(|listener| (name.clone(), listener.id)).collect();
     resources.sort();
     Some(Arc::new(Draft {

@@ -1,0 +1,86 @@
+//! The two listeners of a fleet, from its settings.
+
+use std::collections::BTreeMap;
+
+use config::{
+    AccessLogFormat, Body, CertificateName, Envelope, Forwarded, HeaderChanges, Kind, ListenerBody, ListenerName,
+    ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, Traces, UnknownName,
+};
+
+use super::Rules;
+use crate::objects::{AccessLog, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
+use crate::world::FleetSettings;
+
+/// The listener without TLS and the one with. They are open even while nothing is served.
+pub(crate) fn listeners(
+    ports: &FleetSettings,
+    rules: &Rules,
+    default_certificate: Option<CertificateName>,
+    traces: Option<Traces>,
+) -> [Resource; 2] {
+    let tls = &rules.settings.tls;
+    let options = options(&rules.settings, traces);
+    let plain = ListenerBody { options: options.clone(), ..ListenerBody::of(ListenerProtocol::Http) };
+    let secure = ListenerBody {
+        unknown_name: if tls.reject_handshake { UnknownName::Refuse } else { UnknownName::Default },
+        default_certificate,
+        options: ListenerOptions { tls_versions: versions(&tls.versions), http1_only: !tls.http2, ..options },
+        ..ListenerBody::of(ListenerProtocol::Tls)
+    };
+    [(ports.http_port, rules.http_port, plain), (ports.https_port, rules.https_port, secure)].map(
+        |(port, public, mut body)| {
+            body.options.public_port = (public != port).then_some(public);
+            let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() };
+            Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))
+        },
+    )
+}
+
+/// What both have. That includes HSTS: a trusted proxy in front may have ended TLS.
+fn options(settings: &IngressSettings, traces: Option<Traces>) -> ListenerOptions {
+    ListenerOptions {
+        proxy_protocol: settings.proxy_protocol.clone(),
+        forwarded: forwarded(&settings.forwarded),
+        underscores_in_headers: settings.headers.allow_underscores,
+        request_headers: changes(&settings.headers.request, &[]),
+        response_headers: changes(&settings.headers.response, &settings.headers.hide),
+        hsts: hsts(settings.hsts),
+        access_log: match settings.access_log {
+            AccessLog::Json => AccessLogFormat::Json,
+            AccessLog::IngressNginx => AccessLogFormat::IngressNginx,
+            AccessLog::None => AccessLogFormat::Off,
+        },
+        traces,
+        ..ListenerOptions::default()
+    }
+}
+
+fn forwarded(settings: &ForwardedSettings) -> Option<Forwarded> {
+    (!settings.trusted_proxies.is_empty()).then(|| Forwarded {
+        trusted: settings.trusted_proxies.clone(),
+        header: Some(settings.header.to_ascii_lowercase()).filter(|name| name != "x-forwarded-for"),
+        address_only: settings.address_only,
+        append: settings.append,
+    })
+}
+
+fn changes(set: &BTreeMap<String, String>, remove: &[String]) -> HeaderChanges {
+    // Two spellings of a name are one header, and a listener that sets one twice does not load.
+    let set: BTreeMap<_, _> = set.iter().map(|(name, value)| (name.to_ascii_lowercase(), value.clone())).collect();
+    let remove = remove.iter().map(|name| name.to_ascii_lowercase()).collect();
+    HeaderChanges { remove, set: set.into_iter().collect(), add: Vec::new() }
+}
+
+fn hsts(hsts: Hsts) -> Option<String> {
+    let subdomains = if hsts.include_subdomains { "; includeSubDomains" } else { "" };
+    let preload = if hsts.preload { "; preload" } else { "" };
+    hsts.enabled.then(|| format!("max-age={}{subdomains}{preload}", hsts.max_age))
+}
+
+fn versions(named: &[TlsVersion]) -> TlsVersions {
+    match (named.contains(&TlsVersion::Tls12), named.contains(&TlsVersion::Tls13)) {
+        (true, false) => TlsVersions::Tls12,
+        (false, true) => TlsVersions::Tls13,
+        _ => TlsVersions::Both,
+    }
+}

@@ -1,0 +1,162 @@
+//! Holds `spec.ingress` against its schema, as an API server does. A bad setting is taken out, and the fleet goes on.
+
+use std::sync::LazyLock;
+
+use config::Pattern;
+use config::text::tame;
+use serde_json::{Map, Value};
+
+use super::definition::settings_schema;
+use super::settings_schema::RULES;
+use crate::outcome::FINDINGS_MAX;
+
+/// Settings whose default may let in whom the fleet's owner meant to keep out. Without the last three every client has the
+/// address of the load balancer, which allow lists often hold.
+const GUARDS: [&str; 9] = [
+    "annotationsPrefix",
+    "blockedSources",
+    "allowlistSourceRange",
+    "whitelistSourceRange",
+    "denylistSourceRange",
+    "globalAuth",
+    "forwarded",
+    "trustedProxies",
+    "proxyProtocol",
+];
+
+/// A setting that cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BadSetting {
+    /// Its path, from `spec`.
+    pub field: String,
+    /// What is wrong, and what would be right.
+    pub why: String,
+    /// It was to keep somebody out, so nothing may be served without it.
+    pub guards: bool,
+}
+
+/// Takes out of `spec.ingress` what its schema refuses or does not know, and tells of it, guards first.
+pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {
+    static SCHEMA: LazyLock<Value> = LazyLock::new(settings_schema);
+    let mut bad = Vec::new();
+    if !keeps("spec.ingress", settings, &SCHEMA, &mut bad) {
+        *settings = Value::Object(Map::new());
+    }
+    bad.sort_by_key(|setting| !setting.guards);
+    bad.truncate(FINDINGS_MAX);
+    bad
+}
+
+/// Whether a field stays. A list stays whole or not at all: half a list means something else.
+fn keeps(field: &str, value: &mut Value, schema: &Value, bad: &mut Vec<BadSetting>) -> bool {
+    if let Value::Object(fields) = value
+        && schema["type"] == "object"
+    {
+        fields.retain(|name, value| {
+            let field = format!("{field}.{}", tame(name, 64));
+            if let Some(schema) = schema["properties"].get(name).or(schema.get("additionalProperties")) {
+                return keeps(&field, value, schema, bad);
+            }
+            let guards = looks_like_a_guard(name) || holds_a_guard(value);
+            bad.push(BadSetting { field, why: unknown(name, schema), guards });
+            false
+        });
+    }
+    // An API server drops a null as well.
+    if value.is_null() {
+        return false;
+    }
+    let Err(why) = check(value, schema) else { return true };
+    let guards = field.split('.').any(|name| GUARDS.contains(&name)) || holds_a_guard(value);
+    bad.push(BadSetting { field: field.to_owned(), why, guards });
+    false
+}
+
+fn is_like(name: &str, known: &str) -> bool {
+    let name = name.replace(['-', '_'], "").to_ascii_lowercase();
+    name.len().abs_diff(known.len()) <= 2 && strsim::osa_distance(&name, &known.to_ascii_lowercase()) <= 2
+}
+
+fn looks_like_a_guard(name: &str) -> bool {
+    GUARDS.iter().any(|guard| is_like(name, guard))
+}
+
+fn holds_a_guard(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => fields.iter().any(|(name, value)| looks_like_a_guard(name) || holds_a_guard(value)),
+        Value::Array(items) => items.iter().any(holds_a_guard),
+        _ => false,
+    }
+}
+
+fn unknown(name: &str, schema: &Value) -> String {
+    let mut known = schema["properties"].as_object().into_iter().flat_map(Map::keys);
+    match known.find(|known| is_like(name, known)) {
+        Some(meant) => format!("there is no such setting (did you mean {meant}?)"),
+        None => "there is no such setting (see docs/reference/proxy-fleet.md)".to_owned(),
+    }
+}
+
+fn check(value: &Value, schema: &Value) -> Result<(), String> {
+    check_type(value, schema)
+        .and_then(|()| check_rules(value, schema))
+        .map_err(|why| format!("{} {why}", shown(value, schema)))?;
+    value.as_array().into_iter().flatten().try_for_each(|item| check(item, &schema["items"]))
+}
+
+/// Long texts are URLs and values of headers, which may hold credentials.
+fn shown(value: &Value, schema: &Value) -> String {
+    match value {
+        Value::Bool(_) | Value::Number(_) => value.to_string(),
+        Value::String(text)
+            if schema["type"] != "object" && schema["maxLength"].as_u64().is_none_or(|most| most <= 1024) =>
+        {
+            format!("{:?}", tame(text, 64))
+        }
+        _ => "the value".to_owned(),
+    }
+}
+
+fn check_type(value: &Value, schema: &Value) -> Result<(), String> {
+    let within = |number: Option<u64>, least: &str, most: &str, unit: &str| {
+        let (least, most) = (schema[least].as_u64().unwrap_or(0), schema[most].as_u64().unwrap_or(u64::MAX));
+        must(number.is_some_and(|number| (least..=most).contains(&number)), || {
+            format!("must be {least} to {most}{unit}")
+        })
+    };
+    let count = |length: usize| u64::try_from(length).ok();
+    match (schema["type"].as_str().unwrap_or_default(), value) {
+        ("boolean", Value::Bool(_)) => Ok(()),
+        ("integer", _) => within(value.as_u64(), "minimum", "maximum", ", a whole number without unit or quotes"),
+        ("string", Value::String(text)) => {
+            within(count(text.chars().count()), "minLength", "maxLength", " characters long")
+        }
+        ("array", Value::Array(items)) => within(count(items.len()), "minItems", "maxItems", " entries long"),
+        ("object", Value::Object(fields)) => {
+            within(count(fields.len()), "minProperties", "maxProperties", " entries long")
+        }
+        (wanted, _) => Err(format!("must be of type {wanted}")),
+    }
+}
+
+fn check_rules(value: &Value, schema: &Value) -> Result<(), String> {
+    let listed = |keyword: &str| schema[keyword].as_array().into_iter().flatten();
+    if let Some(allowed) = schema["enum"].as_array() {
+        must(allowed.contains(value), || format!("must be one of {}", schema["enum"]))?;
+    }
+    if let (Some(pattern), Some(text)) = (schema["pattern"].as_str(), value.as_str()) {
+        must(Pattern::anywhere(pattern)?.is_match(text.as_bytes()), || format!("must match {pattern}"))?;
+    }
+    for name in listed("required").filter_map(Value::as_str) {
+        must(value.get(name).is_some(), || format!("must have a usable {name}"))?;
+    }
+    let named = |message: &str| listed("x-kubernetes-validations").any(|rule| rule["message"] == message);
+    RULES
+        .iter()
+        .filter(|rule| named(rule.message))
+        .try_for_each(|rule| must((rule.holds)(value), || rule.message.to_owned()))
+}
+
+fn must(holds: bool, rule: impl FnOnce() -> String) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(rule()) }
+}

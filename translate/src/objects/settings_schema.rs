@@ -1,0 +1,89 @@
+//! The forms of the settings of a fleet that their Rust types do not say. Each rule in CEL has its twin in Rust beside it.
+
+use config::Network;
+use config::text::changeable_header;
+use schemars::{Schema, SchemaGenerator, json_schema};
+use serde_json::{Value, json};
+
+/// A DNS label (RFC 1123 section 2.1).
+pub(super) const LABEL: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
+/// A DNS name in lower case.
+pub(super) const SUBDOMAIN: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
+/// The name of a header.
+pub(super) const HEADER: &str = "^[-A-Za-z0-9_.]+$";
+/// A URL of http or https without white space.
+pub(super) const URL: &str = "^(https?|[$]scheme)://[!-~]+$";
+
+/// A rule that an API server checks in CEL.
+pub(super) struct Rule {
+    pub(super) message: &'static str,
+    /// The same, for where there is no API server.
+    pub(super) holds: fn(&Value) -> bool,
+}
+
+const NETWORK: Rule = Rule {
+    message: "must be a network such as 10.0.0.0/8, or an IP address",
+    holds: |value| value.as_str().is_some_and(|text| text.parse::<Network>().is_ok()),
+};
+const NAME: Rule = Rule {
+    message: "must be the name of a header, and none that the proxy alone writes, such as Host or Connection",
+    holds: |value| value.as_str().is_some_and(is_changeable),
+};
+const NAMES: Rule = Rule {
+    message: "each key must be the name of a header, and none that the proxy alone writes, such as Host or Connection",
+    holds: |value| value.as_object().is_some_and(|headers| headers.keys().all(|name| is_changeable(name))),
+};
+
+/// All rules; a schema names them by their messages.
+pub(super) const RULES: [Rule; 3] = [NETWORK, NAME, NAMES];
+
+fn is_changeable(name: &str) -> bool {
+    name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
+        && changeable_header(&name.to_ascii_lowercase()).is_ok()
+}
+
+/// [`is_changeable`] in CEL.
+fn changeable(name: &str) -> String {
+    let own = "connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings";
+    format!("{name}.matches('^[-A-Za-z0-9_.]{{1,256}}$') && !{name}.matches('^(?i)({own})$')")
+}
+
+fn list(items_max: usize, items: Value) -> Schema {
+    json_schema!({ "type": "array", "maxItems": items_max, "items": items })
+}
+
+fn ruled_text(length_max: usize, cel: &str, rule: &Rule) -> Value {
+    json!({ "type": "string", "maxLength": length_max, "x-kubernetes-validations": [{ "rule": cel, "message": rule.message }] })
+}
+
+pub(super) fn networks(_: &mut SchemaGenerator) -> Schema {
+    list(4096, ruled_text(49, "isCIDR(self) || isIP(self)", &NETWORK))
+}
+
+pub(super) fn header_names(_: &mut SchemaGenerator) -> Schema {
+    list(64, ruled_text(256, &changeable("self"), &NAME))
+}
+
+/// Values of visible ASCII (RFC 9110 section 5.5). The bounds keep a listener below the size of a resource.
+pub(super) fn header_values(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 32,
+        "additionalProperties": { "type": "string", "maxLength": 4096, "pattern": "^[!-~]([ -~]*[!-~])?$" },
+        "x-kubernetes-validations": [{ "rule": format!("self.all(k, {})", changeable("k")), "message": NAMES.message }],
+    })
+}
+
+pub(super) fn paths(_: &mut SchemaGenerator) -> Schema {
+    list(64, json!({ "type": "string", "maxLength": 1024, "pattern": "^/[!-~]*$" }))
+}
+
+pub(super) fn namespaces(_: &mut SchemaGenerator) -> Schema {
+    list(4096, json!({ "type": "string", "maxLength": 63, "pattern": "^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$" }))
+}
+
+pub(super) fn retry_conditions(_: &mut SchemaGenerator) -> Schema {
+    let words = "error timeout invalid_header non_idempotent off http_403 http_404 http_429 http_500 http_502 http_503 http_504";
+    let words: Vec<&str> = words.split(' ').collect();
+    json_schema!({ "type": "array", "minItems": 1, "maxItems": words.len(), "items": { "type": "string", "enum": words } })
+}
