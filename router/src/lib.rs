@@ -21,6 +21,7 @@ mod rewrite;
 mod routing;
 mod shared_map;
 mod table;
+mod trust;
 
 pub use authority::{AuthorityError, authority};
 pub use config::{Captures, PathError, normalise};
@@ -30,3 +31,4 @@ pub use networks::Networks;
 pub use rewrite::upstream_target;
 pub use routing::{Change, Router};
 pub use table::{Ambiguous, Found, HostTable};
+pub use trust::{Hop, Trust};

@@ -11,11 +11,12 @@ use router::Fragment;
 use crate::certificate;
 use crate::dns::Resolver;
 use crate::keys::Keys;
+use crate::listening::Listening;
 use crate::members::Members;
 use crate::not_live::Fault;
 use crate::pool::{Pool, Protocol};
 use crate::route;
-use crate::snapshot::{Host, Speaks};
+use crate::snapshot::{Host, Listener, Speaks};
 use crate::state::{Batch, State};
 use crate::tls::{Handshake, Tls};
 
@@ -44,7 +45,10 @@ impl Builder {
         };
         let built = match (name, body) {
             (TypedName::Listener(name), Some(Body::Listener(body))) => {
-                let built = self.listener(name, &body, state, batch);
+                let built = self.speaks(name, &body, state, batch).and_then(|speaks| {
+                    let options = Listening::build(&body.options).map_err(Fault::invalid)?;
+                    Ok(Arc::new(Listener { speaks, options }))
+                });
                 state.set_listener(name, built.as_ref().ok().cloned());
                 built.map(drop)
             }
@@ -98,7 +102,7 @@ impl Builder {
         fault.map_or(built, Err)
     }
 
-    fn listener(
+    fn speaks(
         &self,
         name: ListenerName,
         body: &ListenerBody,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::access_log::Destination;
+use crate::trace::access_log::Destination;
 
 /// The ScalWS proxy.
 ///

@@ -12,17 +12,22 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use config::ListenerName;
 use http::header::CONNECTION;
-use http::{HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use router::Hop;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::Sleep;
 
+use crate::edge::Authority;
 use crate::head_guard::{Fault, Findings, Scanner};
+use crate::headers::Origin;
+use crate::listening::Listening;
 use crate::proxy::{Open, Proxy};
 use crate::service;
+use crate::snapshot::{Listener, Snapshot};
 
 /// How long a client may take for a request head; an idle kept connection is closed after it, too.
 pub const HEAD_LIMIT: Duration = Duration::from_secs(60);
@@ -47,12 +52,25 @@ pub struct Peer {
     pub listener: ListenerName,
     /// Whether it speaks TLS.
     pub tls: bool,
+    accepted_by: Arc<Listener>,
     requests: AtomicU64,
     findings: Option<Findings>,
     _open: Open,
 }
 
 impl Peer {
+    /// The options of its listener. A connection may outlive the listener.
+    pub fn listening<'a>(&'a self, snapshot: &'a Snapshot) -> &'a Listening {
+        &snapshot.listeners.get(&self.listener).unwrap_or(&self.accepted_by).options
+    }
+
+    /// Where a request with these headers came from.
+    pub fn origin<'a>(&'a self, listening: &'a Listening, authority: &'a Authority, headers: &HeaderMap) -> Origin<'a> {
+        let (peer, port) = (self.client.ip().to_canonical(), listening.public_port.unwrap_or(self.listener.port));
+        let client = listening.trust.client(Hop { address: peer, https: self.tls, port }, headers);
+        Origin { peer, tls: self.tls, ..Origin::direct(client, authority, listening) }
+    }
+
     /// The number of the request that begins now, from 0, and what its bytes showed.
     pub fn next_fault(&self) -> Option<Fault> {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
@@ -74,6 +92,8 @@ pub struct Arrival {
     pub client: SocketAddr,
     /// The listener it came to.
     pub listener: ListenerName,
+    /// That listener as it was then.
+    pub accepted_by: Arc<Listener>,
     /// Counts it.
     pub open: Open,
     /// Becomes true when the connection should end in order.
@@ -136,9 +156,10 @@ async fn serve<IO>(proxy: Arc<Proxy>, io: Watched<IO>, arrival: Arrival, version
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let Arrival { client, listener, open, mut stop } = arrival;
+    let Arrival { client, listener, accepted_by, open, mut stop } = arrival;
     let findings = io.scanner.as_ref().map(Scanner::findings);
-    let peer = Arc::new(Peer { client, listener, tls, requests: AtomicU64::new(0), findings, _open: open });
+    let peer =
+        Arc::new(Peer { client, listener, tls, accepted_by, requests: AtomicU64::new(0), findings, _open: open });
     let ending = stop.clone();
     let answer = service_fn(move |request| {
         let (proxy, peer, ending) = (Arc::clone(&proxy), Arc::clone(&peer), ending.clone());

@@ -3,7 +3,6 @@
 //! [`loader`] turns resources into a [`snapshot::Snapshot`], which [`service`] looks at for every request. Member sets live
 //! beside it ([`members`]), so that they change without a reload.
 
-pub mod access_log;
 pub mod admin;
 pub mod body;
 pub mod build;
@@ -15,11 +14,11 @@ pub mod connection;
 pub mod dns;
 pub mod edge;
 pub mod forward;
-pub mod handshake;
 pub mod head_guard;
 pub mod headers;
 pub mod keys;
 pub mod listeners;
+pub mod listening;
 pub mod loader;
 pub mod member;
 mod member_stream;

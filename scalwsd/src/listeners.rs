@@ -14,10 +14,10 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::connection::{self, Arrival};
-use crate::handshake;
 use crate::not_live::{Fault, Faults};
 use crate::proxy::Proxy;
 use crate::snapshot::{Snapshot, Speaks};
+use crate::tls::handshake;
 
 /// Where sockets come from.
 #[derive(Debug)]
@@ -148,18 +148,13 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                     // The client is gone already.
                     continue;
                 }
-                let arrival = Arrival { client, listener: name, open: proxy.opened(), stop: stop.clone() };
-                let speaks = proxy.snapshot.load().listeners.get(&name).cloned();
+                let Some(accepted_by) = proxy.snapshot.load().listeners.get(&name).cloned() else { continue };
+                let arrival = Arrival { client, listener: name, accepted_by, open: proxy.opened(), stop: stop.clone() };
                 let proxy = Arc::clone(&proxy);
-                match speaks.as_deref() {
-                    Some(Speaks::Http) => {
-                        tokio::spawn(connection::serve_plain(proxy, stream, arrival));
-                    }
-                    Some(Speaks::Tls { .. }) => {
-                        tokio::spawn(handshake::serve(proxy, stream, arrival));
-                    }
-                    None => {}
-                }
+                match arrival.accepted_by.speaks {
+                    Speaks::Http => tokio::spawn(connection::serve_plain(proxy, stream, arrival)),
+                    Speaks::Tls { .. } => tokio::spawn(handshake::serve(proxy, stream, arrival)),
+                };
             }
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {

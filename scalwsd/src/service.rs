@@ -55,12 +55,7 @@ pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Inc
     trace.authority = Some(authority.clone());
     // Everything below looks at this one picture, whatever is loaded meanwhile.
     let snapshot = proxy.snapshot.load_full();
-    let origin = Origin {
-        client: peer.client.ip().to_canonical(),
-        tls: peer.tls,
-        port: peer.listener.port,
-        authority: &authority,
-    };
+    let origin = peer.origin(peer.listening(&snapshot), &authority, &head.headers);
     let routed = match find_route(&snapshot, &authority.host, &head, &mut trace) {
         Ok(routed) => routed,
         Err(status @ StatusCode::MISDIRECTED_REQUEST) => return closing(fixed(trace, status), head.version),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use config::ListenerName;
 
+use crate::listening::Listening;
 use crate::route::Routes;
 use crate::tls::Handshake;
 
@@ -22,6 +23,15 @@ pub type Router = router::Router<Routes, Host>;
 
 /// The routes of one host.
 pub type HostTable = router::HostTable<Routes, Host>;
+
+/// A listener that is live.
+#[derive(Debug)]
+pub struct Listener {
+    /// What speaks on it.
+    pub speaks: Speaks,
+    /// Its options.
+    pub options: Listening,
+}
 
 /// What speaks on a port.
 #[derive(Clone, Debug)]
@@ -43,5 +53,5 @@ pub struct Snapshot {
     /// Hosts and routes.
     pub router: Router,
     /// Listeners that are live.
-    pub listeners: BTreeMap<ListenerName, Arc<Speaks>>,
+    pub listeners: BTreeMap<ListenerName, Arc<Listener>>,
 }

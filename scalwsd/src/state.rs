@@ -12,7 +12,7 @@ use crate::build::Builder;
 use crate::not_live::{Fault, Faults};
 use crate::policy::Policies;
 use crate::route::Pools;
-use crate::snapshot::{Host, Router, Snapshot, Speaks};
+use crate::snapshot::{Host, Listener, Router, Snapshot};
 
 /// A resource that changed.
 #[derive(Clone, Debug)]
@@ -294,9 +294,9 @@ impl State {
         }
     }
 
-    pub(crate) fn set_listener(&mut self, name: config::ListenerName, speaks: Option<Speaks>) {
-        match speaks {
-            Some(speaks) => self.snapshot.listeners.insert(name, Arc::new(speaks)),
+    pub(crate) fn set_listener(&mut self, name: config::ListenerName, listener: Option<Arc<Listener>>) {
+        match listener {
+            Some(listener) => self.snapshot.listeners.insert(name, listener),
             None => self.snapshot.listeners.remove(&name),
         };
     }

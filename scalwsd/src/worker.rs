@@ -10,7 +10,6 @@ use journal::{CONFIG_FILE, Follower, KEYS_FOLDER, MEMBERS_FILE};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::access_log::{AccessLog, Destination};
 use crate::admin::{self, Admin};
 use crate::build::Builder;
 use crate::cli::{Common, Run};
@@ -24,6 +23,7 @@ use crate::process;
 use crate::proxy::Proxy;
 use crate::standalone::StandAlone;
 use crate::tls::Tls;
+use crate::trace::access_log::{AccessLog, Destination};
 
 /// A proxy whose parts are put together.
 pub struct Worker {

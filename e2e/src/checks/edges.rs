@@ -74,7 +74,8 @@ fn files(top: &Path) -> Result<Vec<PathBuf>> {
 pub fn connection_takes_none_of_our_headers() -> Result<()> {
     let authority = Authority { written: "shop.example".to_owned(), host: "shop.example".to_owned() };
     let client: IpAddr = [192, 0, 2, 7].into();
-    let origin = Origin { client, tls: true, port: 443, authority: &authority };
+    let listening = scalwsd::listening::Listening::default();
+    let origin = Origin::direct(router::Hop { address: client, https: true, port: 443 }, &authority, &listening);
     let prepared = |mut headers: HeaderMap| {
         headers.insert(HOST, HeaderValue::from_static("shop.example"));
         prepare_request(&mut headers, &origin, false);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use config::{Action, Kind, ListenerProtocol, ResourceId, UpstreamProtocol};
 use journal::AdminClient;
 use journal::admin::{ReloadRequest, codes};
-use scalwsd::access_log::Destination;
+use scalwsd::trace::access_log::Destination;
 
 use crate::backend::Backend;
 use crate::client::{connect, get, read_reply, within};
@@ -133,7 +133,7 @@ async fn an_empty_volume_is_not_ready() {
     let dir = tempfile::tempdir().unwrap();
     let (follower, accepted) = journal::Follower::open(&dir.path().join("config.jsonl")).unwrap();
     let metrics: Arc<scalwsd::metrics::Metrics> = Arc::default();
-    let log = scalwsd::access_log::AccessLog::open(&Destination::Off, Arc::clone(&metrics)).unwrap();
+    let log = scalwsd::trace::access_log::AccessLog::open(&Destination::Off, Arc::clone(&metrics)).unwrap();
     let worker = scalwsd::worker::Worker::new(
         scalwsd::loader::Source::Volume(Box::new(follower)),
         scalwsd::keys::Keys::Folder(dir.path().join("keys")),

@@ -13,11 +13,11 @@ use journal::admin::{NotLive, ReloadAnswer, ReloadRequest};
 use journal::record::encode_transaction;
 use journal::{CONFIG_FILE, Digest, Follower, JournalFile, KEYS_FOLDER, Key, MEMBERS_FILE, Record, Tree, digest};
 use keeper::server::Keeper;
-use scalwsd::access_log::{AccessLog, Destination};
 use scalwsd::dns::AddressRules;
 use scalwsd::keys::Keys;
 use scalwsd::listeners::Sockets;
 use scalwsd::loader::{Source, Unusable};
+use scalwsd::trace::access_log::{AccessLog, Destination};
 use scalwsd::worker::Worker;
 
 /// A change of the volume.

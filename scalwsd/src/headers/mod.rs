@@ -1,6 +1,6 @@
 //! Header rules of a proxy: what ends at this hop, and what tells the upstream where a request came from.
 
-use std::net::IpAddr;
+mod origin;
 
 use bytes::Bytes;
 use http::header::{
@@ -10,7 +10,7 @@ use http::header::{
 
 use journal::mutants::{self, Mutant};
 
-use crate::edge::Authority;
+pub use origin::{CertificateHeaders, Origin};
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
@@ -70,78 +70,90 @@ pub fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> bool {
     tokens.map(<[u8]>::trim_ascii).any(|t| t.eq_ignore_ascii_case(token.as_bytes()))
 }
 
-/// Where a request came from.
-#[derive(Clone, Copy, Debug)]
-pub struct Origin<'a> {
-    /// The client's address.
-    pub client: IpAddr,
-    /// Whether the connection has TLS.
-    pub tls: bool,
-    /// The port that the client connected to.
-    pub port: u16,
-    /// What the request is addressed to.
-    pub authority: &'a Authority,
+/// Whether a header is one in which proxies tell each other of the client.
+fn is_forwarding(name: &str) -> bool {
+    name.starts_with("x-forwarded-") || name == "forwarded"
 }
 
-impl Origin<'_> {
-    /// The request as templates and policies see it; `path` is its normal form.
-    pub fn facts<'a>(
-        &'a self,
-        head: &'a http::request::Parts,
-        path: &'a str,
-        captures: Option<&'a router::Captures>,
-    ) -> router::Facts<'a> {
-        router::Facts {
-            client: self.client,
-            https: self.tls,
-            method: head.method.as_str(),
-            host: &self.authority.host,
-            authority: &self.authority.written,
-            target: head.uri.path_and_query().map_or("/", |target| target.as_str()),
-            path,
-            headers: &head.headers,
-            captures,
-        }
+/// Whether a header comes from this proxy or not at all, however much the peer is trusted.
+fn is_own(name: &str) -> bool {
+    name.starts_with("ssl-client-")
+        || name.starts_with("x-original-forwarded-")
+        || ["x-real-ip", "x-scheme"].contains(&name)
+}
+
+/// A byte of a name as programs read it that make variables of headers (RFC 3875 section 4.1.18).
+fn plain(byte: u8) -> u8 {
+    if byte.is_ascii_alphanumeric() { byte } else { b'-' }
+}
+
+fn is_plain(name: &str) -> bool {
+    name.bytes().all(|byte| plain(byte) == byte)
+}
+
+fn read_alike(one: &str, other: &HeaderName) -> bool {
+    one.bytes().map(plain).eq(other.as_str().bytes().map(plain))
+}
+
+/// Whether a name has nothing odd but `_`, and cannot be taken for a header that the proxy decides.
+fn has_harmless_underscores(name: &str, changes: &Changes) -> bool {
+    let read = name.replace('_', "-");
+    let decided = [CONTENT_LENGTH, X_REQUEST_ID].iter().chain(&HOP_BY_HOP).any(|decided| decided == read.as_str());
+    let changed =
+        changes.set.iter().map(|(set, _)| set).chain(&changes.remove).any(|changed| read_alike(name, changed));
+    is_plain(&read) && !(is_own(&read) || is_forwarding(&read) || decided || changed)
+}
+
+fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
+    let names: Vec<HeaderName> = headers.keys().filter(|name| unwanted(name.as_str())).cloned().collect();
+    for name in names {
+        headers.remove(name);
     }
 }
 
-/// Prepares the headers of a request for the upstream; gives the request's id.
+/// Removes a header and all that a program could take for it, such as `x_user` for `x-user`.
+pub fn remove_every_spelling(headers: &mut HeaderMap, name: &HeaderName) {
+    remove_where(headers, |other| read_alike(other, name));
+}
+
+/// Removes from the trailers of a request what only its head may say: some upstreams merge the two (RFC 9110 section 6.5.1).
+pub fn clean_trailers(trailers: &mut HeaderMap) {
+    remove_where(trailers, |name| {
+        !is_plain(name) || is_own(name) || is_forwarding(name) || ["host", "proxy", "x-request-id"].contains(&name)
+    });
+}
+
+/// Prepares the headers that a client sent for the upstream; gives the request's id.
 ///
-/// What the client says about itself in `Forwarded`, `X-Forwarded-*` and `X-Real-IP` is replaced: no client is trusted.
-/// Names with `_` are dropped, because many programs cannot tell them from names with `-`.
+/// What is said of the client is replaced by what is believed. Names with more than letters, digits and `-` are dropped,
+/// because many programs cannot tell other characters from `-`.
 pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bool) -> HeaderValue {
+    let listening = origin.listening;
+    let (hearsay, trusted) = (origin.hearsay(headers), listening.trust.believes_all(origin.peer));
     // Before ours are set, so that no client can name ours in Connection.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
     remove_hop_by_hop(headers);
-    let dropped: Vec<HeaderName> = headers
-        .keys()
-        .filter(|name| {
-            let name = name.as_str();
-            name.starts_with("x-forwarded-") || name.contains('_')
-        })
-        .cloned()
-        .collect();
-    // Expect is answered by this proxy itself when the upstream starts to read (RFC 9110 section 10.1.1).
-    for name in dropped.iter().chain(&[FORWARDED, PROXY, HTTP2_SETTINGS, EXPECT, X_REAL_IP, X_SCHEME]) {
+    remove_where(headers, |name| {
+        if is_plain(name) {
+            is_own(name) || (is_forwarding(name) && !trusted)
+        } else {
+            !(listening.underscores && has_harmless_underscores(name, &listening.request_headers))
+        }
+    });
+    // Expect is answered by this proxy itself when it starts to read the body (RFC 9110 section 10.1.1).
+    for name in &[PROXY, HTTP2_SETTINGS, EXPECT] {
         headers.remove(name);
     }
     if trailers {
         headers.insert(TE, HeaderValue::from_static("trailers"));
     }
-    let client = text(origin.client.to_string());
-    let scheme = HeaderValue::from_static(if origin.tls { "https" } else { "http" });
-    headers.insert(X_FORWARDED_FOR, client.clone());
-    headers.insert(X_REAL_IP, client);
-    headers.insert(X_FORWARDED_HOST, text(origin.authority.written.clone()));
-    headers.insert(X_FORWARDED_PORT, HeaderValue::from(origin.port));
-    headers.insert(X_FORWARDED_PROTO, scheme.clone());
-    headers.insert(X_FORWARDED_SCHEME, scheme.clone());
-    headers.insert(X_SCHEME, scheme);
+    origin.tell(headers, hearsay);
     let id = match headers.get(X_REQUEST_ID) {
         Some(id) if !id.is_empty() && id.len() <= 128 && id.as_bytes().iter().all(u8::is_ascii_graphic) => id.clone(),
         _ => new_request_id(),
     };
     headers.insert(X_REQUEST_ID, id.clone());
+    listening.request_headers.apply(headers);
     if mutants::active(Mutant::ConnectionTakesOurHeaders) {
         remove_hop_by_hop(headers);
     }
@@ -202,6 +214,9 @@ impl Changes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::edge::Authority;
+    use crate::listening::Listening;
+    use router::Hop;
 
     fn map(pairs: &[(&str, &str)]) -> HeaderMap {
         let mut headers = HeaderMap::new();
@@ -213,9 +228,9 @@ mod tests {
 
     fn prepared(pairs: &[(&str, &str)]) -> HeaderMap {
         let authority = Authority { written: "a.example:8080".to_owned(), host: "a.example".to_owned() };
-        let client = "192.0.2.7".parse().unwrap();
+        let client = Hop { address: "192.0.2.7".parse().unwrap(), https: true, port: 8443 };
         let mut headers = map(pairs);
-        prepare_request(&mut headers, &Origin { client, tls: true, port: 8443, authority: &authority }, true);
+        prepare_request(&mut headers, &Origin::direct(client, &authority, &Listening::default()), true);
         headers
     }
 
@@ -280,9 +295,9 @@ mod tests {
         assert_eq!(prepared(&[("te", "gzip, trailers;q=1, Trailers")]).get("te").unwrap(), "trailers");
         assert!(!prepared(&[("te", "gzip")]).contains_key("te"));
         let authority = Authority { written: "a".to_owned(), host: "a".to_owned() };
-        let origin = Origin { client: "::1".parse().unwrap(), tls: false, port: 80, authority: &authority };
+        let client = Hop { address: "::1".parse().unwrap(), https: false, port: 80 };
         let mut headers = map(&[("te", "trailers")]);
-        prepare_request(&mut headers, &origin, false);
+        prepare_request(&mut headers, &Origin::direct(client, &authority, &Listening::default()), false);
         assert!(!headers.contains_key("te"));
     }
 

@@ -1,5 +1,7 @@
 //! TLS settings that all hosts share, and what a handshake for a name gets.
 
+pub mod handshake;
+
 use std::sync::{Arc, OnceLock};
 
 use rustls::ServerConfig;

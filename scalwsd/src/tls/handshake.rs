@@ -23,7 +23,7 @@ const UNRECOGNIZED_NAME: [u8; 7] = [21, 3, 3, 0, 2, 2, 112];
 
 /// What a handshake gets. Without a name it is that of the catch-all host.
 pub fn decide(snapshot: &Snapshot, listener: ListenerName, name: Option<&str>) -> Handshake {
-    let Some(Speaks::Tls { unknown, default }) = snapshot.listeners.get(&listener).map(|l| &**l) else {
+    let Some(Speaks::Tls { unknown, default }) = snapshot.listeners.get(&listener).map(|l| &l.speaks) else {
         return Handshake::Refuse;
     };
     let Some(table) = snapshot.router.find_host(listener, name.unwrap_or("")) else {

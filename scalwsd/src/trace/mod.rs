@@ -1,5 +1,7 @@
 //! What is remembered of a request until it is over: then it is counted and logged, whatever ended it.
 
+pub mod access_log;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
@@ -9,12 +11,12 @@ use http::header::USER_AGENT;
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri, Version};
 
-use crate::access_log::{Line, cut};
 use crate::body::Progress;
 use crate::clock::rfc3339;
 use crate::connection::Peer;
 use crate::edge::Authority;
 use crate::proxy::Proxy;
+use crate::trace::access_log::{Line, cut};
 
 /// The status in the log for a client that left before its answer (nginx's number).
 const CLIENT_LEFT: u16 = 499;

@@ -1,0 +1,164 @@
+//! Who the client is, when proxies stand between it and this one.
+
+use std::net::{IpAddr, SocketAddr};
+
+use config::Forwarded;
+use http::{HeaderMap, HeaderName};
+
+use crate::{Networks, authority};
+
+/// One connection on the way of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hop {
+    /// Who made it.
+    pub address: IpAddr,
+    /// Whether it has TLS.
+    pub https: bool,
+    /// The port that it was made to.
+    pub port: u16,
+}
+
+/// The peers whose word about the client counts; by default none.
+#[derive(Clone, Debug, Default)]
+pub struct Trust {
+    proxies: Networks,
+    header: Option<HeaderName>,
+    address_only: bool,
+}
+
+impl Trust {
+    /// As a listener says it.
+    pub fn new(forwarded: Option<&Forwarded>) -> Trust {
+        forwarded.map_or_else(Trust::default, |forwarded| Trust {
+            proxies: Networks::new(&forwarded.trusted),
+            header: forwarded.header.as_deref().unwrap_or("x-forwarded-for").parse().ok(),
+            address_only: forwarded.address_only,
+        })
+    }
+
+    /// The header in which this peer lists addresses, if it is believed in that.
+    pub fn address_header(&self, peer: IpAddr) -> Option<&HeaderName> {
+        self.header.as_ref().filter(|_| self.proxies.contains(peer))
+    }
+
+    /// Whether this peer is believed in more than addresses.
+    pub fn believes_all(&self, peer: IpAddr) -> bool {
+        !self.address_only && self.proxies.contains(peer)
+    }
+
+    /// The client's own connection. What a trusted peer does not say, or says unreadably, is as in the peer's.
+    pub fn client(&self, peer: Hop, headers: &HeaderMap) -> Hop {
+        let address = self.address(peer.address, headers).to_canonical();
+        if !self.believes_all(peer.address) {
+            return Hop { address, ..peer };
+        }
+        let https = match last_first(headers, "x-forwarded-proto").next() {
+            Some(scheme) if scheme.eq_ignore_ascii_case("https") => true,
+            Some(scheme) if scheme.eq_ignore_ascii_case("http") => false,
+            _ => peer.https,
+        };
+        let said = last_first(headers, "x-forwarded-port").next().and_then(|port| port.parse().ok());
+        let port = match said {
+            Some(port @ 1..) => port,
+            _ if https == peer.https => peer.port,
+            // The peer's port is that of the other scheme.
+            _ if https => 443,
+            _ => 80,
+        };
+        Hop { address, https, port }
+    }
+
+    /// The authority that the client asked for, if a trusted peer names one. It is for backends to know; nothing is routed by it.
+    pub fn authority<'h>(&self, peer: IpAddr, headers: &'h HeaderMap) -> Option<&'h str> {
+        if !self.believes_all(peer) {
+            return None;
+        }
+        last_first(headers, "x-forwarded-host").next().filter(|said| authority(said).is_ok())
+    }
+
+    /// Each proxy vouches for the entry before its own, so the list is worth nothing beyond a stranger or a fault.
+    fn address(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
+        let Some(header) = self.address_header(peer) else { return peer };
+        let mut client = peer;
+        for address in last_first(headers, header.as_str()).map_while(read_address) {
+            client = address;
+            if !self.proxies.contains(address) {
+                break;
+            }
+        }
+        client
+    }
+}
+
+/// The entries of a list (RFC 9110 section 5.6.1) from its end: the peer wrote the last, anybody the first.
+fn last_first<'h>(headers: &'h HeaderMap, name: &str) -> impl Iterator<Item = &'h str> + use<'h> {
+    let entries = headers.get_all(name).into_iter().rev().flat_map(|line| line.as_bytes().rsplit(|b| *b == b','));
+    entries.map(|entry| str::from_utf8(entry.trim_ascii()).unwrap_or(""))
+}
+
+/// Some load balancers write the port too.
+fn read_address(entry: &str) -> Option<IpAddr> {
+    entry.parse().or_else(|_| entry.parse().map(|with_port: SocketAddr| with_port.ip())).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderValue;
+
+    use super::*;
+
+    fn proxies() -> Forwarded {
+        Forwarded { trusted: vec!["10.0.0.0/8".parse().unwrap()], header: None, address_only: false, append: false }
+    }
+
+    /// Address, https, port and authority. The names of the headers are without `x-forwarded-`.
+    fn believed(forwarded: &Forwarded, peer: &str, lines: &[(&str, &str)]) -> String {
+        let line = |(name, value): &(&str, &str)| {
+            (format!("x-forwarded-{name}").parse().unwrap(), HeaderValue::from_bytes(value.as_bytes()).unwrap())
+        };
+        let headers: HeaderMap = lines.iter().map(line).collect();
+        let (trust, peer) = (Trust::new(Some(forwarded)), peer.parse().unwrap());
+        let Hop { address, https, port } = trust.client(Hop { address: peer, https: false, port: 81 }, &headers);
+        format!("{address} {https} {port} {}", trust.authority(peer, &headers).unwrap_or("-"))
+    }
+
+    #[test]
+    fn the_client_is_the_last_address_that_no_proxy_has() {
+        for (lines, wanted) in [
+            (&["6.6.6.6, 1.1.1.1, 10.0.0.2"][..], "1.1.1.1"),
+            (&["6.6.6.6", "1.1.1.1", "10.0.0.2"], "1.1.1.1"),
+            (&["10.0.0.3,10.0.0.2"], "10.0.0.3"),
+            (&["1.1.1.1:4711"], "1.1.1.1"),
+            (&["[2001:db8::1]:4711"], "2001:db8::1"),
+            (&["::ffff:1.1.1.1, ::ffff:10.0.0.2"], "1.1.1.1"),
+            (&["\"ü, 1.1.1.1"], "1.1.1.1"),
+            (&["6.6.6.6, unknown, 10.0.0.2"], "10.0.0.2"),
+            (&["6.6.6.6,"], "10.0.0.1"),
+            (&["6.6.6.6 1.1.1.1"], "10.0.0.1"),
+            (&[], "10.0.0.1"),
+        ] {
+            let lines: Vec<_> = lines.iter().map(|line| ("for", *line)).collect();
+            assert_eq!(believed(&proxies(), "10.0.0.1", &lines), format!("{wanted} false 81 -"), "{lines:?}");
+        }
+    }
+
+    #[test]
+    fn a_peer_is_believed_as_far_as_it_is_trusted() {
+        let all = [("for", "1.1.1.1"), ("by", "2.2.2.2"), ("proto", "HTTPS"), ("port", "444"), ("host", "a.test")];
+        assert_eq!(believed(&proxies(), "10.0.0.1", &all), "1.1.1.1 true 444 a.test");
+        assert_eq!(believed(&proxies(), "6.6.6.6", &all), "6.6.6.6 false 81 -");
+        let narrow = Forwarded { address_only: true, header: Some("x-forwarded-by".to_owned()), ..proxies() };
+        assert_eq!(believed(&narrow, "10.0.0.1", &all), "2.2.2.2 false 81 -");
+    }
+
+    #[test]
+    fn of_scheme_port_and_host_only_the_peers_own_readable_word_counts() {
+        for (lines, wanted) in [
+            (&[("proto", "https")][..], "true 443 -"),
+            (&[("proto", "https, http"), ("port", "1, 2"), ("host", "evil.test, a.test")], "false 2 a.test"),
+            (&[("proto", "ftp"), ("port", "0"), ("host", "a.test/@evil.test")], "false 81 -"),
+        ] {
+            assert_eq!(believed(&proxies(), "10.0.0.1", lines), format!("10.0.0.1 {wanted}"), "{lines:?}");
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The options of a listener, built: whom it believes, what it adds, and what it records.
+
+use config::{AccessLogFormat, ListenerOptions};
+use http::header::{HeaderMap, HeaderValue, STRICT_TRANSPORT_SECURITY};
+use router::{Networks, Trust};
+
+use crate::headers::Changes;
+
+/// What holds for everything on a listener.
+#[derive(Debug, Default)]
+pub struct Listening {
+    /// Peers that begin with a header of the PROXY protocol.
+    pub proxy_protocol: Networks,
+    /// Peers whose word about the client counts.
+    pub trust: Trust,
+    /// Backends get the list of addresses of such a peer, not the client alone.
+    pub append_forwarded: bool,
+    /// The port by which clients reach it, if that is not its own.
+    pub public_port: Option<u16>,
+    /// Headers with `_` in their names are passed on.
+    pub underscores: bool,
+    /// Changes to every request that is forwarded.
+    pub request_headers: Changes,
+    response_headers: Changes,
+    hsts: Option<HeaderValue>,
+    /// The form of its access log lines.
+    pub access_log: AccessLogFormat,
+}
+
+impl Listening {
+    /// Builds the options.
+    ///
+    /// # Errors
+    /// Names what is no header name or value.
+    pub fn build(options: &ListenerOptions) -> Result<Listening, String> {
+        let hsts = options.hsts.as_deref().map(HeaderValue::from_str).transpose();
+        Ok(Listening {
+            proxy_protocol: Networks::new(&options.proxy_protocol),
+            trust: Trust::new(options.forwarded.as_ref()),
+            append_forwarded: options.forwarded.as_ref().is_some_and(|forwarded| forwarded.append),
+            public_port: options.public_port,
+            underscores: options.underscores_in_headers,
+            request_headers: Changes::compile(&options.request_headers)?,
+            response_headers: Changes::compile(&options.response_headers)?,
+            hsts: hsts.map_err(|_| "hsts: the value cannot be sent")?,
+            access_log: options.access_log,
+        })
+    }
+
+    /// Changes the headers of an answer. HSTS is never sent to a client without TLS (RFC 6797 section 7.2).
+    pub fn answer(&self, headers: &mut HeaderMap, https: bool) {
+        self.response_headers.apply(headers);
+        if let Some(hsts) = self.hsts.as_ref().filter(|_| https) {
+            headers.entry(STRICT_TRANSPORT_SECURITY).or_insert_with(|| hsts.clone());
+        }
+    }
+}
