@@ -1,0 +1,3 @@
+//! Ingresses as their users meet them: manifests into `scalwsctl up`, requests from outside, and what the backends get.
+
+mod scene;
