@@ -10,6 +10,7 @@
 
 mod authority;
 pub mod cors;
+mod canary;
 mod facts;
 mod fragment;
 mod hosts;
@@ -24,6 +25,7 @@ mod table;
 mod trust;
 
 pub use authority::{AuthorityError, authority};
+pub use canary::{CanaryRule, Leg};
 pub use config::{Captures, PathError, normalise};
 pub use facts::Facts;
 pub use fragment::{Fragment, Unbuilt};

@@ -1,0 +1,70 @@
+//! Which requests go to a canary, as far as the request says: header, cookie, weight.
+
+use config::{CanaryHeader, Pattern};
+
+use crate::Facts;
+
+/// Where a request goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Leg {
+    /// To the shares of the route.
+    Main,
+    /// To the canary.
+    Canary,
+    /// Chance decides, and both are possible.
+    Drawn {
+        /// So many requests go to the canary,
+        weight: u32,
+        /// of so many.
+        total: u32,
+    },
+}
+
+/// A [`config::CanaryRule`], built. A cookie of affinity, which counts before it, is the caller's part.
+#[derive(Clone, Debug)]
+pub struct CanaryRule {
+    rule: config::CanaryRule,
+    pattern: Option<Pattern>,
+}
+
+impl CanaryRule {
+    /// Builds it.
+    ///
+    /// # Errors
+    /// When its expression cannot be built.
+    pub fn new(rule: &config::CanaryRule) -> Result<CanaryRule, String> {
+        let pattern = match &rule.header {
+            Some((_, CanaryHeader::Pattern(text))) => Some(Pattern::anywhere(text)?),
+            _ => None,
+        };
+        Ok(CanaryRule { rule: rule.clone(), pattern })
+    }
+
+    /// The first of header, cookie and weight that decides.
+    pub fn decide(&self, facts: &Facts<'_>) -> Leg {
+        let by_cookie = || always_or_never(facts.cookies(self.rule.cookie.as_ref()?).next()?.as_bytes());
+        self.by_header(facts).or_else(by_cookie).unwrap_or(match (self.rule.weight, self.rule.total) {
+            (0, _) => Leg::Main,
+            (weight, total) if weight >= total => Leg::Canary,
+            (weight, total) => Leg::Drawn { weight, total },
+        })
+    }
+
+    fn by_header(&self, facts: &Facts<'_>) -> Option<Leg> {
+        let (name, wanted) = self.rule.header.as_ref()?;
+        let value = facts.headers.get(name)?.as_bytes();
+        match wanted {
+            CanaryHeader::AlwaysOrNever => always_or_never(value),
+            CanaryHeader::Value(wanted) => (value == wanted.as_bytes()).then_some(Leg::Canary),
+            CanaryHeader::Pattern(_) => self.pattern.as_ref()?.is_match(value).then_some(Leg::Canary),
+        }
+    }
+}
+
+fn always_or_never(value: &[u8]) -> Option<Leg> {
+    match value {
+        b"always" => Some(Leg::Canary),
+        b"never" => Some(Leg::Main),
+        _ => None,
+    }
+}
