@@ -56,8 +56,8 @@ pub use name::{
     Transport,
 };
 pub use network::Network;
-pub use path::{PathError, Unspellable, check_spelling, compared, normalise, spellable_part};
-pub use pattern::{Captures, Pattern, literal_prefix};
+pub use path::{PathError, Unspellable, check_spelling, compared, decoded, normalise, spellable_part};
+pub use pattern::{Captures, LiteralPrefix, Pattern, Rest};
 pub use policy::{AuthMethod, BasicAuth, Cors, ExternalAuth, Limits, PolicyBody, Rate, Satisfy};
 pub use reference::{reference_markdown, schema_json};
 pub use resource::{Resource, ResourceId, SecretDigest};

@@ -16,6 +16,8 @@ pub const LISTENERS_MAX: usize = 1_024;
 pub const ORIGINS_MAX: usize = 10_000;
 /// The most bytes of a path, a pattern, or a value in a match.
 pub const MATCH_TEXT_BYTES_MAX: usize = 8 << 10;
+/// The most memory of all expressions of one fragment, in bytes: one object cannot take all memory.
+pub const FRAGMENT_PATTERN_BYTES_MAX: usize = 16 << 20;
 /// The most bytes of a method (RFC 9110 sets none).
 pub const METHOD_BYTES_MAX: usize = 64;
 /// The most header matches, and the most parameter matches, of one match.

@@ -77,6 +77,19 @@ pub fn compared(path: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
+/// The bytes that a path stands for. `%2F` and `%25` stay, so that it gains no separator and no escape.
+pub fn decoded(path: &str) -> Vec<u8> {
+    let bytes = path.as_bytes();
+    let mut out = Vec::with_capacity(bytes.len());
+    let mut at = 0;
+    while let Some(&byte) = bytes.get(at) {
+        let escaped = escape_at(bytes, at).filter(|value| !matches!(value, b'/' | b'%'));
+        out.push(escaped.unwrap_or(byte));
+        at += if escaped.is_some() { 3 } else { 1 };
+    }
+    out
+}
+
 /// Why a claimed path matches nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unspellable {

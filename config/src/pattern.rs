@@ -31,32 +31,36 @@ impl Captures {
 }
 
 impl Pattern {
-    /// An expression for paths: it must match from the first character on, and may end anywhere.
+    /// An expression for paths: it must match from the first character on, and may end anywhere. It reads bytes, and its classes
+    /// are those of ASCII: a path holds nothing else, and `\w{3,40}` of all scripts would take a megabyte.
     pub fn of_path(text: &str) -> Result<Pattern, String> {
-        Pattern::build(text, |hir| vec![Hir::look(Look::Start), hir])
+        Pattern::build(text, false, |hir| vec![Hir::look(Look::Start), hir])
     }
 
     /// An expression for values: it must match the whole value.
     pub fn of_value(text: &str) -> Result<Pattern, String> {
-        Pattern::build(text, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])
+        Pattern::build(text, true, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])
     }
 
     /// An expression that is searched for: it may begin and end anywhere.
     pub fn anywhere(text: &str) -> Result<Pattern, String> {
-        Pattern::build(text, |hir| vec![hir])
+        Pattern::build(text, true, |hir| vec![hir])
     }
 
     // The anchors are put around the parsed expression, so no text can reach out of them.
-    fn build(text: &str, anchor: impl FnOnce(Hir) -> Vec<Hir>) -> Result<Pattern, String> {
+    fn build(text: &str, unicode: bool, anchor: impl FnOnce(Hir) -> Vec<Hir>) -> Result<Pattern, String> {
         if text.len() > MATCH_TEXT_BYTES_MAX {
             return Err(format!("the expression is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
         }
         let hir = ParserBuilder::new()
             .nest_limit(NESTING_MAX)
+            .unicode(unicode)
+            .utf8(unicode)
             .build()
             .parse(text)
             .map_err(|e| format!("the expression {text:?} cannot be read: {}", reason(&e)))?;
         let config = Config::new()
+            .utf8_empty(unicode)
             .nfa_size_limit(Some(PATTERN_BYTES_MAX))
             .onepass_size_limit(Some(PATTERN_BYTES_MAX / 4))
             .hybrid_cache_capacity(PATTERN_BYTES_MAX / 4)
@@ -97,30 +101,91 @@ fn reason(error: &regex_syntax::Error) -> String {
 
 /// A text that every match of an expression of paths begins with, at worst `/`. It spares most searches, and stands in for
 /// an expression that cannot be built; so it may be too short but never too long.
-pub fn literal_prefix(text: &str) -> String {
-    let text = text.strip_prefix('^').unwrap_or(text);
-    // Alternatives, and flags that change how literals are read, leave nothing certain.
-    if text.contains('|') || text.contains("(?") || !text.starts_with('/') {
-        return "/".to_owned();
-    }
-    let mut out = String::new();
-    let mut chars = text.chars().peekable();
-    while let Some(c) = chars.next() {
-        let literal = match c {
-            // An escaped letter or digit is a class or an assertion.
-            '\\' => chars.next().filter(|escaped| escaped.is_ascii_punctuation()),
-            '.' | '(' | ')' | '[' | ']' | '{' | '}' | '^' | '$' | '*' | '+' | '?' => None,
-            other => Some(other),
-        };
-        // Only what stands in a normal form as it is; after a `%` the reading is not certain.
-        let Some(literal) = literal.filter(|c| c.is_ascii_alphanumeric() || "-._~/:@!&',;=".contains(*c)) else {
-            break;
-        };
-        // A repeated character may be absent.
-        if matches!(chars.peek(), Some('*' | '+' | '?' | '{')) {
-            break;
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LiteralPrefix {
+    /// The text.
+    pub text: String,
+    /// Its case does not matter.
+    pub any_case: bool,
+    /// What the expression asks of the rest of the path.
+    pub rest: Rest,
+}
+
+/// What an expression asks for behind its [`LiteralPrefix`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rest {
+    /// Anything may follow.
+    Anything,
+    /// The path must end.
+    Nothing,
+    /// Only the built expression can tell.
+    Expression,
+}
+
+impl LiteralPrefix {
+    /// That of an expression, which need not be a valid one.
+    pub fn of(expression: &str) -> LiteralPrefix {
+        let folded = expression.strip_prefix("(?i)");
+        let (any_case, body) = (folded.is_some(), folded.unwrap_or(expression));
+        let mut rest = body.strip_prefix('^').unwrap_or(body).as_bytes();
+        let mut text = String::new();
+        while let Some((literal, after)) = next_literal(rest) {
+            text.push(char::from(literal));
+            rest = after;
         }
-        out.push(literal);
+        if !text.starts_with('/') || may_begin_otherwise(rest) {
+            return LiteralPrefix { text: "/".to_owned(), any_case, rest: Rest::Expression };
+        }
+        let rest = match rest {
+            b"" => Rest::Anything,
+            b"$" => Rest::Nothing,
+            _ => Rest::Expression,
+        };
+        LiteralPrefix { text, any_case, rest }
     }
-    if !out.starts_with('/') { "/".to_owned() } else { out }
+
+    /// Whether the expression may match a path; unless the rest is an expression, whether it does.
+    pub fn admits(&self, path: &[u8]) -> bool {
+        let text = self.text.as_bytes();
+        path.split_at_checked(text.len()).is_some_and(|(start, rest)| {
+            (self.rest != Rest::Nothing || rest.is_empty())
+                && if self.any_case { start.eq_ignore_ascii_case(text) } else { start == text }
+        })
+    }
+}
+
+/// The character that must come first, and what is left of the expression.
+fn next_literal(expression: &[u8]) -> Option<(u8, &[u8])> {
+    let is_plain = |byte: &u8| b"-_~/:@!&',;=%".contains(byte);
+    let (literal, rest) = match expression {
+        [b'\\', byte, rest @ ..] if is_plain(byte) || b".$()*+".contains(byte) => (*byte, rest),
+        [byte, rest @ ..] if is_plain(byte) || byte.is_ascii_alphanumeric() => (*byte, rest),
+        _ => return None,
+    };
+    // A repeated character may be absent.
+    (!matches!(rest.first(), Some(b'*' | b'+' | b'?' | b'{'))).then_some((literal, rest))
+}
+
+/// Whether a `|` may stand outside all groups. In doubt it does.
+fn may_begin_otherwise(mut rest: &[u8]) -> bool {
+    let (mut groups, mut in_class) = (0_usize, false);
+    loop {
+        match rest {
+            [] => return false,
+            [b'\\', _, ..] => rest = &rest[1..],
+            // Comments, classes in classes and a `]` that closes nothing can hide a parenthesis.
+            [b'#', ..] | [b'[', b']' | b'\t'..=b' ', ..] | [b'[', b'^', b']' | b'\t'..=b' ', ..] => {
+                return rest.contains(&b'|');
+            }
+            [b'[', ..] if in_class => return rest.contains(&b'|'),
+            [b'[', ..] => in_class = true,
+            [b']', ..] => in_class = false,
+            _ if in_class => {}
+            [b'(', ..] => groups += 1,
+            [b')', ..] => groups = groups.saturating_sub(1),
+            [b'|', ..] if groups == 0 => return true,
+            _ => {}
+        }
+        rest = &rest[1..];
+    }
 }

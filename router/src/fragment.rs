@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
+use config::limits::FRAGMENT_PATTERN_BYTES_MAX;
 use config::{
-    Claims, Domain, FragmentName, HeaderMatch, ListenerName, Match, Name, OrderParts, PathMatch, Pattern, QueryMatch,
-    ValueMatch, compared, literal_prefix,
+    Claims, Domain, FragmentName, HeaderMatch, ListenerName, LiteralPrefix, Match, Name, OrderParts, PathMatch,
+    Pattern, QueryMatch, Rest, ValueMatch, compared,
 };
 use http::HeaderName;
 
 use crate::request::Request;
-
-/// The most memory of all expressions of one fragment, in bytes: one object cannot take all memory.
-const FRAGMENT_PATTERN_BYTES_MAX: usize = 16 << 20;
 
 /// The routes of one source object for one domain, with what the caller keeps beside them.
 ///
@@ -75,9 +73,9 @@ pub(crate) enum PathRule {
     Exact(Arc<str>),
     Prefix(Arc<str>),
     /// An expression, and a text that whatever it matches begins with.
-    Regex(Box<(Pattern, String)>),
-    /// Stands in for an expression that cannot be built: a prefix by bytes, not by element.
-    Literal(Arc<str>),
+    Regex(Box<(Pattern, LiteralPrefix)>),
+    /// An expression that is plain text and needs no automaton, or what stands in for one that cannot be built.
+    Literal(Box<LiteralPrefix>),
 }
 
 #[derive(Debug)]
@@ -186,10 +184,7 @@ impl Builder {
         let path = match &one.path {
             PathMatch::Exact(path) => PathRule::Exact(compared(path).into()),
             PathMatch::Prefix(path) => PathRule::Prefix(compared(path).into()),
-            PathMatch::Regex(text) => match self.pattern(claim, Pattern::of_path(text)) {
-                Some(pattern) => PathRule::Regex(Box::new((pattern, literal_prefix(text)))),
-                None => PathRule::Literal(literal_prefix(text).into()),
-            },
+            PathMatch::Regex(text) => self.expression(claim, text),
         };
         // A condition that cannot be built is dropped: the claim becomes wider, never narrower.
         let headers: Vec<_> = one.headers.iter().filter_map(|header| self.header(claim, header)).collect();
@@ -198,6 +193,16 @@ impl Builder {
         let any = method.is_some() || !headers.is_empty() || !query.is_empty();
         let conditions = any.then(|| Box::new(Conditions { method, headers, query }));
         (path, conditions, self.unbuilt.len() == faults_before)
+    }
+
+    fn expression(&mut self, claim: usize, text: &str) -> PathRule {
+        let start = LiteralPrefix::of(text);
+        if start.rest == Rest::Expression
+            && let Some(pattern) = self.pattern(claim, Pattern::of_path(text))
+        {
+            return PathRule::Regex(Box::new((pattern, start)));
+        }
+        PathRule::Literal(Box::new(start))
     }
 
     fn header(&mut self, claim: usize, header: &HeaderMatch) -> Option<(HeaderName, ValueRule)> {
@@ -259,13 +264,13 @@ impl Rule {
     }
 
     /// Whether a path fits that no index finds.
-    pub(crate) fn fits_unindexed_path(&self, path: &str) -> bool {
+    pub(crate) fn fits_unindexed_path(&self, path: &[u8]) -> bool {
         match &self.path {
             PathRule::Regex(expression) => {
                 let (pattern, start) = &**expression;
-                path.starts_with(start.as_str()) && pattern.is_match(path.as_bytes())
+                start.admits(path) && pattern.is_match(path)
             }
-            PathRule::Literal(literal) => path.starts_with(&**literal),
+            PathRule::Literal(literal) => literal.admits(path),
             PathRule::Exact(_) | PathRule::Prefix(_) => false,
         }
     }
@@ -284,6 +289,18 @@ impl ValueRule {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn plain_text_takes_no_automaton_and_a_class_a_small_one() {
+        let cost = |text| {
+            let mut builder = Builder { budget: FRAGMENT_PATTERN_BYTES_MAX, unbuilt: Vec::new() };
+            builder.expression(0, text);
+            assert_eq!(builder.unbuilt, [], "{text}");
+            FRAGMENT_PATTERN_BYTES_MAX - builder.budget
+        };
+        assert_eq!([cost(r"(?i)/a\.b/%20"), cost("(?i)/a$")], [0, 0]);
+        assert!((1..32 << 10).contains(&cost(r"(?i)/\w{3,40}")));
+    }
 
     /// There are as many of these as a fleet has routes; a field more is a megabyte more in every proxy.
     #[test]

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{Captures, HostName, compared};
+use config::{Captures, HostName, compared, decoded};
 use http::HeaderMap;
 
 use crate::fragment::{Fragment, PathRule, Rule};
@@ -58,7 +58,7 @@ pub struct Found<'t, F> {
     /// How many bytes of the normal form a prefix match covered; 0 for the prefix `/` and for other forms of match. It is
     /// what a new prefix stands for.
     pub covered: usize,
-    /// The groups of the regular expression, if the match is one.
+    /// The groups of the regular expression, if the match is one and is not plain text.
     pub captures: Option<Captures>,
 }
 
@@ -171,9 +171,14 @@ impl<F, H> HostTable<F, H> {
         let compared = compared(path);
         let request = Request::new(method, path, &compared, headers, query);
         let Some(winner) = self.index.first(&request) else { return Ok(None) };
+        if self.index.is_claimed_decoded(winner, path, &request) {
+            return Err(Ambiguous);
+        }
         for reading in readings(path, &compared) {
             let other = self.index.first(&request.with_reading(&reading));
-            if other.is_some_and(|other| other.order(winner) == Ordering::Less) {
+            if other.is_some_and(|other| other.order(winner) == Ordering::Less)
+                || self.index.is_claimed_decoded(winner, &reading, &request)
+            {
                 return Err(Ambiguous);
             }
         }
@@ -225,16 +230,21 @@ impl<F> Index<F> {
         }
         best = first_of(self.prefix.get_hashed(hasher.hash(), path), request, best);
         best = first_of(self.exact.get_hashed(hasher.hash(), path), request, best);
-        for entry in self.unindexed.iter().flat_map(List::iter) {
-            if best.is_some_and(|best| best.order(entry) == Ordering::Less) {
-                break;
-            }
-            let rule = entry.rule();
-            if rule.fits_unindexed_path(request.path) && rule.fits_beside_path(request) {
-                return Some(entry);
-            }
-        }
-        best
+        self.unindexed_before(best, request.path.as_bytes(), request).or(best)
+    }
+
+    /// The first match that no path finds, that fits, and that comes before `best`.
+    fn unindexed_before(&self, best: Option<&Entry<F>>, path: &[u8], request: &Request<'_>) -> Option<&Entry<F>> {
+        let all = self.unindexed.as_ref()?.iter().as_slice();
+        let end = best.map_or(all.len(), |best| all.partition_point(|entry| entry.order(best) == Ordering::Less));
+        all[..end].iter().find(|entry| entry.rule().fits_unindexed_path(path) && entry.rule().fits_beside_path(request))
+    }
+
+    /// Whether an earlier expression matches what the escapes of a path stand for: `/a.b` is meant for `/a%20b` too.
+    fn is_claimed_decoded(&self, winner: &Entry<F>, path: &str, request: &Request<'_>) -> bool {
+        self.unindexed.is_some()
+            && path.contains('%')
+            && self.unindexed_before(Some(winner), &decoded(path), request).is_some()
     }
 
     /// The index without some fragments and with others. Each list that changes is written once.

@@ -34,8 +34,9 @@
     - {name: rest, prefix: /}
   requests:
     GET x.io/foo/x: open unbuilt
-    GET x.io/back/a: look unbuilt
-    GET x.io/other: look unbuilt
+    GET x.io/looking: look unbuilt
+    GET x.io/back/a: back unbuilt
+    GET x.io/other: reach unbuilt
 
 - story: A literal prefix is never too long
   routes:
@@ -60,7 +61,7 @@
 
 - story: An expression that is too large is not built
   routes:
-    - {name: large, regex: '/l(\pL{200}){200}'}
+    - {name: large, regex: '/l(\w{900}){900}'}
     - {name: rest, prefix: /}
   requests:
     GET x.io/l: large unbuilt
@@ -79,3 +80,21 @@
     GET x.io/ac: repeat
     GET x.io/df: none
     GET x.io/g/h: bound
+
+- story: No spelling leads around an expression, be it plain text or not
+  routes:
+    - {name: admin, regex: "(?i)/admin/x"}
+    - {name: verb, regex: "(?i)/jobs/[a-z]+:stop$"}
+    - {name: space, regex: '(?i)/a\sb'}
+    - {name: rest, regex: "(?i)/"}
+  requests:
+    GET x.io/ADMIN/xy: admin
+    GET x.io/%41dmin/x: admin
+    GET x.io/y/../admin/x: admin
+    GET x.io//Admin/x: "400"
+    GET x.io/admin%2fx: "400"
+    GET x.io/admin;v/x: "400"
+    GET x.io/jobs/a%3astop: "400"
+    GET x.io/a%20b: "400"
+    GET x.io//a%20b: "400"
+    GET x.io/a%20c: rest
