@@ -5,18 +5,23 @@
 //! | `GET /v1/status` | [`Document`]: everything, as long as the world is large |
 //! | `GET /v1/overview` | [`Overview`]: fleets, agents and the first objects in trouble |
 //! | `GET /v1/objects/KIND/NAMESPACE/NAME` | [`Why`], or 404 with a [`Failure`] |
+//! | `GET /v1/hosts/NAME` | [`Excerpts`], or 503 when they changed while they were read |
 //! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitAnswer`]: 200 live, 408 time is up, 409 held |
 //!
-//! Only the leader hears the agents: a follower answers the last two with 421 and a [`Failure`]. Keys that are missing read as
+//! Only the leader hears the agents: a follower answers the last three with 421 and a [`Failure`]. Keys that are missing read as
 //! their default and unknown ones are left out, so that neighbouring releases understand each other.
 
+mod certificate;
 mod fleet;
+mod host;
 mod object;
 mod wait;
 
 use serde::{Deserialize, Serialize};
 
+pub use certificate::{CertificateStatus, Expiry, IssuanceCandidate};
 pub use fleet::{AgentState, AgentStatus, FleetStatus, RefusedStatus};
+pub use host::{Excerpt, Excerpts};
 pub use object::{
     AtAgent, BackendStatus, ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus, Liveness,
     ObjectStatus, Served, Why,

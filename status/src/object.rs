@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::AgentState;
+use crate::{AgentState, CertificateStatus, IssuanceCandidate};
 
 /// An object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +27,12 @@ pub struct ObjectStatus {
     /// How many agents have it live; none when it is not ours.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub liveness: Option<Liveness>,
+    /// The certificates that it is served with.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub certificates: Vec<CertificateStatus>,
+    /// Its hosts for which a certificate could be issued automatically.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub issuance_candidates: Vec<IssuanceCandidate>,
 }
 
 /// How much of an object is in the configuration.

@@ -21,7 +21,14 @@ pub(crate) fn draft(object: &Object) -> Option<Arc<Draft>> {
     // A route without a parent has no place for a condition: it must not look as if it were served.
     let finding = || Finding::warning(reasons::REJECTED, "kind", MESSAGE);
     let findings = if conditions.is_empty() { vec![finding()] } else { Vec::new() };
-    Some(Arc::new(Draft { findings, conditions, served: Served::Refused, fleets: Vec::new(), resources: Vec::new() }))
+    Some(Arc::new(Draft {
+        findings,
+        conditions,
+        served: Served::Refused,
+        fleets: Vec::new(),
+        resources: Vec::new(),
+        uncertified: Box::default(),
+    }))
 }
 
 fn refused(parent: Option<String>) -> Condition {

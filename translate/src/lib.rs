@@ -18,6 +18,7 @@ pub mod few;
 mod fleet;
 mod gateway;
 mod host;
+mod issuance;
 mod ledger;
 pub mod manifest;
 mod needs;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::{MemberSetName, Resource, ResourceId, SecretDigest};
+use config::{Domain, MemberSetName, Resource, ResourceId, SecretDigest};
 
 use crate::FleetName;
-use crate::objects::{ObjectId, SecretBytes};
+use crate::objects::{NamespacedName, ObjectId, SecretBytes};
 
 /// The members of a set: `address:port`, IPv6 in brackets; sorted, each once.
 pub type Members = Arc<[Arc<str>]>;
@@ -190,6 +190,8 @@ pub struct Draft {
     pub fleets: Vec<FleetName>,
     /// The resources that must be live for the object to be live, sorted.
     pub resources: Vec<(FleetName, ResourceId)>,
+    /// Its hosts that are candidates for automatic issuance, sorted, each with the Secret that is missing.
+    pub uncertified: Box<[(Domain, NamespacedName)]>,
 }
 
 /// What changed between two translations.

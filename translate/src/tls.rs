@@ -18,6 +18,8 @@ const SECRETS_MAX: usize = 256;
 /// What an Ingress brings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TlsChoices {
+    /// Hosts that an entry names with a Secret that does not exist, and that Secret.
+    pub(crate) missing: Box<[(Domain, NamespacedName)]>,
     /// By host; only hosts with TLS. Empty: no usable certificate.
     pub(crate) certificates: BTreeMap<Domain, Vec<CertificateName>>,
     /// What is wrong with its Secrets, each thing once.
@@ -44,7 +46,8 @@ pub(crate) fn choose(view: &View<'_>, key: &NamespacedName) -> Option<TlsChoices
             certificates.insert(domain.clone(), search.host(domain));
         }
     }
-    Some(TlsChoices { certificates, findings: search.findings })
+    let missing = certificates.keys().filter_map(|host| Some((host.clone(), search.missing(host)?.clone()))).collect();
+    Some(TlsChoices { missing, certificates, findings: search.findings })
 }
 
 /// The search for the certificates of one Ingress.
@@ -63,6 +66,14 @@ impl Search<'_> {
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push(finding);
         }
+    }
+
+    /// The first Secret for a host that does not exist.
+    fn missing(&self, domain: &Domain) -> Option<&NamespacedName> {
+        self.naming.get(domain)?.iter().find_map(|entry| match &self.entries[*entry] {
+            Some((secret, Err(finding))) if finding.reason == reasons::SECRET_MISSING => Some(*secret),
+            _ => None,
+        })
     }
 
     /// Says what is wrong with the Secret of an entry, once.

@@ -189,3 +189,18 @@ tests:
         summary: Fleet a/b answers 10% of requests with 5xx.
         description: Errors of backends count too. The access log names the hosts.
   - {alertname: ScalwsProxyErrors, eval_time: 22m, exp_alerts: []}
+- name: the certificate of a host is renewed late
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_tls_certificates{state="valid"}', values: 3x7}
+  - {series: 'scalws_controller_tls_certificates{state="expiring"}', values: 1x5 0}
+  alert_rule_test:
+  - {alertname: ScalwsHostCertificateExpiring, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsHostCertificateExpiring
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {severity: warning, state: expiring}
+      exp_annotations:
+        summary: Hosts are served with expiring certificates.
+        description: Renew them. `scalwsctl status` names the Secrets.
+  - {alertname: ScalwsHostCertificateExpiring, eval_time: 6m, exp_alerts: []}

@@ -72,6 +72,13 @@ groups:
     annotations:
       summary: The authority that signs proxies was not replaced.
       description: When it ends, so do all pushes. The log of the leader says why.
+  - alert: ScalwsHostCertificateExpiring
+    expr: max by (state) (scalws_controller_tls_certificates{state!="valid"}) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Hosts are served with {{ $labels.state }} certificates.
+      description: Renew them. `scalwsctl status` names the Secrets.
   # From one request a second on: below that a single failure is a large share.
   - alert: ScalwsProxyErrors
     expr: |-

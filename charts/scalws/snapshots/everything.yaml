@@ -757,6 +757,14 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: ScalwsHostCertificateExpiring
+      annotations:
+        description: Renew them. `scalwsctl status` names the Secrets.
+        summary: Hosts are served with {{ $labels.state }} certificates.
+      expr: max by (state) (scalws_controller_tls_certificates{state!="valid"}) > 0
+      for: 5m
+      labels:
+        severity: warning
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: scalws.io/v1alpha1

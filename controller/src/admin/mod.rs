@@ -20,7 +20,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use serde_json::{Value, json};
-use status::{Failure, Held, Overview, WaitAnswer, WaitRequest};
+use status::{Excerpts, Failure, Held, Overview, WaitAnswer, WaitRequest};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Semaphore;
@@ -42,6 +42,10 @@ const CONNECTIONS: usize = 256;
 const LONGEST_BODY: usize = 64 * 1024;
 /// How long a request's head may take.
 const HEAD: Duration = Duration::from_secs(10);
+/// Below it is the configuration of each host.
+const HOSTS: &str = "/v1/hosts/";
+/// The longest name of a host, in bytes (RFC 1035 section 2.3.4).
+const LONGEST_HOST: usize = 255;
 
 /// What the API speaks for.
 #[derive(Clone, Debug)]
@@ -203,6 +207,9 @@ impl Api {
         if let Some(object) = head.uri.path().strip_prefix("/v1/objects/").filter(|_| get) {
             return self.why(object);
         }
+        if let Some(name) = head.uri.path().strip_prefix(HOSTS).filter(|_| get) {
+            return self.host(name.to_ascii_lowercase()).await;
+        }
         match head.uri.path() {
             "/v1/overview" if get => {
                 let doubt = self.doubt();
@@ -283,6 +290,22 @@ impl Api {
             ),
             Some(Some(why)) => json(StatusCode::OK, &why),
         }
+    }
+
+    async fn host(&self, name: String) -> Answer {
+        if name.len() > LONGEST_HOST {
+            return failure(StatusCode::BAD_REQUEST, format!("the name of a host has at most {LONGEST_HOST} bytes"));
+        }
+        if !self.hub.leads() {
+            return not_leading();
+        }
+        let doubt = self.hub.read(|report| report.held().map(str::to_owned)).or_else(|| self.doubt());
+        self.aside(move |hub| match hub.is_published().then(|| hub.excerpts(&name)) {
+            Some(Some(fleets)) => json(StatusCode::OK, &Excerpts { fleets, doubt }),
+            Some(None) => failure(StatusCode::SERVICE_UNAVAILABLE, "the host changed while it was read; ask again"),
+            None => failure(StatusCode::SERVICE_UNAVAILABLE, "the first world was not published yet"),
+        })
+        .await
     }
 
     async fn wait(&self, body: &[u8]) -> Answer {

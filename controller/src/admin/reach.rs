@@ -24,6 +24,8 @@ impl Reach {
     /// Why a request for more than health and metrics is not answered.
     pub(super) fn refuses(self, head: &http::request::Parts) -> Option<&'static str> {
         let reads = head.method == Method::GET;
+        // The configuration of a host tells whom it lets in.
+        let is_private = ["/debug/", super::HOSTS].iter().any(|below| head.uri.path().starts_with(below));
         match self {
             // A foreign name that resolves to loopback would let its pages read (DNS rebinding).
             Reach::Loopback | Reach::SharedLoopback if !is_for_loopback(head) => {
@@ -31,7 +33,7 @@ impl Reach {
             }
             // Browsers send it with whatever is not a GET or HEAD (Fetch Standard, "Origin header").
             Reach::Loopback if !reads && head.headers.contains_key(header::ORIGIN) => Some("web pages may only read"),
-            Reach::Network | Reach::SharedLoopback if !reads || head.uri.path().starts_with("/debug/") => {
+            Reach::Network | Reach::SharedLoopback if !reads || is_private => {
                 Some("at this address only the status can be read; use the socket, or loopback in a pod")
             }
             Reach::Probes => Some("GET /healthz, /readyz and /metrics are what there is"),
@@ -65,6 +67,9 @@ mod tests {
             (Reach::SharedLoopback, "GET", "/v1/overview", "localhost", false, true),
             (Reach::SharedLoopback, "GET", "/v1/overview", "example.com", false, false),
             (Reach::SharedLoopback, "POST", "/v1/confirm", "localhost", false, false),
+            (Reach::Loopback, "GET", "/v1/hosts/a.example", "localhost", false, true),
+            (Reach::SharedLoopback, "GET", "/v1/hosts/a.example", "localhost", false, false),
+            (Reach::Network, "GET", "/v1/hosts/a.example", "localhost", false, false),
             (Reach::Probes, "GET", "/v1/status", "localhost", false, false),
         ] {
             let mut request = http::Request::builder().method(method).uri(path).header("host", host);

@@ -2,7 +2,9 @@
 //!
 //! No lock is held across a wait. Whoever holds the report's lock may take a fleet's, never the other way.
 
+mod excerpt;
 mod fleets;
+mod redact;
 pub mod sessions;
 mod stored;
 mod views;
@@ -16,6 +18,7 @@ use std::time::{Duration, Instant};
 use config::{ObjectRef, ResourceId};
 use journal::mutants::{self, Mutant};
 use journal::{Digest, Key};
+use k8s_openapi::jiff::Timestamp;
 use push::fleet::{Fleet, FleetChange, Published};
 use push::grpc::SharedFleet;
 use push::server_session::Role;
@@ -30,6 +33,7 @@ use crate::authority::Told;
 use crate::identity::declared::Declared;
 use crate::metrics::Metrics;
 use crate::pipeline::{Target, condemned, convert};
+use crate::report::certificates::{self, Dates};
 use crate::report::{AgentNews, FleetReport, Report, Roster};
 use crate::timeline::{FleetLine, Passage, Timeline};
 use crate::watch::directory::FileFinding;
@@ -177,7 +181,10 @@ impl Hub {
     pub(crate) async fn keep_reviewing(&self) -> Infallible {
         loop {
             tokio::time::sleep(REVIEW).await;
-            self.tell(|report| report.review(self.now_us()));
+            self.tell(|report| {
+                report.review(self.now_us());
+                report.set_calendar(Timestamp::now().as_second());
+            });
         }
     }
 
@@ -225,6 +232,7 @@ impl Hub {
 
     /// The same, of changes whose way to the agents is measured.
     pub fn publish_timed(&self, mut delta: Delta, mut passage: Option<&mut Passage<'_>>) {
+        let certificates = certificates::changed(&delta);
         self.tell(|report| {
             // Verdicts wait for this lock, so that none comes before its publication is known.
             let mut steps = Vec::new();
@@ -263,6 +271,12 @@ impl Hub {
             }
             self.fleets.all_are_known();
         });
+        // They are read when the agents have been woken, and without the lock.
+        let dates: Vec<_> =
+            certificates.into_iter().map(|(key, put)| (key, put.as_ref().and_then(Dates::of))).collect();
+        if !dates.is_empty() {
+            self.tell(|report| report.set_certificates(dates, Timestamp::now().as_second()));
+        }
     }
 
     /// `moved` hears of each lane that changed, before any session can.

@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicU64;
 
 use prometheus_client::metrics::gauge::Gauge;
 use push::grpc::server;
-use status::{AgentState, FleetStatus};
+use status::{AgentState, Expiry, FleetStatus};
 
 use super::seconds;
 use super::table::{Series, Table};
@@ -13,6 +13,8 @@ use crate::timeline::Lane;
 
 /// So many agents of a fleet that are not current have a series each.
 const NAMED: usize = 20;
+/// So many certificates that end next have a series each, and so many that expired last.
+const DATED: usize = 50;
 
 type Count = Gauge<u64, AtomicU64>;
 
@@ -29,6 +31,8 @@ pub(super) struct Present {
     objects: Series<Count, 1>,
     findings: Series<Count, 1>,
     held: Count,
+    certificates: Series<Count, 1>,
+    certificate_ends: Series<Gauge, 2>,
 }
 
 impl Present {
@@ -47,6 +51,8 @@ impl Present {
             objects: table.series("objects", ["kind"], "Objects in force", new),
             findings: table.series("findings", ["reason"], "Findings about objects and files that hold now", new),
             held: table.add("held", &[], "1 while the shrink guard holds the world back, or a part of it", new()),
+            certificates: table.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for each fleet, by state: `valid`, `expiring`, `expired`", new),
+            certificate_ends: table.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("When a certificate from a Secret ends; of the {DATED} that end next and the {DATED} that expired last"), Gauge::default),
         }
     }
 
@@ -64,6 +70,7 @@ impl Present {
             self.findings.of([reason]).set(count as u64);
         }
         self.held.set(held.into());
+        self.update_certificates(hub);
         let mut admitted = 0;
         for target in hub.targets() {
             let (name, Some(fleet)) = (target.fleet.to_string(), hub.fleet(&target.fleet)) else { continue };
@@ -90,6 +97,16 @@ impl Present {
         // To a follower every agent is absent.
         if hub.leads() {
             self.update_agents(hub);
+        }
+    }
+
+    fn update_certificates(&self, hub: &Hub) {
+        for state in Expiry::ALL {
+            self.certificates.of([state.as_str()]).set(hub.read(|report| report.count_certificates(state)) as u64);
+        }
+        self.certificate_ends.clear();
+        for ((fleet, id), end) in hub.read(|report| report.nearest_ends(DATED)) {
+            self.certificate_ends.of([&fleet.to_string(), id.name.as_str()]).set(end);
         }
     }
 

@@ -41,6 +41,7 @@ impl Report {
             let dead: BTreeSet<&String> = listed.chain(fleet.condemned.keys()).collect();
             others.extend(dead.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
         }
+        others.extend(self.users_of_expired().cloned());
         let warned = || self.warned.union(&others).filter(|object| !self.is_foreign(object));
         let overview = Overview {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -179,6 +180,8 @@ impl Report {
                 .to_vec(),
             served: Some(self.served(object)),
             liveness: self.liveness(object, desired, now_us),
+            certificates: self.certificates_of(object).collect(),
+            issuance_candidates: self.issuance_candidates_of(object),
         }
     }
 

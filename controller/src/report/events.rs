@@ -1,7 +1,7 @@
 //! The events of an object: its findings, those of its files, and the verdicts of agents, each said once.
 
 use journal::admin::codes;
-use status::{Event, EventType};
+use status::{CertificateStatus, Event, EventType, Expiry};
 use translate::{FleetName, ObjectId, Served, Severity};
 
 use super::Report;
@@ -16,6 +16,8 @@ const NO_ADDRESS: &str = "NoAddress";
 const NOT_LIVE: &str = "NotLive";
 /// A resource of the object killed a proxy.
 const CONDEMNED: &str = "Condemned";
+/// The object is served with a certificate whose time is over.
+const EXPIRED: &str = "CertificateExpired";
 /// The controller itself failed on the object.
 const FAULT: &str = "TranslationFault";
 /// Nothing of the object is served (`Rejected` of the cases' contract).
@@ -54,6 +56,7 @@ impl Report {
             let message = format!("spec.serviceName: {why}");
             events.push(Event { kind: EventType::Normal, reason: NO_ADDRESS.to_owned(), message });
         }
+        events.extend(self.certificates_of(object).filter_map(expired));
         events.extend(self.file_events(object));
         events.extend(self.not_live(object));
         let mut seen = std::collections::BTreeSet::new();
@@ -118,6 +121,14 @@ impl Report {
     }
 }
 
+fn expired(CertificateStatus { secret, not_after, state }: CertificateStatus) -> Option<Event> {
+    (state == Expiry::Expired).then(|| Event {
+        kind: EventType::Warning,
+        reason: EXPIRED.to_owned(),
+        message: format!("the certificate of Secret {secret} expired at {not_after} and is still served; renew it"),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -129,7 +140,7 @@ mod tests {
     fn the_reference_explains_every_reason_and_no_other() {
         let (_, table) = include_str!("../../../docs/reference/events.md").split_once("## Reasons").unwrap();
         let explained = table.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-        let own = [LIVE, PARTLY_LIVE, NO_ADDRESS, NOT_LIVE, CONDEMNED, FAULT, UNREADABLE];
+        let own = [LIVE, PARTLY_LIVE, NO_ADDRESS, NOT_LIVE, CONDEMNED, EXPIRED, FAULT, UNREADABLE];
         let reasons: BTreeSet<_> = translate::reasons::ALL.iter().copied().chain(own).collect();
         assert_eq!(explained.collect::<BTreeSet<_>>(), reasons);
     }

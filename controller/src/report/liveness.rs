@@ -3,9 +3,11 @@
 //! It has when it is in touch, its proxy serves, it applied the generation that brought the object's present meaning or a later
 //! one, it has the present endpoints of the object's Services, and lists neither a resource of it nor a listener as not live.
 
+use std::collections::BTreeSet;
+
 use config::{Kind, PoolName, ResourceId};
 use journal::admin::NotLive;
-use status::{AtAgent, Liveness, Served, Why};
+use status::{AgentState, AtAgent, Liveness, Served, Why};
 use translate::{BackendRef, Draft, FleetName, ObjectId};
 
 use super::{Agent, FleetReport, Report};
@@ -62,6 +64,20 @@ impl Needs<'_> {
         let own = self.resources.iter().find_map(|id| agent.not_live.get(&id.to_string()));
         let unlisted = || agent.lists_too_much.then(|| "more is not live there than a verdict can list".to_owned());
         own.or_else(|| agent.dead_listeners().next()).map(not_live).or_else(unlisted)
+    }
+
+    /// What is said of an agent that lacks this, or nothing.
+    fn at(&self, name: &str, agent: &Agent, lack: Option<String>, now_us: u64) -> AtAgent {
+        let since_us = agent.history.reached(self.generation).filter(|_| lack.is_none());
+        AtAgent {
+            fleet: self.name.to_string(),
+            agent: name.to_owned(),
+            node: agent.node().to_owned(),
+            state: self.fleet.state_of(agent, now_us),
+            live: lack.is_none(),
+            for_ms: since_us.map(|since| now_us.saturating_sub(since.max(agent.mended_us)) / 1_000),
+            why: lack.unwrap_or_default(),
+        }
     }
 
     /// Why an agent does not have the object live.
@@ -125,6 +141,29 @@ impl Report {
         Some(liveness)
     }
 
+    /// Whether each agent of a fleet has these member sets live, and these resources, the newest of which came with `generation`.
+    pub(crate) fn agents_with(
+        &self,
+        name: &FleetName,
+        resources: &BTreeSet<ResourceId>,
+        generation: u64,
+        sets: Vec<String>,
+        desired: &dyn Desired,
+        now_us: u64,
+    ) -> Vec<AtAgent> {
+        let Some(fleet) = self.fleets.get(name) else { return Vec::new() };
+        let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
+        let resources = resources.iter().collect();
+        let needs = Needs { name, fleet, resources, generation, sets, member_version, withheld: None };
+        let agents = fleet.agents.iter().map(|(name, agent)| {
+            // One that is behind may have all of them, and besides a route that was taken away.
+            let is_behind = matches!(fleet.state_of(agent, now_us), AgentState::Lagging | AgentState::Refused);
+            let lack = needs.lack(agent, now_us).or_else(|| is_behind.then(|| fleet.trouble_of(agent, now_us)));
+            needs.at(name, agent, lack, now_us)
+        });
+        agents.collect()
+    }
+
     /// Whether all of the newest version of an object is in the configuration.
     pub(super) fn is_whole(&self, object: &ObjectId) -> bool {
         self.served(object) == Served::Full && !self.is_superseded(object)
@@ -172,19 +211,9 @@ impl Report {
         }
         let mut agents = Vec::new();
         for needs in self.needs(object, desired) {
-            agents.extend(needs.fleet.agents.iter().map(|(name, agent)| {
-                let lack = needs.lack(agent, now_us);
-                let since_us = agent.history.reached(needs.generation).filter(|_| lack.is_none());
-                AtAgent {
-                    fleet: needs.name.to_string(),
-                    agent: name.clone(),
-                    node: agent.node().to_owned(),
-                    state: needs.fleet.state_of(agent, now_us),
-                    live: lack.is_none(),
-                    for_ms: since_us.map(|since| now_us.saturating_sub(since.max(agent.mended_us)) / 1_000),
-                    why: lack.unwrap_or_default(),
-                }
-            }));
+            agents.extend(
+                needs.fleet.agents.iter().map(|(name, agent)| needs.at(name, agent, needs.lack(agent, now_us), now_us)),
+            );
         }
         agents.sort_by_key(|agent| agent.live);
         let backends = self.drafts.get(object).into_iter().flat_map(|draft| pools(draft)).filter_map(|pool| {

@@ -3,6 +3,7 @@
 //! Findings come from the translation, verdicts from the agents. `health` judges agents by them, `liveness` objects.
 
 mod agents;
+pub(crate) mod certificates;
 mod document;
 mod events;
 mod health;
@@ -95,6 +96,7 @@ pub struct Report {
     /// Objects whose last change the translation could not take.
     faults: BTreeSet<ObjectId>,
     backends: BTreeMap<BackendRef, Members>,
+    certificates: certificates::Certificates,
     /// Findings of files, by the path relative to the folder.
     files: BTreeMap<String, Vec<FileFinding>>,
     /// Files with a finding about an object.
@@ -357,6 +359,7 @@ impl Report {
     pub fn end_fleet(&mut self, name: &FleetName) {
         self.revision += 1;
         self.fleets.remove(name);
+        self.certificates.end_fleet(name);
         // They are told to go, so that nobody is there any more is no sign of a cut network.
         self.lost_in_silence = false;
     }

@@ -159,6 +159,8 @@ fn refusals(scene: &Scene) -> Result<()> {
     scene.apply(&format!("{secret}\n---\n{}", ingress_tls(NAMESPACE, "tls", "tls.example.com", "still", 80, "tls")))?;
     scene.rises("scalws_controller_refusals_total code=volume")?;
     scene.is("scalws_controller_agents state=refused", 1)?;
+    scene.is("scalws_controller_tls_certificates state=valid", 1)?;
+    scene.rises("scalws_controller_tls_certificate_expiration_timestamp_seconds secret=team/tls")?;
     fs::rename(&aside, &keys)?;
 
     let lost = ingress(NAMESPACE, "lost", "lost.example.com", "no-such-service", 80);

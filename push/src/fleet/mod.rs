@@ -315,6 +315,12 @@ impl Fleet {
         self.resources.iter().map(|(key, resource)| (key, &resource.body))
     }
 
+    /// The names of the resources of one kind. Those of other kinds cost nothing.
+    pub fn names_of(&self, kind: &str) -> Vec<Arc<str>> {
+        let keys = self.resources.range(Key { kind: kind.into(), name: "".into() }..).map(|(key, _)| key);
+        keys.take_while(|key| *key.kind == *kind).map(|key| Arc::clone(&key.name)).collect()
+    }
+
     /// The secrets that this resource's body names.
     pub fn secrets_of(&self, key: &Key) -> &[Digest] {
         self.resources.get(key).map_or(&[], |resource| &resource.secrets)

@@ -2,6 +2,7 @@
 
 mod agents;
 pub mod authority;
+mod certificates;
 mod check;
 mod columns;
 mod confirm;

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use status::{Document, Overview};
 
-use super::{DONE, agents, held, table};
+use super::{DONE, agents, certificates, held, table};
 use crate::cli::{Format, StatusArguments};
 use crate::client::{Answer, ClientError, Controller, Target};
 use crate::output::{Paint, answer, clean, clean_json, say, show};
@@ -54,7 +54,7 @@ fn render(document: &Document, target: &Target, wide: bool, paint: Paint) -> Str
         out += &format!("\n{}\n", paint.strong("WITHOUT A READY ENDPOINT (requests get 503)"));
     }
     out.extend(empty.map(|backend| format!("  {}\n", clean(&backend.service))));
-    out
+    out + &certificates::render(&document.objects, wide, paint)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use status::{AtAgent, BackendStatus, EventType, Failure, ObjectStatus, Served, W
 use super::agents::state_cell;
 use super::columns::{self, cell, toned};
 use super::verdict::Judged as _;
-use super::{DONE, FAILED, UNKNOWN, USAGE};
+use super::{DONE, FAILED, UNKNOWN, USAGE, certificates};
 use crate::cli::{WhyArguments, reference};
 use crate::client::{Controller, Target};
 use crate::output::{Paint, clean, say, show, span};
@@ -81,6 +81,7 @@ fn render(why: &Why, wide: bool, paint: Paint) -> String {
     let backends: Vec<_> = why.backends.iter().map(backend).collect();
     let parts = [head, agents(why, wide, paint), columns::render(["BACKEND", "READY ENDPOINTS"], &backends, paint)];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
+        + &certificates::render(std::slice::from_ref(&why.object), wide, paint)
 }
 
 fn agents(why: &Why, wide: bool, paint: Paint) -> String {

@@ -203,6 +203,7 @@ pub(crate) fn draft(view: &View<'_>, name: &FleetName) -> Option<Arc<Draft>> {
         served: if usable.is_some() { Served::Full } else { Served::Refused },
         fleets: usable.iter().map(|_| name.clone()).collect(),
         resources,
+        uncertified: Box::default(),
     }))
 }
 

@@ -143,6 +143,7 @@ impl Work<'_> {
         debug_assert!(Severity::Warning < Severity::Note);
         let resources = fleet.iter().flat_map(|fleet| self.resources.iter().map(|id| (fleet.clone(), id.clone())));
         let draft = Draft {
+            uncertified: if refused { Box::default() } else { crate::issuance::candidates(self.view, self.parsed) },
             conditions: Vec::new(),
             served,
             fleets: fleet.iter().cloned().collect(),

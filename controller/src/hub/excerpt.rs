@@ -1,0 +1,104 @@
+//! What decides the requests for one name, looked up resource by resource, so that no publication waits for the whole.
+
+use std::collections::BTreeSet;
+
+use config::{
+    Body, Domain, Envelope, FragmentName, HostName, Kind, ListenerName, Loaded, MemberSource, Name, PoolBody, Resource,
+    ResourceId, State, Withheld,
+};
+use push::grpc::SharedFleet;
+use status::Excerpt;
+use translate::FleetName;
+
+use super::Hub;
+use super::redact::redact;
+use crate::pipeline::convert;
+
+impl Hub {
+    /// The excerpt of each fleet for a name in lower case. None when a part of one changed while it was read.
+    pub(crate) fn excerpts(&self, name: &str) -> Option<Vec<Excerpt>> {
+        let domains = covering(name);
+        self.fleets.all().iter().map(|(name, fleet)| self.excerpt(name, fleet, &domains)).collect()
+    }
+
+    fn excerpt(&self, name: &FleetName, fleet: &SharedFleet, domains: &[Domain]) -> Option<Excerpt> {
+        let begun = fleet.with(|fleet| fleet.version());
+        let mut excerpt = Excerpt { fleet: name.to_string(), ..Excerpt::default() };
+        let mut seen = self.roots(name, fleet, domains);
+        let mut waiting: Vec<_> = seen.iter().map(|id| (id.clone(), false)).collect();
+        let mut newest = 1;
+        while let Some((id, is_named)) = waiting.pop() {
+            let key = convert::key(&id);
+            let bytes =
+                match fleet.with(|fleet| (fleet.body(&key).cloned().zip(fleet.generation_of(&key)), fleet.version())) {
+                    (Some((_, generation)), _) if generation > begun.generation => return None,
+                    (None, now) if is_named && now != begun => return None,
+                    (None, _) => continue,
+                    (Some((bytes, generation)), _) => {
+                        newest = newest.max(generation);
+                        bytes
+                    }
+                };
+            let Ok(loaded) = config::load(id, &bytes) else { continue };
+            if let State::Live(body) = &loaded.state {
+                waiting.extend(body.references().into_iter().filter(|id| seen.insert(id.clone())).map(|id| (id, true)));
+                excerpt.members.extend(members(fleet, body));
+            }
+            let Resource { id, bytes, .. } = shown(loaded);
+            excerpt.resources.insert(id.to_string(), String::from_utf8_lossy(&bytes).into_owned());
+        }
+        let sets = excerpt.members.keys().cloned().collect();
+        excerpt.agents = self.read(|report| report.agents_with(name, &seen, newest, sets, self, self.now_us()));
+        Some(excerpt)
+    }
+
+    /// Each listener, the first of the domains that it has, and the fragments that the users of that host may have.
+    fn roots(&self, name: &FleetName, fleet: &SharedFleet, domains: &[Domain]) -> BTreeSet<ResourceId> {
+        let mut roots = BTreeSet::new();
+        for listener in fleet.with(|fleet| fleet.names_of(Kind::Listener.as_str())) {
+            let Ok(listener) = ListenerName::from_name(&Name::from_wire(listener)) else { continue };
+            roots.insert(ResourceId { kind: Kind::Listener, name: listener.to_name() });
+            let host = |domain: &Domain| ResourceId {
+                kind: Kind::Host,
+                name: HostName { listener, domain: domain.clone() }.to_name(),
+            };
+            let is_there = |domain: &&Domain| fleet.with(|fleet| fleet.body(&convert::key(&host(domain))).is_some());
+            let Some(domain) = domains.iter().find(is_there) else { continue };
+            for user in self.read(|report| report.objects_of(name, [&host(domain)])) {
+                let fragment = FragmentName { source: user.reference(), domain: domain.clone() };
+                roots.insert(ResourceId { kind: Kind::Fragment, name: fragment.to_name() });
+            }
+            roots.insert(host(domain));
+        }
+        roots
+    }
+}
+
+/// The domains that cover a name, the most specific first.
+fn covering(name: &str) -> Vec<Domain> {
+    let suffixes = || name.match_indices('.').map(|(dot, _)| &name[dot..]);
+    let one_label = suffixes().take(1).map(|suffix| format!("*{suffix}"));
+    let texts = [name.to_owned()].into_iter().chain(one_label).chain(suffixes().map(|suffix| format!("**{suffix}")));
+    texts.filter_map(|text| text.parse().ok()).chain([Domain::any()]).collect()
+}
+
+/// The member set of a pool, with its name.
+fn members(fleet: &SharedFleet, body: &Body) -> Option<(String, Vec<String>)> {
+    let Body::Pool(PoolBody { members: MemberSource::Set(set), .. }) = body else { return None };
+    let set = set.to_string();
+    let members = fleet.with(|fleet| fleet.members().get(&set).map(|set| std::sync::Arc::clone(set.members())))?;
+    Some((set, members.iter().map(ToString::to_string).collect()))
+}
+
+/// A resource as it may leave the controller. What cannot be read cannot be redacted, and leaves without its body.
+fn shown(Loaded { id, origin, claims, state, .. }: Loaded) -> Resource {
+    let reason = match state {
+        State::Live(mut body) => {
+            redact(&mut body);
+            return Envelope::with_body(id, origin, claims, &body);
+        }
+        State::NotLive { code, message } => Withheld { code: code.to_owned(), message },
+        State::Withheld(reason) => reason,
+    };
+    Envelope::without_body(id, origin, claims, reason)
+}

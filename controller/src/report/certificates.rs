@@ -1,0 +1,181 @@
+//! When the certificates in use end. Their dates meet a clock here and nowhere on the way to a proxy.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use config::{Body, Kind, Resource, ResourceId, State};
+use k8s_openapi::jiff::Timestamp;
+use status::{CertificateStatus, Expiry, IssuanceCandidate};
+use translate::{Delta, FleetName, ObjectId};
+
+use super::Report;
+
+/// A certificate in a fleet.
+type Key = (FleetName, ResourceId);
+
+/// In seconds since 1970.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Dates {
+    not_before: i64,
+    not_after: i64,
+}
+
+impl Dates {
+    /// Of a certificate resource.
+    pub(crate) fn of(resource: &Resource) -> Option<Dates> {
+        let loaded = config::load(resource.id.clone(), &resource.bytes).ok()?;
+        let State::Live(Body::Certificate(body)) = loaded.state else { return None };
+        body.leaf().ok().map(|leaf| Dates { not_before: leaf.not_before, not_after: leaf.not_after })
+    }
+}
+
+/// The certificates that a delta takes away (none) or brings.
+pub(crate) fn changed(delta: &Delta) -> Vec<(Key, Option<Resource>)> {
+    let mut changed = Vec::new();
+    for (fleet, delta) in &delta.fleets {
+        let all = delta.removes.iter().map(|id| (id, None)).chain(delta.puts.iter().map(|put| (&put.id, Some(put))));
+        let certificates = all.filter(|(id, _)| id.kind == Kind::Certificate);
+        changed.extend(certificates.map(|(id, put)| ((fleet.clone(), id.clone()), put.cloned())));
+    }
+    changed
+}
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Certificates {
+    dates: BTreeMap<Key, Dates>,
+    /// By `not_after`, so that passing time costs only what it ends.
+    ends: BTreeMap<i64, BTreeSet<Key>>,
+    /// The calendar when it was last looked at.
+    now_s: i64,
+}
+
+impl Certificates {
+    fn set(&mut self, key: &Key, dates: Option<Dates>) {
+        if let Some(old) = self.dates.remove(key)
+            && let Some(keys) = self.ends.get_mut(&old.not_after)
+            && keys.remove(key)
+            && keys.is_empty()
+        {
+            self.ends.remove(&old.not_after);
+        }
+        if let Some(dates) = dates {
+            self.dates.insert(key.clone(), dates);
+            self.ends.entry(dates.not_after).or_default().insert(key.clone());
+        }
+    }
+
+    pub(super) fn end_fleet(&mut self, name: &FleetName) {
+        let gone: Vec<Key> = self.dates.keys().filter(|(fleet, _)| fleet == name).cloned().collect();
+        gone.iter().for_each(|key| self.set(key, None));
+    }
+
+    fn state(&self, dates: Dates) -> Expiry {
+        Expiry::at(self.now_s, dates.not_before, dates.not_after)
+    }
+}
+
+impl Report {
+    /// Notes the dates of certificates that were published, and which are gone.
+    pub(crate) fn set_certificates(&mut self, changed: Vec<(Key, Option<Dates>)>, now_s: i64) {
+        self.set_calendar(now_s);
+        for (key, dates) in changed {
+            self.certificates.set(&key, dates);
+            if dates.is_some_and(|dates| self.certificates.state(dates) == Expiry::Expired) {
+                self.touch_users(&key.0, &[key.1.to_string()]);
+            }
+            self.revision += 1;
+        }
+    }
+
+    /// Notes the time in seconds since 1970. It may have been set back.
+    pub(crate) fn set_calendar(&mut self, now_s: i64) {
+        let before = std::mem::replace(&mut self.certificates.now_s, now_s);
+        let passed = self.certificates.ends.range(before.min(now_s)..before.max(now_s));
+        for (fleet, id) in passed.flat_map(|(_, keys)| keys).cloned().collect::<Vec<_>>() {
+            self.touch_users(&fleet, &[id.to_string()]);
+            self.revision += 1;
+        }
+    }
+
+    /// The certificates that an object is served with.
+    pub(super) fn certificates_of(&self, object: &ObjectId) -> impl Iterator<Item = CertificateStatus> {
+        let resources = self.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
+        resources.filter(|(_, id)| id.kind == Kind::Certificate).filter_map(|key| {
+            let dates = *self.certificates.dates.get(key)?;
+            // The date that means "no end" (RFC 5280 section 4.1.2.5) is a day beyond what a Timestamp holds.
+            let not_after = format!("{:.0}", Timestamp::from_second(dates.not_after).unwrap_or(Timestamp::MAX));
+            Some(CertificateStatus { not_after, secret: key.1.name.to_string(), state: self.certificates.state(dates) })
+        })
+    }
+
+    /// Its hosts that wait for a certificate.
+    pub(super) fn issuance_candidates_of(&self, object: &ObjectId) -> Vec<IssuanceCandidate> {
+        let hosts = self.drafts.get(object).into_iter().flat_map(|draft| &draft.uncertified);
+        hosts.map(|(host, secret)| IssuanceCandidate { host: host.to_string(), secret: secret.to_string() }).collect()
+    }
+
+    /// The objects that are served with an expired certificate.
+    pub(super) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
+        let expired = self.certificates.ends.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
+        expired.flat_map(|(fleet, id)| self.users(fleet, id))
+    }
+
+    /// How many certificates are in a state.
+    pub(crate) fn count_certificates(&self, state: Expiry) -> usize {
+        self.certificates.dates.values().filter(|dates| self.certificates.state(**dates) == state).count()
+    }
+
+    /// The `count` certificates that expired last and the `count` that end next, so that forgotten ones hide none that matters.
+    pub(crate) fn nearest_ends(&self, count: usize) -> Vec<(Key, i64)> {
+        fn each((end, keys): (&i64, &BTreeSet<Key>)) -> impl Iterator<Item = (Key, i64)> {
+            keys.iter().map(|key| (key.clone(), *end))
+        }
+        let Certificates { ends, now_s, .. } = &self.certificates;
+        let past = ends.range(..*now_s).rev().flat_map(each).take(count);
+        past.chain(ends.range(*now_s..).flat_map(each).take(count)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use translate::{Draft, NamespacedName, Served};
+
+    use super::*;
+
+    fn ending(name: &str, not_after: i64) -> (Key, Option<Dates>) {
+        let id = ResourceId { kind: Kind::Certificate, name: config::Name::from_wire(format!("a/{name}")) };
+        ((FleetName::new("a", "fleet"), id), Some(Dates { not_before: 0, not_after }))
+    }
+
+    #[test]
+    fn time_alone_brings_the_warning_and_a_renewal_takes_it_away() {
+        let object = ObjectId::new("Ingress", NamespacedName::new("a", "web"));
+        let (findings, conditions, fleets, uncertified) = Default::default();
+        let resources = vec![ending("tls", 0).0];
+        let draft = Draft { findings, conditions, served: Served::Full, fleets, resources, uncertified };
+        let mut report = Report::default();
+        report.translated(&Delta { drafts: [(object.clone(), Some(Arc::new(draft)))].into(), ..Delta::default() });
+        let seen = |report: &Report| (report.events(&object).len(), report.overview(0).0.troubled, report.revision());
+
+        report.set_certificates(vec![ending("tls", 60)], 0);
+        let revision = report.revision();
+        report.set_calendar(60);
+        assert_eq!(seen(&report), (0, 0, revision), "it is valid in its last second");
+        report.set_calendar(61);
+        assert_eq!(seen(&report), (1, 1, revision + 1));
+        assert!(report.events(&object)[0].message.contains("Secret a/tls expired at 1970-01-01T00:01:00Z"));
+        report.set_certificates(vec![ending("tls", 600)], 62);
+        assert_eq!(seen(&report), (0, 0, revision + 2));
+    }
+
+    #[test]
+    fn those_nearest_to_now_are_named_until_their_fleet_ends() {
+        let mut report = Report::default();
+        report.set_certificates((1..100).map(|end| ending(&end.to_string(), end)).collect(), 50);
+        assert_eq!(report.nearest_ends(2).iter().map(|(_, end)| *end).collect::<Vec<_>>(), [49, 48, 50, 51]);
+        report.end_fleet(&FleetName::new("a", "fleet"));
+        assert!(report.certificates.ends.is_empty() && report.certificates.dates.is_empty());
+    }
+}
