@@ -9,8 +9,8 @@
 //! The caller also brings the two texts of a request into their one form first: [`authority`] and [`normalise`].
 
 mod authority;
-pub mod cors;
 mod canary;
+pub mod cors;
 mod facts;
 mod fragment;
 mod hosts;

@@ -26,6 +26,8 @@ pub(crate) struct BackendState {
 pub(crate) struct Shape {
     /// For ExternalName: the name.
     pub(crate) external: Option<String>,
+    /// None for a Service that is headless, or whose address must not be reached.
+    pub(crate) cluster_ip: Option<IpAddr>,
     pub(crate) ports: Vec<ServicePort>,
     /// By port: endpoints that must not be reached, and why.
     pub(crate) left_out: BTreeMap<u16, BTreeMap<String, &'static str>>,
@@ -82,12 +84,15 @@ pub(crate) fn read(view: &View<'_>, key: &NamespacedName) -> BackendState {
     let spec = &service.spec;
     let mut shape = Shape {
         external: (spec.kind == "ExternalName").then(|| spec.external_name.trim_end_matches('.').to_ascii_lowercase()),
+        cluster_ip: None,
         ports: spec.ports.clone(),
         left_out: BTreeMap::new(),
         mismatched: BTreeSet::new(),
     };
     let mut members = Map::default();
     if shape.external.is_none() {
+        let allowed = |ip: &IpAddr| address::refused(*ip, view.settings().allow_loopback_endpoints).is_none();
+        shape.cluster_ip = spec.cluster_ip.parse().ok().filter(allowed);
         let slices: Vec<&EndpointSlice> =
             view.slices(key).filter(|slice| slice.address_type != AddressType::FQDN).collect();
         for port in spec.ports.iter().filter(|port| port.is_tcp()) {

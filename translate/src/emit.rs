@@ -1,11 +1,10 @@
-//! The resources that do not belong to one Ingress: hosts, pools and certificates.
+//! The resources that do not belong to one Ingress: hosts and certificates.
 
 use config::{
-    Body, CertificateBody, CertificateName, Envelope, HostBody, HostName, HostTls, Kind, ListenerName, MemberSetName,
-    MemberSource, ObjectRef, PoolBody, PoolName, Resource, ResourceId, Transport, UnknownName, UpstreamProtocol,
+    Body, CertificateBody, CertificateName, Envelope, HostBody, HostName, HostTls, Kind, ListenerName, ObjectRef,
+    Resource, ResourceId, UnknownName,
 };
 
-use crate::backend::Shape;
 use crate::certificate::Certificate;
 use crate::claims::HostKey;
 use crate::host::HostState;
@@ -40,27 +39,6 @@ pub(crate) fn host(key: &HostKey, state: &HostState) -> Vec<Resource> {
         Envelope::with_body(id, origin.clone(), None, &Body::Host(body))
     });
     resources.collect()
-}
-
-/// The member set that a pool draws on.
-pub fn set_name(pool: &PoolName) -> MemberSetName {
-    MemberSetName {
-        namespace: pool.namespace.clone(),
-        service: pool.service.clone(),
-        port: pool.port,
-        transport: Transport::Tcp,
-    }
-}
-
-/// A pool over the port of a Service.
-pub(crate) fn pool(name: &PoolName, shape: &Shape) -> Resource {
-    let members = match &shape.external {
-        None => MemberSource::Set(set_name(name)),
-        Some(host) => MemberSource::Dns { host: host.clone(), port: shape.external_port(name.port) },
-    };
-    let body = PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None };
-    let id = ResourceId { kind: Kind::Pool, name: name.to_name() };
-    Envelope::with_body(id, vec![object("Service", &name.namespace, &name.service)], None, &Body::Pool(body))
 }
 
 /// A certificate.

@@ -17,6 +17,7 @@ mod engine;
 pub mod few;
 mod fleet;
 mod gateway;
+mod held;
 mod host;
 mod issuance;
 mod ledger;
@@ -28,14 +29,16 @@ mod output;
 mod parse;
 mod pem;
 mod plain;
+mod policy;
+mod pool;
 mod reached;
+mod referents;
 mod stages;
 mod table;
 mod tls;
 mod view;
 mod world;
 
-pub use emit::set_name;
 pub use engine::Engine;
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
 pub use outcome::{
@@ -43,5 +46,6 @@ pub use outcome::{
     reasons,
 };
 pub use plain::translate;
+pub use pool::set_name;
 pub use reached::Addresses;
 pub use world::{BUILTIN_CLASS, Change, FleetName, FleetSettings, INGRESS_CONTROLLER, Settings, World};

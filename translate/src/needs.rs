@@ -1,19 +1,21 @@
-//! What is kept because something names it: pools with their sets, certificates with their keys, backends.
+//! What is kept because something names it: pools with their sets, certificates with their keys, policies, files, backends.
 
 use std::collections::BTreeSet;
+use std::hash::Hash;
 
-use config::{CertificateName, PoolName, SecretDigest};
+use config::{CertificateName, MemberSetName, PoolName, Resource, ResourceId, SecretDigest};
 
 use crate::certificate::CertificateState;
-use crate::emit;
 use crate::few::Map;
+use crate::held::Held;
 use crate::ledger::Ledger;
-use crate::objects::NamespacedName;
-use crate::outcome::BackendRef;
+use crate::objects::{NamespacedName, SecretBytes};
+use crate::outcome::{BackendRef, Members};
 use crate::plain::members;
 use crate::stages::Stages;
 use crate::table::Table;
 use crate::world::FleetName;
+use crate::{emit, pool};
 
 /// How often each thing is named, by the object that it comes from.
 type Counts<K> = Table<NamespacedName, Map<K, usize>>;
@@ -29,10 +31,48 @@ pub(crate) struct Needs {
     backends: Counts<BackendRef>,
     /// The key that a certificate was last emitted with.
     keys: Table<(CertificateName, FleetName), SecretDigest>,
-    secrets: Table<(FleetName, SecretDigest), usize>,
+    secrets: Shared<SecretDigest, SecretBytes>,
+    resources: Shared<ResourceId, Resource>,
+    sets: Shared<MemberSetName, Members>,
     stale_pools: BTreeSet<(PoolName, FleetName)>,
     stale_certificates: BTreeSet<(CertificateName, FleetName)>,
     stale_backends: BTreeSet<BackendRef>,
+}
+
+/// Things that come ready-made from their holders. All holders of one change in the same step, so the last word counts.
+#[derive(Debug)]
+struct Shared<K: Ord + Hash, V> {
+    holders: Table<(FleetName, K), usize>,
+    /// For the ledger, in this order.
+    writes: Vec<(FleetName, K, Option<V>)>,
+}
+
+impl<K: Ord + Hash, V> Default for Shared<K, V> {
+    fn default() -> Shared<K, V> {
+        Shared { holders: Table::default(), writes: Vec::new() }
+    }
+}
+
+impl<K: Ord + Hash + Clone, V: Clone> Shared<K, V> {
+    /// One holder more, who brings the value, or one less.
+    fn count(&mut self, fleet: &FleetName, key: &K, value: Option<&V>) {
+        let place = (fleet.clone(), key.clone());
+        let number = self.holders.or_default(&place);
+        *number = if value.is_some() { *number + 1 } else { number.saturating_sub(1) };
+        let last = *number == 0;
+        if last {
+            self.holders.remove(&place);
+        }
+        if last || value.is_some() {
+            self.writes.push((place.0, place.1, value.cloned()));
+        }
+    }
+
+    fn settle(&mut self, ledger: &mut Ledger, write: fn(&mut Ledger, &FleetName, &K, Option<V>)) {
+        for (fleet, key, value) in std::mem::take(&mut self.writes) {
+            write(ledger, &fleet, &key, value);
+        }
+    }
 }
 
 fn count<K: Ord + Clone>(counts: &mut Counts<K>, stale: &mut BTreeSet<K>, of: &NamespacedName, key: K, more: bool) {
@@ -60,7 +100,17 @@ fn is_named<K: Ord>(counts: &Counts<K>, of: &NamespacedName, key: &K) -> bool {
 }
 
 impl Needs {
-    pub(crate) fn pool(&mut self, fleet: &FleetName, pool: &PoolName, more: bool) {
+    /// A unit holds these things now, or no longer.
+    pub(crate) fn hold(&mut self, fleet: &FleetName, held: &Held, more: bool) {
+        held.pools.keys().for_each(|pool| self.pool(fleet, pool, more));
+        let Some(rare) = &held.rare else { return };
+        rare.certificates.keys().for_each(|certificate| self.certificate(fleet, certificate, more));
+        rare.resources.iter().for_each(|(id, resource)| self.resources.count(fleet, id, more.then_some(resource)));
+        rare.files.iter().for_each(|(digest, bytes)| self.secrets.count(fleet, digest, more.then_some(bytes)));
+        rare.sets.iter().for_each(|(name, members)| self.sets.count(fleet, name, more.then_some(members)));
+    }
+
+    fn pool(&mut self, fleet: &FleetName, pool: &PoolName, more: bool) {
         let service = NamespacedName::new(&pool.namespace, &pool.service);
         count(&mut self.pools, &mut self.stale_pools, &service, (pool.clone(), fleet.clone()), more);
     }
@@ -95,6 +145,9 @@ impl Needs {
         for key in std::mem::take(&mut self.stale_certificates) {
             self.settle_certificate(&key, stages, ledger);
         }
+        self.secrets.settle(ledger, Ledger::secret);
+        self.resources.settle(ledger, Ledger::resource);
+        self.sets.settle(ledger, Ledger::members);
         for backend in std::mem::take(&mut self.stale_backends) {
             let service = NamespacedName::new(&backend.namespace, &backend.service);
             let wanted = is_named(&self.backends, &service, &backend);
@@ -106,11 +159,15 @@ impl Needs {
         let (pool, fleet) = key;
         let service = NamespacedName::new(&pool.namespace, &pool.service);
         let shape = stages.backends.get(&service).and_then(|state| state.shape.as_ref());
-        let shape = shape.filter(|_| is_named(&self.pools, &service, key));
-        let id = config::ResourceId { kind: config::Kind::Pool, name: pool.to_name() };
-        ledger.resource(fleet, &id, shape.map(|shape| emit::pool(pool, shape)));
-        let set = shape.filter(|shape| shape.external.is_none());
-        ledger.members(fleet, &emit::set_name(pool), set.map(|_| members(stages, &service, pool.port)));
+        let named = is_named(&self.pools, &service, key);
+        if pool.variant.is_empty() {
+            let id = ResourceId { kind: config::Kind::Pool, name: pool.to_name() };
+            ledger.resource(fleet, &id, shape.filter(|_| named).map(|shape| pool::plain(pool, shape)));
+        }
+        // All variants of a port draw on one set.
+        let drawn_on = named || all(&self.pools, &service).any(|(other, of)| other.port == pool.port && of == fleet);
+        let set = shape.filter(|shape| drawn_on && shape.external.is_none());
+        ledger.members(fleet, &pool::set_name(pool), set.map(|_| members(stages, &service, pool.port)));
     }
 
     fn settle_certificate(&mut self, key: &(CertificateName, FleetName), stages: &Stages, ledger: &mut Ledger) {
@@ -120,26 +177,19 @@ impl Needs {
             Some(CertificateState::Usable(usable)) if is_named(&self.certificates, &secret, key) => Some(usable),
             _ => None,
         };
-        let id = config::ResourceId { kind: config::Kind::Certificate, name: certificate.to_name() };
+        let id = ResourceId { kind: config::Kind::Certificate, name: certificate.to_name() };
         ledger.resource(fleet, &id, usable.map(|usable| emit::certificate(certificate, usable)));
         // Two certificates may share one key, so keys are counted too.
         let old = match usable {
             Some(usable) => {
                 let digest = usable.digest.clone();
-                *self.secrets.or_default(&(fleet.clone(), digest.clone())) += 1;
-                ledger.secret(fleet, &digest, Some(usable.key.clone()));
+                self.secrets.count(fleet, &digest, Some(&usable.key));
                 self.keys.insert(key.clone(), digest)
             }
             None => self.keys.remove(key),
         };
         if let Some(digest) = old {
-            let place = (fleet.clone(), digest.clone());
-            let number = self.secrets.or_default(&place);
-            *number = number.saturating_sub(1);
-            if *number == 0 {
-                self.secrets.remove(&place);
-                ledger.secret(fleet, &digest, None);
-            }
+            self.secrets.count(fleet, &digest, None);
         }
     }
 }

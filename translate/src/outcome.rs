@@ -114,6 +114,8 @@ reasons! {
     HOST_INVALID = "HostInvalid";
     /// A path cannot be matched as it is written.
     PATH_INVALID = "PathInvalid";
+    /// A rewrite sends everything below a path to one and the same path.
+    PATH_REPLACED = "PathReplaced";
     /// A host has more paths in one Ingress than travel in one resource.
     TOO_LARGE = "TooLarge";
     /// The Service does not exist.

@@ -124,10 +124,8 @@ impl Parsed {
     pub(crate) fn services(&self) -> impl Iterator<Item = NamespacedName> {
         let served = self.fleet.is_some() && self.annotations.refusals.is_empty();
         let routes = self.domains.values().flat_map(|claim| &claim.routes).filter(move |_| served);
-        routes.filter_map(|route| {
-            let (service, _) = route.service.as_ref()?;
-            Some(service.clone())
-        })
+        let backends = routes.filter_map(|route| Some(route.service.as_ref()?.0.clone()));
+        backends.chain(self.annotations.upstream.error_services())
     }
 
     /// The Secrets that its certificates come from. They are always of its own namespace.

@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{CertificateName, PoolName};
+use config::CertificateName;
 
 use crate::certificate::CertificateState;
+use crate::held::Held;
 use crate::objects::{NamespacedName, ObjectId};
-use crate::outcome::{Draft, Members, Translation};
+use crate::outcome::{Draft, FleetConfig, Members, Translation};
+use crate::referents::{self, Files};
 use crate::stages::{Registration, Stages};
-use crate::view::{Unit, View};
-use crate::world::{FleetName, World};
-use crate::{backend, certificate, emit, fleet, gateway, host, output, parse, tls};
+use crate::view::{Key, Unit, View};
+use crate::world::World;
+use crate::{backend, certificate, emit, fleet, gateway, host, output, parse, pool, tls};
 
 /// Translates a world. This is what every configuration means; [`crate::Engine`] comes to the same, change by change.
 pub fn translate(world: &World) -> Translation {
@@ -20,14 +22,12 @@ pub fn translate(world: &World) -> Translation {
     fleets(world, &mut stages, &mut translation);
     parse_all(world, &mut stages);
     claim_all(world, &mut stages);
-    let mut certificates: BTreeSet<(FleetName, CertificateName)> = BTreeSet::new();
-    let mut pools: BTreeSet<(FleetName, PoolName)> = BTreeSet::new();
     for (key, state) in stages.hosts.sorted() {
         let Some(fleet) = translation.fleets.get_mut(&key.fleet) else { continue };
         let resources = emit::host(key, state);
         if !resources.is_empty() {
             let used = state.tls.iter().flat_map(|tls| &tls.certificates);
-            certificates.extend(used.map(|name| (key.fleet.clone(), name.clone())));
+            used.for_each(|name| keep_certificate(fleet, &stages, name));
         }
         fleet.resources.extend(resources.into_iter().map(|r| (r.id.clone(), r)));
     }
@@ -38,7 +38,7 @@ pub fn translate(world: &World) -> Translation {
             && let Some(fleet) = translation.fleets.get_mut(name)
         {
             fleet.resources.extend(output.fragments.into_iter().map(|resource| (resource.id.clone(), resource)));
-            pools.extend(output.pools.into_iter().map(|pool| (name.clone(), pool)));
+            keep(fleet, &stages, &output.held);
         }
         for backend in output.backends {
             let service = NamespacedName::new(&backend.namespace, &backend.service);
@@ -50,25 +50,35 @@ pub fn translate(world: &World) -> Translation {
     for object in world.gateway_objects() {
         translation.drafts.extend(gateway::draft(object).map(|draft| (object.id(), draft)));
     }
-    for (name, pool) in pools {
+    translation
+}
+
+/// Puts into a fleet what a unit holds.
+fn keep(fleet: &mut FleetConfig, stages: &Stages, held: &Held) {
+    for pool in held.pools.keys() {
         let service = NamespacedName::new(&pool.namespace, &pool.service);
-        let Some(fleet) = translation.fleets.get_mut(&name) else { continue };
         let Some(shape) = stages.backends.get(&service).and_then(|state| state.shape.as_ref()) else { continue };
-        let resource = emit::pool(&pool, shape);
-        fleet.resources.insert(resource.id.clone(), resource);
+        if pool.variant.is_empty() {
+            let resource = pool::plain(pool, shape);
+            fleet.resources.insert(resource.id.clone(), resource);
+        }
         if shape.external.is_none() {
-            fleet.members.insert(emit::set_name(&pool), members(&stages, &service, pool.port));
+            fleet.members.insert(pool::set_name(pool), members(stages, &service, pool.port));
         }
     }
-    for (name, certificate) in certificates {
-        let secret = NamespacedName::new(&certificate.namespace, &certificate.name);
-        let Some(fleet) = translation.fleets.get_mut(&name) else { continue };
-        let Some(CertificateState::Usable(usable)) = stages.certificates.get(&secret) else { continue };
-        let resource = emit::certificate(&certificate, usable);
-        fleet.resources.insert(resource.id.clone(), resource);
-        fleet.secrets.insert(usable.digest.clone(), usable.key.clone());
-    }
-    translation
+    let Some(rare) = &held.rare else { return };
+    rare.certificates.keys().for_each(|name| keep_certificate(fleet, stages, name));
+    fleet.resources.extend(rare.resources.iter().map(|(id, resource)| (id.clone(), resource.clone())));
+    fleet.secrets.extend(rare.files.iter().map(|(digest, bytes)| (digest.clone(), bytes.clone())));
+    fleet.members.extend(rare.sets.iter().map(|(name, members)| (name.clone(), members.clone())));
+}
+
+fn keep_certificate(fleet: &mut FleetConfig, stages: &Stages, name: &CertificateName) {
+    let secret = NamespacedName::new(&name.namespace, &name.name);
+    let Some(CertificateState::Usable(usable)) = stages.certificates.get(&secret) else { return };
+    let resource = emit::certificate(name, usable);
+    fleet.resources.insert(resource.id.clone(), resource);
+    fleet.secrets.insert(usable.digest.clone(), usable.key.clone());
 }
 
 /// The members behind a port; none while the Service has no such port.
@@ -104,7 +114,17 @@ fn parse_all(world: &World, stages: &mut Stages) {
         let state = backend::read(&View::new(world, stages, &Unit::Backend(key.clone())), &key);
         stages.backends.insert(key, state);
     }
-    let secrets: BTreeSet<_> = stages.ours().flat_map(|(_, parsed)| parsed.secrets()).collect();
+    let mut secrets: BTreeSet<_> = stages.ours().flat_map(|(_, parsed)| parsed.secrets()).collect();
+    let named: BTreeSet<_> = stages.ours().flat_map(|(_, parsed)| referents::keys(&parsed.annotations)).collect();
+    for key in named {
+        if let Key::Certificate(key) = key {
+            secrets.insert(key);
+        } else if let Key::Files(key) = key
+            && let Some(secret) = world.secret(&key)
+        {
+            stages.files.insert(key, Files::read(secret));
+        }
+    }
     for key in secrets {
         let view = View::new(world, stages, &Unit::Certificate(key.clone()));
         let state = certificate::read(view.secret(&key));

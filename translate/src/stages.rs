@@ -12,6 +12,7 @@ use crate::host::HostState;
 use crate::objects::NamespacedName;
 use crate::output::Output;
 use crate::parse::Parsed;
+use crate::referents::Files;
 use crate::table::Table;
 use crate::tls::TlsChoices;
 use crate::view::Key;
@@ -25,6 +26,7 @@ pub(crate) struct Stages {
     pub(crate) ingresses: Table<NamespacedName, IngressStages>,
     pub(crate) backends: Table<NamespacedName, BackendState>,
     pub(crate) certificates: Table<NamespacedName, CertificateState>,
+    pub(crate) files: Table<NamespacedName, Arc<Files>>,
     pub(crate) claims: Claims,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
 }

@@ -7,6 +7,7 @@ use config::{CertificateName, Domain};
 use crate::certificate::{Certificate, CertificateState};
 use crate::objects::NamespacedName;
 use crate::outcome::{FINDINGS_MAX, Finding, reasons};
+use crate::referents::{self, Referents};
 use crate::view::View;
 
 /// The most certificates of one host: a client gets the first that it can use, so more than one per kind of key are useless.
@@ -24,6 +25,14 @@ pub(crate) struct TlsChoices {
     pub(crate) certificates: BTreeMap<Domain, Vec<CertificateName>>,
     /// What is wrong with its Secrets, each thing once.
     pub(crate) findings: Vec<Finding>,
+    referents: Option<Box<Referents>>,
+}
+
+impl TlsChoices {
+    /// What it brings by its annotations.
+    pub(crate) fn referents(&self) -> &Referents {
+        self.referents.as_deref().unwrap_or(&referents::NONE)
+    }
 }
 
 /// Entries that name the host literally come first. If none of them has a usable certificate that covers the host, the
@@ -47,7 +56,7 @@ pub(crate) fn choose(view: &View<'_>, key: &NamespacedName) -> Option<TlsChoices
         }
     }
     let missing = certificates.keys().filter_map(|host| Some((host.clone(), search.missing(host)?.clone()))).collect();
-    Some(TlsChoices { missing, certificates, findings: search.findings })
+    Some(TlsChoices { missing, certificates, findings: search.findings, referents: referents::resolve(view, parsed) })
 }
 
 /// The search for the certificates of one Ingress.

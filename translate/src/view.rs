@@ -10,8 +10,9 @@ use crate::claims::{HostClaims, HostKey, PathSlot};
 use crate::class::{self, ClassChoice};
 use crate::fleet::{self, FleetState};
 use crate::host::HostState;
-use crate::objects::{EndpointSlice, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret, Service};
+use crate::objects::{ConfigMap, EndpointSlice, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret, Service};
 use crate::parse::Parsed;
+use crate::referents::{self, Files};
 use crate::stages::Stages;
 use crate::tls::TlsChoices;
 use crate::world::{FleetName, FleetSettings, Settings, World};
@@ -39,10 +40,14 @@ pub(crate) enum Key {
     Slices(NamespacedName),
     /// The object.
     Secret(NamespacedName),
+    /// The object.
+    ConfigMap(NamespacedName),
     /// What a Service offers.
     Backend(NamespacedName),
     /// What a Secret holds.
     Certificate(NamespacedName),
+    /// The users and authorities of a Secret.
+    Files(NamespacedName),
     /// What an Ingress asks for.
     Parsed(NamespacedName),
     /// Which certificates an Ingress brings.
@@ -66,7 +71,9 @@ pub(crate) enum Unit {
     Backend(NamespacedName),
     /// One Secret to what it holds.
     Certificate(NamespacedName),
-    /// One Ingress to the certificates that it brings.
+    /// One Secret to its users and authorities.
+    Files(NamespacedName),
+    /// One Ingress to the certificates that it brings, and to its referents.
     Tls(NamespacedName),
     /// One host to its owner. Wildcards come before the hosts that they cover (`false` before `true`).
     Host(bool, HostKey),
@@ -81,7 +88,6 @@ impl Key {
             Key::ProxyFleet(name) | Key::Consent(name) => Some(Unit::Fleet(name.clone())),
             Key::Ingress(key) => Some(Unit::Parse(key.clone())),
             Key::Service(key) | Key::Slices(key) => Some(Unit::Backend(key.clone())),
-            Key::Secret(key) => Some(Unit::Certificate(key.clone())),
             Key::Tls(key) => Some(Unit::Output(key.clone())),
             Key::Claims(key) => Some(Unit::host(key.clone())),
             _ => None,
@@ -94,6 +100,7 @@ impl Key {
     pub(crate) fn is_indexed_for(&self, reader: &Unit) -> bool {
         match self {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
+            Key::Files(_) | Key::ConfigMap(_) => true,
             Key::Host(_) => matches!(reader, Unit::Host(..)),
             _ => false,
         }
@@ -103,6 +110,7 @@ impl Key {
     pub(crate) fn source(&self) -> Option<Unit> {
         match self {
             Key::Backend(key) => Some(Unit::Backend(key.clone())),
+            Key::Files(key) => Some(Unit::Files(key.clone())),
             Key::Certificate(key) => Some(Unit::Certificate(key.clone())),
             _ => None,
         }
@@ -114,6 +122,7 @@ impl Unit {
     pub(crate) fn product(&self) -> Option<Key> {
         match self {
             Unit::Backend(key) => Some(Key::Backend(key.clone())),
+            Unit::Files(key) => Some(Key::Files(key.clone())),
             Unit::Certificate(key) => Some(Key::Certificate(key.clone())),
             _ => None,
         }
@@ -146,11 +155,13 @@ impl Unit {
                 keys.push(Key::Service(key.clone()));
                 keys.push(Key::Slices(key.clone()));
             }
-            Unit::Certificate(key) => keys.push(Key::Secret(key.clone())),
+            Unit::Certificate(key) | Unit::Files(key) => keys.push(Key::Secret(key.clone())),
             Unit::Tls(key) => {
                 keys.push(Key::Parsed(key.clone()));
                 if let Some(parsed) = stages.parsed(key) {
                     keys.extend(parsed.secrets().map(Key::Certificate));
+                    keys.extend(parsed.fleet.clone().map(Key::Fleet));
+                    keys.extend(referents::keys(&parsed.annotations));
                 }
             }
             Unit::Host(_, key) => {
@@ -255,10 +266,21 @@ impl<'a> View<'a> {
         self.world.secret(key)
     }
 
+    pub(crate) fn config_map(&self, key: &NamespacedName) -> Option<&'a ConfigMap> {
+        self.reads(|| Key::ConfigMap(key.clone()));
+        self.world.config_map(key)
+    }
+
+    /// None if there is no such Secret.
+    pub(crate) fn files(&self, key: &NamespacedName) -> Option<&'a Files> {
+        self.reads(|| Key::Files(key.clone()));
+        self.stages.files.get(key).map(Arc::as_ref)
+    }
+
     /// The shape of a Service; none if it does not exist. Its members are not for units to read.
-    pub(crate) fn backend(&self, key: &NamespacedName) -> Option<&'a Shape> {
+    pub(crate) fn backend(&self, key: &NamespacedName) -> Option<&'a Arc<Shape>> {
         self.reads(|| Key::Backend(key.clone()));
-        self.stages.backends.get(key)?.shape.as_deref()
+        self.stages.backends.get(key)?.shape.as_ref()
     }
 
     pub(crate) fn certificate(&self, key: &NamespacedName) -> &'a CertificateState {

@@ -7,27 +7,8 @@ mod support;
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use support::{change, settings};
+use support::{change, is_sound, settings};
 use translate::{Change, Engine, FleetName, Object, Settings, Translation, World, translate};
-
-/// Every resource loads, and every reference within a fleet holds.
-fn is_sound(translation: &Translation) {
-    for (name, fleet) in &translation.fleets {
-        let mut named = BTreeSet::new();
-        for (id, resource) in &fleet.resources {
-            assert_eq!(*id, resource.id);
-            let loaded = config::load(id.clone(), &resource.bytes);
-            let loaded = loaded.unwrap_or_else(|error| panic!("{id} does not load: {error}"));
-            assert!(!matches!(loaded.state, config::State::NotLive { .. }), "{id} is not live: {:?}", loaded.state);
-            named.extend(resource.secrets.iter().cloned());
-        }
-        let there: BTreeSet<_> = fleet.secrets.keys().cloned().collect();
-        assert_eq!(named, there, "the secrets of {name} are those that its resources name");
-        for members in fleet.members.values() {
-            assert!(members.is_sorted_by(|a, b| a < b));
-        }
-    }
-}
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]

@@ -1,8 +1,14 @@
-//! Stories: small worlds in YAML with what must come out, one file each, read by one runner.
+//! Stories: small worlds in YAML with what must come out, read by one runner.
 //!
-//! A story gives `services` (port 80 named `http`, target 8080, one slice with these addresses), `certificates` (a Secret
-//! for these names), `ingresses` in short form, and any other `objects` as manifests. `expect` says the whole of each
-//! part that it mentions; findings that it does not mention must not be there.
+//! A file is one story, or has `stories` by their titles; then all else in the file holds for each story that does not say
+//! it itself. A story gives `services` (port 80 named `http`, target 8080, one slice with these addresses), `certificates`
+//! (a Secret for these names), `secrets` and `configMaps` (their values; `CERTIFICATE` and `KEY` stand for a
+//! pair), `fleet` (`spec.ingress` of the ProxyFleet), `ingresses` in short form (annotations without their prefix), and any
+//! other `objects` as manifests.
+//!
+//! `expect` says the whole of each part that it mentions; findings that it does not mention must not be there. Of `actions`
+//! (by `host kind path`), `resources` (bodies by id) and `needs` (resources by object) it says only what matters: `null` is
+//! what must not be there, and a text or key that ends with `...` is a beginning.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on must fail")]
 
@@ -63,6 +69,33 @@ fn certificates(story: &Value) -> Vec<Value> {
     secrets.collect()
 }
 
+fn referents(story: &Value) -> Vec<Value> {
+    let mut out = Vec::new();
+    for (part, kind, field) in [("secrets", "Secret", "stringData"), ("configMaps", "ConfigMap", "data")] {
+        for (name, mut data) in entries(story, part) {
+            let (namespace, name) = halves(&name);
+            let (chain, key) = support::certificate(&[name]);
+            for value in data.as_object_mut().unwrap().values_mut() {
+                match value.as_str() {
+                    Some("CERTIFICATE") => *value = json!(chain),
+                    Some("KEY") => *value = json!(key),
+                    _ => {}
+                }
+            }
+            let metadata = json!({"namespace": namespace, "name": name});
+            out.push(json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, field: data}));
+        }
+    }
+    out
+}
+
+fn fleet(ingress: &Value) -> Value {
+    json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "scalws", "name": "default"},
+        "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "ingress": ingress},
+    })
+}
+
 fn backend(text: &str) -> Value {
     let (service, port) = text.split_once(':').unwrap();
     let port = port.parse::<u16>().map_or_else(|_| json!({"name": port}), |number| json!({"number": number}));
@@ -90,7 +123,7 @@ fn ingress(short: &Value) -> Value {
     let rules: Vec<Value> = list(short, "rules").iter().map(|text| rule(text.as_str().unwrap())).collect();
     json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-        "metadata": {"namespace": namespace, "name": name, "creationTimestamp": created, "annotations": short.get("annotations")},
+        "metadata": {"namespace": namespace, "name": name, "creationTimestamp": created, "annotations": support::prefixed(&short["annotations"])},
         "spec": {"ingressClassName": class, "rules": rules, "tls": list(short, "tls"), "defaultBackend": text("default").map(backend)},
     })
 }
@@ -118,6 +151,7 @@ fn route(path: &PathMatch, action: Option<&config::RouteAction>) -> String {
 fn summary(translation: &Translation) -> Map<String, Value> {
     let mut hosts: BTreeMap<String, Map<String, Value>> = BTreeMap::new();
     let mut routes = BTreeMap::new();
+    let (mut actions, mut bodies) = (Map::new(), Map::new());
     let (mut members, mut pools) = (Map::new(), Map::new());
     for (fleet_name, fleet) in &translation.fleets {
         let place = |domain: &config::Domain| {
@@ -125,6 +159,11 @@ fn summary(translation: &Translation) -> Map<String, Value> {
         };
         for resource in fleet.resources.values() {
             let loaded = config::load(resource.id.clone(), &resource.bytes).unwrap();
+            let body = match &loaded.state {
+                State::Live(body) => serde_json::from_str(&body.to_json()).unwrap(),
+                _ => json!("withheld"),
+            };
+            bodies.insert(resource.id.to_string(), body);
             match (&loaded.name, &loaded.state) {
                 (TypedName::Host(name), State::Live(Body::Host(body))) => {
                     let host = hosts.entry(place(&name.domain)).or_default();
@@ -142,7 +181,10 @@ fn summary(translation: &Translation) -> Map<String, Value> {
                             _ => None,
                         };
                         let at = (place(&claims.host), one.key.clone());
-                        assert!(routes.insert(at, route(&one.path, action)).is_none(), "two matches with one key");
+                        assert!(
+                            routes.insert(at, (route(&one.path, action), json!(action))).is_none(),
+                            "two matches with one key"
+                        );
                     }
                 }
                 (TypedName::Pool(name), State::Live(Body::Pool(body))) => {
@@ -161,12 +203,24 @@ fn summary(translation: &Translation) -> Map<String, Value> {
             members.insert(format!("{}/{}:{}", set.namespace, set.service, set.port), json!(list));
         }
     }
-    for ((host, _), route) in routes {
+    for ((host, _), (route, action)) in routes {
+        let action = if action.is_null() { json!("withheld") } else { action };
+        actions.entry(format!("{host} {}", route.split(" -> ").next().unwrap())).or_insert(action);
         let list = hosts.entry(host).or_default().entry("routes").or_insert_with(|| json!([]));
         list.as_array_mut().unwrap().push(json!(route));
     }
     let mut out = Map::new();
     out.insert("hosts".to_owned(), json!(hosts));
+    out.insert("actions".to_owned(), Value::Object(actions));
+    out.insert("resources".to_owned(), Value::Object(bodies));
+    let needs = translation
+        .drafts
+        .iter()
+        .map(|(object, draft)| (object.to_string(), draft.resources.iter().map(|(_, id)| id.to_string()).collect()));
+    out.insert("needs".to_owned(), Value::Object(needs.collect()));
+    let files = translation.fleets.values().flat_map(|fleet| fleet.secrets.values());
+    let files = files.map(|bytes| String::from_utf8_lossy(bytes.as_slice()));
+    out.insert("users".to_owned(), files.filter(|text| !text.starts_with("-----")).collect());
     out.insert("members".to_owned(), Value::Object(members));
     out.insert("external".to_owned(), Value::Object(pools));
     let served =
@@ -196,31 +250,71 @@ fn findings(translation: &Translation) -> Vec<String> {
     all.collect()
 }
 
-fn check(file: &Path) -> Vec<String> {
+/// Whether all that is wanted is there.
+fn has(got: &Value, wanted: &Value) -> bool {
+    let fits =
+        |got: &str, wanted: &str| wanted.strip_suffix("...").map_or(got == wanted, |start| got.starts_with(start));
+    match (got, wanted) {
+        (Value::Object(got), Value::Object(wanted)) => wanted.iter().all(|(key, wanted)| {
+            let mut found = got.iter().filter(|(name, _)| fits(name, key));
+            if wanted.is_null() { found.next().is_none() } else { found.any(|(_, got)| has(got, wanted)) }
+        }),
+        (Value::Array(got), Value::Array(wanted)) => {
+            got.len() == wanted.len() && got.iter().zip(wanted).all(|(got, wanted)| has(got, wanted))
+        }
+        (Value::String(got), Value::String(wanted)) => fits(got, wanted),
+        _ => got == wanted,
+    }
+}
+
+fn stories(file: &Path) -> Vec<(String, Value)> {
     let name = file.file_stem().unwrap().to_string_lossy().into_owned();
     let text = std::fs::read_to_string(file).unwrap();
-    let story: Value = serde_saphyr::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
+    let mut shared: Map<String, Value> =
+        serde_saphyr::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
+    let Some(Value::Object(several)) = shared.remove("stories") else { return vec![(name, shared.into())] };
+    let whole = |own: Value| shared.clone().into_iter().chain(own.as_object().unwrap().clone()).collect();
+    several.into_iter().map(|(title, own)| (format!("{name}: {title}"), whole(own))).collect()
+}
+
+/// What the world of a story comes to. The engine must agree at each step: while the objects come, and without each of them.
+fn translated(name: &str, story: &Value) -> Translation {
     let mut settings = support::settings(true, false);
     settings.allow_loopback_endpoints = story.get("loopback").is_some_and(|v| v == true);
-    let mut objects = services(&story);
-    objects.extend(certificates(&story));
-    objects.extend(list(&story, "objects"));
-    objects.extend(list(&story, "ingresses").iter().map(ingress));
+    let mut objects = [services(story), certificates(story), referents(story), list(story, "objects")].concat();
+    objects.extend(story.get("fleet").map(fleet));
+    objects.extend(list(story, "ingresses").iter().map(ingress));
+    let read = |value| Object::from_value(value).unwrap_or_else(|error| panic!("{name}: {error}"));
+    let objects: Vec<Object> = objects.into_iter().map(read).collect();
     let (mut world, mut engine) = (World::new(settings.clone()), Engine::new(settings));
-    for value in objects {
-        let object = Object::from_value(value).unwrap_or_else(|error| panic!("{name}: {error}"));
-        let change = Change::Put(object.into());
+    let mut step = |change: Change| {
         world.apply(&change);
-        engine.apply(vec![change]);
+        engine.apply(vec![change.clone()]);
+        let translation = translate(&world);
+        assert_eq!(translation, engine.translation(), "{name}: the engine differs after {change:?}");
+        translation
+    };
+    let mut whole = Translation::default();
+    for object in &objects {
+        whole = step(Change::Put(object.clone().into()));
     }
-    let translation = translate(&world);
-    assert_eq!(&translation, &engine.translation(), "{name}: the engine differs");
+    for object in &objects {
+        step(Change::Delete(object.reference()));
+        step(Change::Put(object.clone().into()));
+    }
+    support::is_sound(&whole);
+    whole
+}
+
+fn check(name: &str, story: &Value) -> Vec<String> {
+    let translation = translated(name, story);
     let (seen, said) = (summary(&translation), findings(&translation));
     let mut wrong = Vec::new();
-    for (part, wanted) in entries(&story, "expect") {
+    for (part, wanted) in entries(story, "expect") {
         if part != "findings" {
             let got = seen.get(&part).unwrap_or_else(|| panic!("{name}: there is no part {part}"));
-            if *got != wanted {
+            let partial = ["actions", "resources", "needs"].contains(&part.as_str());
+            if !(*got == wanted || (partial && has(got, &wanted))) {
                 wrong.push(format!("{name}: {part}\n  wanted {wanted}\n  got    {got}"));
             }
         }
@@ -245,6 +339,7 @@ fn every_story_comes_true() {
     let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     assert!(files.len() >= 25, "only {} stories were found", files.len());
-    let wrong: Vec<String> = files.iter().flat_map(|file| check(file)).collect();
+    let wrong: Vec<String> =
+        files.iter().flat_map(|file| stories(file)).flat_map(|(name, story)| check(&name, &story)).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }

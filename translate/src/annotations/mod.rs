@@ -17,7 +17,7 @@ pub use grammar::Class;
 pub use reference::reference_markdown;
 pub(crate) use routing::{Rewrite, Routing};
 pub use table::{Entry, Group, OnBad, TABLE, Treatment, entries, entry};
-pub(crate) use upstream::{Mirror, Upstream, UpstreamTls};
+pub(crate) use upstream::Upstream;
 pub(crate) use variables::{Names, Server, header_template};
 
 use crate::objects::{IngressSettings, Texts};

@@ -33,6 +33,8 @@ pub(crate) struct Upstream {
     pub(crate) mirror: Option<Mirror>,
     /// The Service for error pages, and for requests while the backend has no endpoint.
     pub(crate) default_backend: Option<NamespacedName>,
+    /// That of the fleet, and its port if that is not the first; only if there are error pages to make.
+    pub(crate) fleet_backend: Option<(NamespacedName, Option<u16>)>,
     /// Statuses whose answers come from the default backend.
     pub(crate) error_statuses: Vec<u16>,
     /// Only when the proxy made them.
@@ -82,9 +84,20 @@ impl Upstream {
             options: options(given, protocol),
             mirror,
             default_backend: given.take(&a::DEFAULT_BACKEND).map(|name| NamespacedName::new(given.namespace, name)),
+            fleet_backend: None,
             error_statuses: given.take(&a::CUSTOM_HTTP_ERRORS).unwrap_or_else(|| defaults.custom_http_errors.clone()),
             only_own_errors: given.on(&a::DISABLE_PROXY_INTERCEPT_ERRORS),
         }
+    }
+
+    /// Takes note of the default backend of the fleet.
+    pub(crate) fn fall_back_on(&mut self, backend: Option<&(NamespacedName, Option<u16>)>) {
+        self.fleet_backend = backend.filter(|_| !self.error_statuses.is_empty()).cloned();
+    }
+
+    /// The Services that may make its error pages.
+    pub(crate) fn error_services(&self) -> impl Iterator<Item = NamespacedName> {
+        self.default_backend.iter().chain(self.fleet_backend.iter().map(|(name, _)| name)).cloned()
     }
 }
 

@@ -73,7 +73,7 @@ impl Engine {
     fn count(&mut self, output: Option<&Output>, more: bool) {
         let Some(output) = output else { return };
         if let Some(fleet) = &output.fleet {
-            output.pools.iter().for_each(|pool| self.needs.pool(fleet, pool, more));
+            self.needs.hold(fleet, &output.held, more);
         }
         output.backends.iter().for_each(|backend| self.needs.backend(backend, more));
     }

@@ -110,6 +110,7 @@ impl Engine {
                 Unit::Parse(key) => self.parse(&unit, key),
                 Unit::Backend(key) => self.backend(&unit, key),
                 Unit::Certificate(key) => self.certificate(&unit, key),
+                Unit::Files(key) => self.files(&unit, key),
                 Unit::Tls(key) => self.tls(&unit, key),
                 Unit::Host(_, key) => self.host(&unit, key),
                 Unit::Output(key) => self.output(&unit, key),

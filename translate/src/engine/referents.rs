@@ -2,6 +2,7 @@
 
 use super::Engine;
 use crate::objects::NamespacedName;
+use crate::referents::Files;
 use crate::view::{Key, Unit, View};
 use crate::{backend, certificate};
 
@@ -21,6 +22,19 @@ impl Engine {
         // Ingresses look at the shape alone: endpoints that come and go wake none of them.
         if old.is_none_or(|old| old.shape != new.shape) {
             self.touch(&Key::Backend(key.clone()));
+        }
+    }
+
+    pub(super) fn files(&mut self, unit: &Unit, key: &NamespacedName) {
+        let product = Key::Files(key.clone());
+        let secret = View::new(&self.world, &self.stages, unit).secret(key);
+        let new = secret.filter(|_| self.dependents.contains_key(&product)).map(Files::read);
+        if self.stages.files.get(key) != new.as_ref() {
+            match new {
+                Some(new) => self.stages.files.insert(key.clone(), new),
+                None => self.stages.files.remove(key),
+            };
+            self.touch(&product);
         }
     }
 

@@ -45,7 +45,8 @@ impl Engine {
                     }
                 }
                 Object::Secret(_) => self.touch(&Key::Secret(key)),
-                Object::ConfigMap(_) | Object::Namespace(_) | Object::Gateway(_) => {}
+                Object::ConfigMap(_) => self.touch(&Key::ConfigMap(key)),
+                Object::Namespace(_) | Object::Gateway(_) => {}
             }
         }
     }
@@ -53,13 +54,18 @@ impl Engine {
     /// Wakes every unit that reads a key.
     pub(super) fn touch(&mut self, key: &Key) {
         if let Some(unit) = key.reader() {
-            // Services and Secrets that nobody asks for have no unit.
+            // Services that nobody asks for have no unit.
             if unit.product().is_none_or(|product| self.dependents.contains_key(&product)) {
                 self.queue.insert(unit);
             }
             return;
         }
         match key {
+            Key::Secret(secret) => {
+                let products = [Key::Certificate(secret.clone()), Key::Files(secret.clone())];
+                let asked_for = products.iter().filter(|product| self.dependents.contains_key(product));
+                self.queue.extend(asked_for.filter_map(Key::source));
+            }
             Key::Fleet(fleet) => {
                 let readers = self.readers_of_fleet(fleet);
                 self.queue.extend(readers);
@@ -88,7 +94,7 @@ impl Engine {
             let Unit::Parse(key) = unit else { continue };
             readers.push(unit.clone());
             if let Some(parsed) = self.stages.parsed(key).filter(|parsed| parsed.fleet.as_ref() == Some(name)) {
-                readers.push(Unit::Output(key.clone()));
+                readers.extend([Unit::Tls(key.clone()), Unit::Output(key.clone())]);
                 readers.extend(parsed.hosts().map(Unit::host));
             }
         }
@@ -101,7 +107,7 @@ impl Engine {
             Unit::Parse(key) => (key, 0),
             Unit::Tls(key) => (key, 1),
             Unit::Output(key) => (key, 2),
-            Unit::Fleet(_) | Unit::Host(..) | Unit::Backend(_) | Unit::Certificate(_) => {
+            Unit::Fleet(_) | Unit::Host(..) | Unit::Backend(_) | Unit::Certificate(_) | Unit::Files(_) => {
                 return self.host_reads.or_default(unit);
             }
         };

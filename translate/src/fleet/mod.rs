@@ -12,6 +12,7 @@ use crate::objects::{
     Object, ProxyFleet, Texts,
 };
 use crate::outcome::{Condition, Draft, Finding, Served, reasons};
+use crate::policy::FleetPolicies;
 use crate::view::{Key, View};
 use crate::world::{BUILTIN_CLASS, FleetName, FleetSettings, Settings, World};
 
@@ -37,8 +38,7 @@ pub(crate) struct Rules {
     pub(crate) https_port: u16,
     /// The Service for what no rule matches and for error pages, and its port if that is not the first.
     pub(crate) default_backend: Option<(NamespacedName, Option<u16>)>,
-    /// `settings.global_auth`, read.
-    pub(crate) global_auth: Option<External>,
+    pub(crate) policies: FleetPolicies,
     /// What of the settings is not used.
     bad: Vec<BadSetting>,
     /// Why no Ingress is served: a setting that was to keep somebody out cannot be used.
@@ -67,12 +67,14 @@ impl Rules {
         let mut plain = annotations::read(&Texts::default(), "", &settings);
         plain.refusals.extend(closed.clone());
         let backend = settings.default_backend.as_ref();
+        let default_backend =
+            backend.map(|backend| (NamespacedName::new(&name.namespace, &backend.service), backend.port));
+        plain.upstream.fall_back_on(default_backend.as_ref());
         Rules {
             http_port: settings.public_ports.http.unwrap_or(public.http_port),
             https_port: settings.public_ports.https.unwrap_or(public.https_port),
-            default_backend: backend
-                .map(|backend| (NamespacedName::new(&name.namespace, &backend.service), backend.port)),
-            global_auth,
+            default_backend,
+            policies: FleetPolicies::new(name, &settings, global_auth.as_ref()),
             bad,
             closed,
             plain: Arc::new(plain),
@@ -87,6 +89,7 @@ impl Rules {
         }
         let mut read = annotations::read(texts, namespace, &self.settings);
         read.refusals.extend(self.closed.clone());
+        read.upstream.fall_back_on(self.default_backend.as_ref());
         Arc::new(read)
     }
 }

@@ -218,13 +218,15 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
             } else {
                 text.into_bytes()
             };
-            let bytes = SecretBytes::new(bytes);
-            if Secret::VALUES.contains(&key.as_str()) {
-                data.insert(key, bytes);
-            }
+            data.insert(key, SecretBytes::new(bytes));
         }
     }
+    let all = data.len();
+    let read = |(key, bytes): &(String, SecretBytes)| {
+        Secret::VALUES.contains(&key.as_str()) || Secret::is_password_hash(bytes.as_slice().trim_ascii())
+    };
+    let data: BTreeMap<_, _> = data.into_iter().filter(read).collect();
     let metadata: Value = value.get_mut("metadata").map(Value::take).unwrap_or_default();
     let metadata: ObjectMeta = typed(metadata).map_err(|(f, v, w)| (format!("metadata.{f}"), v, w))?;
-    Ok(Secret { metadata, kind, data })
+    Ok(Secret { metadata, kind, other_values: all - data.len(), data })
 }

@@ -1,13 +1,14 @@
 //! Secret, ConfigMap and Namespace (`v1`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer};
+use config::text;
+use serde::Deserialize;
 use zeroize::Zeroizing;
 
-use super::meta::{ObjectMeta, or_default};
+use super::meta::{ObjectMeta, Texts, or_default};
 
 /// Bytes that must not be seen: shared, wiped when the last holder lets go, and never printed.
 #[derive(Clone, PartialEq, Eq)]
@@ -43,36 +44,87 @@ pub struct Secret {
     pub metadata: ObjectMeta,
     /// Its type, such as `kubernetes.io/tls`.
     pub kind: String,
-    /// The decoded values, of [`Secret::VALUES`] only.
+    /// The decoded values: those of [`Secret::VALUES`], and hashes of passwords under any key.
     pub data: BTreeMap<String, SecretBytes>,
+    /// How many more it has.
+    pub other_values: usize,
 }
 
 impl Secret {
-    /// The values that translation reads. All others are let go of while they are decoded: most Secrets of a cluster have nothing
-    /// to do with us, and those of Helm releases are large.
-    pub const VALUES: [&str; 2] = ["tls.crt", "tls.key"];
+    /// The values that translation reads by name. All others are let go of when they are decoded: most Secrets of a cluster have
+    /// nothing to do with us, and those of Helm releases are large.
+    pub const VALUES: [&str; 5] = ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key"];
+
+    /// Whether a value has the form of a hash that the proxy can check.
+    pub(crate) fn is_password_hash(value: &[u8]) -> bool {
+        let schemes = ["$2a$", "$2b$", "$2y$", "$apr1$", "$1$", "$5$", "$6$", "{SHA}"];
+        (26..=128).contains(&value.len())
+            && schemes.iter().any(|scheme| value.starts_with(scheme.as_bytes()))
+            && value.iter().all(|byte| byte.is_ascii_graphic() && *byte != b':')
+    }
 }
 
 /// A ConfigMap.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(from = "WrittenMap")]
 pub struct ConfigMap {
     /// Its metadata.
     pub metadata: ObjectMeta,
     /// Its values, of [`ConfigMap::VALUES`] only.
-    #[serde(default, deserialize_with = "kept")]
     pub data: BTreeMap<String, String>,
+    /// All its keys and values if they can be headers; else why not, without any value.
+    pub headers: Result<Texts, Box<str>>,
+    /// The bytes of all its keys and values.
+    pub bytes: usize,
 }
 
 impl ConfigMap {
-    /// The value that translation may read: the certificates that a BackendTLSPolicy trusts (`spec.validation.caCertificateRefs`).
-    /// All others are let go of while they are decoded.
+    /// The value that translation may read by name: the certificates that a BackendTLSPolicy trusts
+    /// (`spec.validation.caCertificateRefs`).
     pub const VALUES: [&str; 1] = ["ca.crt"];
 }
 
-fn kept<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    let mut values: BTreeMap<String, String> = or_default(deserializer)?;
-    values.retain(|name, _| ConfigMap::VALUES.contains(&name.as_str()));
-    Ok(values)
+/// The most keys and bytes of a ConfigMap with headers. Nothing of a larger one is kept.
+const HEADERS_MAX: usize = 64;
+const HEADER_BYTES_MAX: usize = 16 << 10;
+
+#[derive(Deserialize)]
+struct WrittenMap {
+    metadata: ObjectMeta,
+    #[serde(default, deserialize_with = "or_default")]
+    data: BTreeMap<String, String>,
+}
+
+impl From<WrittenMap> for ConfigMap {
+    fn from(WrittenMap { metadata, data }: WrittenMap) -> ConfigMap {
+        let bytes = data.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let headers = headers(&data, bytes).map_err(String::into_boxed_str);
+        let data = data.into_iter().filter(|(key, _)| ConfigMap::VALUES.contains(&key.as_str())).collect();
+        ConfigMap { metadata, data, headers, bytes }
+    }
+}
+
+fn headers(data: &BTreeMap<String, String>, bytes: usize) -> Result<Texts, String> {
+    if data.len() > HEADERS_MAX || bytes > HEADER_BYTES_MAX {
+        return Err(format!("it has more than {HEADERS_MAX} keys or {HEADER_BYTES_MAX} bytes"));
+    }
+    let (mut headers, mut names) = (BTreeMap::new(), BTreeSet::new());
+    for (key, value) in data {
+        // A block of YAML ends with a line break.
+        let (name, value) = (key.to_ascii_lowercase(), value.trim_ascii());
+        let why = if text::header_name(&name).is_err() {
+            "is no name of a header"
+        } else if text::header_value(value).is_err() {
+            "has a value with a control character, or of more than 8 KiB"
+        } else if !names.insert(name) {
+            "is there in two spellings"
+        } else {
+            headers.insert(key.clone(), value.to_owned());
+            continue;
+        };
+        return Err(format!("the key {:?} {why}", text::tame(key, 64)));
+    }
+    Ok(headers.into())
 }
 
 /// A Namespace.

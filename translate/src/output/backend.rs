@@ -1,16 +1,75 @@
-//! From the backend that a route names to a pool, or to the reason why there is none.
+//! From the backend that a route names to the port of a Service, or to the reason why there is none.
 
-use config::PoolName;
+use std::sync::Arc;
 
 use super::Work;
 use crate::address;
 use crate::backend::Shape;
-use crate::objects::NamespacedName;
+use crate::objects::{NamespacedName, PortRef};
 use crate::outcome::{BackendRef, Finding, reasons};
 use crate::parse::Route;
 
+/// A port of a Service that may be reached.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Target {
+    pub(super) service: NamespacedName,
+    pub(super) shape: Arc<Shape>,
+    pub(super) port: u16,
+}
+
 impl Work<'_> {
-    pub(super) fn backend(&mut self, route: &Route) -> Result<PoolName, Finding> {
+    /// If there is none, that is said.
+    pub(super) fn backend(&mut self, route: &Route) -> Option<Target> {
+        let found = self.find(route).map_err(|finding| self.say(finding)).ok();
+        self.lost |= found.is_none();
+        found
+    }
+
+    /// Who makes the error pages, and whether the Ingress itself names that Service.
+    pub(super) fn error_backend(&mut self) -> Option<(Target, bool)> {
+        let upstream = &self.parsed.annotations.upstream;
+        if !upstream.error_statuses.is_empty() && upstream.error_services().next().is_none() {
+            let what = "it has no effect: nobody makes the error pages; name a Service in default-backend";
+            self.about("custom-http-errors", Finding::warning, reasons::ANNOTATION_IGNORED, what);
+        }
+        let own = upstream.default_backend.as_ref().and_then(|name| self.pages("default-backend", name, None));
+        own.map(|target| (target, true)).or_else(|| {
+            let (name, port) = upstream.fleet_backend.as_ref()?;
+            Some((self.pages("custom-http-errors", name, *port)?, false))
+        })
+    }
+
+    /// A port of a Service with error pages; the first if none is named.
+    fn pages(&mut self, annotation: &str, name: &NamespacedName, number: Option<u16>) -> Option<Target> {
+        let shape = self.view.backend(name);
+        let port = shape.and_then(|shape| match number {
+            Some(number) => shape.find(&PortRef { name: String::new(), number }).map(|found| found.port),
+            None => shape.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
+        });
+        let (reason, why) = match (shape, port) {
+            (None, _) => (reasons::SERVICE_NOT_FOUND, "does not exist"),
+            (_, None) => (reasons::PORT_NOT_FOUND, "has no TCP port for it"),
+            (Some(shape), _) if shape.external.as_deref().and_then(address::refused_name).is_some() => {
+                (reasons::EXTERNAL_NAME_REFUSED, "points to a name that is refused")
+            }
+            (Some(shape), Some(port)) => {
+                self.refers_to(name, port);
+                return Some(Target { service: name.clone(), shape: Arc::clone(shape), port });
+            }
+        };
+        self.about(annotation, Finding::warning, reason, &format!("Service {name} {why}, so it makes no error pages"));
+        None
+    }
+
+    fn refers_to(&mut self, name: &NamespacedName, port: u16) {
+        self.backends.insert(BackendRef {
+            namespace: name.namespace.to_string(),
+            service: name.name.to_string(),
+            port,
+        });
+    }
+
+    fn find(&mut self, route: &Route) -> Result<Target, Finding> {
         let Some((name, wanted)) = &route.service else {
             let message = "a backend that is no Service is not supported; its paths answer 503";
             return Err(Finding::warning(
@@ -38,11 +97,7 @@ impl Work<'_> {
             );
             self.say(Finding::note(reasons::PORT_BY_TARGET, port_field(), message));
         }
-        self.backends.insert(BackendRef {
-            namespace: name.namespace.to_string(),
-            service: name.name.to_string(),
-            port: found.port,
-        });
+        self.refers_to(name, found.port);
         if let Some(external) = &shape.external
             && let Some(why) = address::refused_name(external)
         {
@@ -51,8 +106,7 @@ impl Work<'_> {
             return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
         }
         self.endpoints(name, shape, found.port, port_field);
-        let (namespace, service) = (name.namespace.to_string(), name.name.to_string());
-        Ok(PoolName { namespace, service, port: found.port, variant: String::new() })
+        Ok(Target { service: name.clone(), shape: Arc::clone(shape), port: found.port })
     }
 
     fn endpoints(&mut self, name: &NamespacedName, shape: &Shape, port: u16, field: impl Fn() -> String) {

@@ -59,7 +59,7 @@ impl Work<'_> {
         let claims = Claims { matches, ..frame.clone() };
         let name = FragmentName { source: source.clone(), domain: key.domain.clone() };
         let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
-        let resource = if let Some(Refusal { annotation, why }) = parsed.annotations.refusals.first() {
+        let resource = if let Some(Refusal { annotation, why }) = self.refusals().next() {
             self.lost = true;
             let message = format!("{annotation}: {why}");
             let reason = Withheld { code: "AnnotationRefused".to_owned(), message };
@@ -68,7 +68,7 @@ impl Work<'_> {
             let actions = claim.routes.iter().enumerate().map(|(i, route)| {
                 // A route with a fault has no path to lose.
                 self.lost |= route.fault.is_none() && !self.contest(key, claim, route);
-                let mut action = self.route(route, host, settings);
+                let mut action = self.route(route, host);
                 if faulty.contains(&i) {
                     self.lost = true;
                     action.action = Action::Respond(503);

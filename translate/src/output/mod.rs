@@ -3,19 +3,23 @@
 mod action;
 mod backend;
 mod conflicts;
+mod forward;
 mod fragment;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{HostName, Kind, ListenerName, ObjectRef, PoolName, Resource, ResourceId};
+use config::{HostName, Kind, ListenerName, ObjectRef, Resource, ResourceId};
 
 use crate::FleetName;
 use crate::annotations::Refusal;
 use crate::claims::HostKey;
+use crate::fleet::Rules;
+use crate::held::Held;
 use crate::objects::NamespacedName;
 use crate::outcome::{BackendRef, Draft, FINDINGS_MAX, Finding, Served, Severity, reasons};
 use crate::parse::{DomainClaim, Parsed};
+use crate::referents::{self, Referents};
 use crate::view::View;
 use crate::world::FleetSettings;
 
@@ -26,8 +30,8 @@ pub(crate) struct Output {
     pub(crate) fleet: Option<FleetName>,
     /// In the order of their ids.
     pub(crate) fragments: Box<[Resource]>,
-    /// The pools that the fragments name, sorted.
-    pub(crate) pools: Box<[PoolName]>,
+    /// What the fragments name.
+    pub(crate) held: Held,
     /// Every Service port that was found, served or not, sorted.
     pub(crate) backends: Box<[BackendRef]>,
     pub(crate) draft: Arc<Draft>,
@@ -54,7 +58,9 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
         parsed,
         findings: parsed.findings.clone(),
         fragments: BTreeMap::new(),
-        pools: BTreeSet::new(),
+        held: Held::default(),
+        rules: parsed.fleet.as_ref().and_then(|fleet| view.rules(fleet)),
+        referents: view.tls(key).map_or(&referents::NONE, |tls| tls.referents()),
         backends: BTreeSet::new(),
         resources: BTreeSet::new(),
         lost: false,
@@ -63,7 +69,7 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
     if let Some(fleet) = &parsed.fleet
         && let Some(settings) = view.fleet(fleet)
     {
-        for Refusal { annotation, why } in &parsed.annotations.refusals {
+        for Refusal { annotation, why } in work.refusals() {
             let message = format!("not served because of the annotation {annotation}: {why}; its paths answer 503");
             let field = format!("metadata.annotations[{annotation}]");
             work.findings.push(Finding::warning(reasons::REJECTED, field, message));
@@ -71,8 +77,8 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
         for (domain, claim) in parsed.domains.iter() {
             work.domain(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, claim, settings);
         }
-        work.findings.extend(parsed.annotations.findings.iter().cloned());
-        if parsed.annotations.refusals.is_empty()
+        work.findings.extend(parsed.annotations.findings.iter().chain(&work.referents.findings).cloned());
+        if work.refusals().next().is_none()
             && let Some(tls) = view.tls(key)
         {
             work.findings.extend(tls.findings.iter().cloned());
@@ -86,7 +92,9 @@ struct Work<'a> {
     parsed: &'a Parsed,
     findings: Vec<Finding>,
     fragments: BTreeMap<ResourceId, Resource>,
-    pools: BTreeSet<PoolName>,
+    held: Held,
+    rules: Option<&'a Rules>,
+    referents: &'a Referents,
     backends: BTreeSet<BackendRef>,
     resources: BTreeSet<ResourceId>,
     lost: bool,
@@ -94,7 +102,23 @@ struct Work<'a> {
     more: usize,
 }
 
-impl Work<'_> {
+impl<'a> Work<'a> {
+    fn refusals(&self) -> impl Iterator<Item = &'a Refusal> + use<'a> {
+        self.parsed.annotations.refusals.iter().chain(&self.referents.refusals)
+    }
+
+    /// Says something about an annotation.
+    fn about(
+        &mut self,
+        name: &str,
+        make: fn(&'static str, String, String) -> Finding,
+        reason: &'static str,
+        what: &str,
+    ) {
+        let prefix = self.rules.map_or("", |rules| &rules.settings.annotations_prefix);
+        self.say(make(reason, format!("metadata.annotations[{prefix}/{name}]"), format!("{prefix}/{name}: {what}")));
+    }
+
     fn say(&mut self, finding: Finding) {
         if self.findings.len() >= FINDINGS_MAX {
             self.more += 1;
@@ -120,14 +144,14 @@ impl Work<'_> {
         if !claim.routes.is_empty() {
             self.fragment(key, claim, host, settings);
         }
-        if self.parsed.annotations.refusals.is_empty() {
+        if self.refusals().next().is_none() {
             self.certificate_conflict(&key.domain, host);
         }
     }
 
     fn finish(mut self) -> Output {
         let fleet = self.parsed.fleet.clone();
-        let refused = !self.parsed.annotations.refusals.is_empty() || fleet.is_none();
+        let refused = self.refusals().next().is_some() || fleet.is_none();
         let faulty = self.parsed.findings.iter().any(|finding| finding.severity == Severity::Warning);
         let served = match (refused, self.lost || faulty) {
             (true, _) => Served::Refused,
@@ -141,6 +165,7 @@ impl Work<'_> {
         // Loud ones first; within them the order in which they were found, which is that of the fields.
         self.findings.sort_by_key(|finding| finding.severity);
         debug_assert!(Severity::Warning < Severity::Note);
+        self.resources.extend(self.held.ids());
         let resources = fleet.iter().flat_map(|fleet| self.resources.iter().map(|id| (fleet.clone(), id.clone())));
         let draft = Draft {
             uncertified: if refused { Box::default() } else { crate::issuance::candidates(self.view, self.parsed) },
@@ -153,7 +178,7 @@ impl Work<'_> {
         Output {
             fleet,
             fragments: self.fragments.into_values().collect(),
-            pools: self.pools.into_iter().collect(),
+            held: self.held,
             backends: self.backends.into_iter().collect(),
             draft: Arc::new(draft),
         }

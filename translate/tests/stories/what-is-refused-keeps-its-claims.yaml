@@ -1,9 +1,9 @@
-story: An Ingress with access control is not served, but its paths answer 503 and its host stays its own.
+story: An Ingress whose access control cannot be honoured is not served, but its paths answer 503 and its host stays its own.
 services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2], zz/t: [10.0.0.3]}
 ingresses:
 - name: demo/admin
   created: 1
-  annotations: {nginx.ingress.kubernetes.io/auth-url: "http://auth.example.com/"}
+  annotations: {nginx.ingress.kubernetes.io/auth-url: "http://localhost/"}
   rules: [h.x.io /admin Prefix a:80]
 - {name: demo/open, created: 2, rules: [h.x.io / Prefix b:80]}
 - {name: zz/t, created: 3, rules: [h.x.io /t Prefix t:80]}
@@ -13,5 +13,5 @@ expect:
   members: {"demo/b:80": ["10.0.0.2:8080"]}
   served: {Ingress/demo/admin: Refused, Ingress/demo/open: Full, Ingress/zz/t: Partly}
   findings:
-  - "Ingress/demo/admin Warning Rejected: metadata.annotations[nginx.ingress.kubernetes.io/auth-url]: ... controls access"
+  - "Ingress/demo/admin Warning Rejected: metadata.annotations[nginx.ingress.kubernetes.io/auth-url]: ... points back at the proxy"
   - "Ingress/zz/t Warning HostConflict: ... demo/admin"

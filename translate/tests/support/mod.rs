@@ -3,13 +3,14 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on must fail")]
 #![allow(dead_code, reason = "each test file uses its part")]
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use base64::Engine as _;
-use config::ObjectRef;
+use config::{Body, MemberSource, ObjectRef, PoolBody, State};
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use translate::{Change, FleetName, FleetSettings, Object, Settings};
+use translate::{Change, FleetName, FleetSettings, Object, Settings, Translation};
 
 /// Certificate chain and key in PEM, by a short word for the names that it covers.
 pub(crate) fn certificate(names: &[&str]) -> (String, String) {
@@ -43,6 +44,42 @@ pub(crate) fn settings(both: bool, allow_loopback: bool) -> Settings {
 
 pub(crate) fn object(value: Value) -> Arc<Object> {
     Arc::new(Object::from_value(value).unwrap())
+}
+
+/// Every resource loads, and every reference within a fleet holds.
+pub(crate) fn is_sound(translation: &Translation) {
+    for (name, fleet) in &translation.fleets {
+        let mut named = BTreeSet::new();
+        for (id, resource) in &fleet.resources {
+            assert_eq!(*id, resource.id);
+            let loaded = config::load(id.clone(), &resource.bytes);
+            let loaded = loaded.unwrap_or_else(|error| panic!("{id} does not load: {error}"));
+            assert!(!matches!(loaded.state, State::NotLive { .. }), "{id} is not live: {:?}", loaded.state);
+            if let State::Live(body) = &loaded.state {
+                for other in body.references() {
+                    assert!(fleet.resources.contains_key(&other), "{id} names {other}, which is not there");
+                }
+                if let Body::Pool(PoolBody { members: MemberSource::Set(set), .. }) = body {
+                    assert!(fleet.members.contains_key(set), "{id} has no member set");
+                }
+            }
+            named.extend(resource.secrets.iter().cloned());
+        }
+        let there: BTreeSet<_> = fleet.secrets.keys().cloned().collect();
+        assert_eq!(named, there, "the secrets of {name} are those that its resources name");
+        for members in fleet.members.values() {
+            assert!(members.is_sorted_by(|a, b| a < b));
+        }
+    }
+}
+
+/// Annotations whose names may lack the prefix of ingress-nginx, and whose values may be numbers or booleans.
+pub(crate) fn prefixed(short: &Value) -> Value {
+    let whole = short.as_object().into_iter().flatten().map(|(name, value)| {
+        let name = if name.contains('/') { name.clone() } else { format!("nginx.ingress.kubernetes.io/{name}") };
+        (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+    });
+    whole.collect()
 }
 
 // Crowded on purpose: most objects meet on one host of one namespace, so that every stage has something to decide.
