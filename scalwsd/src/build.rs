@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use config::{
     Body, HostBody, HostTls, ListenerBody, ListenerName, ListenerProtocol, Loaded, MemberSource, Name, PoolBody,
-    Transport, TypedName, UnknownName, UpstreamProtocol,
+    Transport, TypedName, UnknownName,
 };
 use router::Fragment;
 
@@ -14,7 +14,7 @@ use crate::keys::Keys;
 use crate::listening::Listening;
 use crate::members::Members;
 use crate::not_live::Fault;
-use crate::pool::{Pool, Protocol};
+use crate::pool::{MemberTls, Pool};
 use crate::route;
 use crate::snapshot::{Host, Listener, Speaks};
 use crate::state::{Batch, State};
@@ -68,7 +68,7 @@ impl Builder {
             }
             (TypedName::Pool(_), Some(Body::Pool(body))) => {
                 state.pools.remove(&id.name);
-                self.pool(&body).map(|pool| {
+                self.pool(&body, state).map(|pool| {
                     state.pools.insert(id.name, Arc::new(pool));
                 })
             }
@@ -167,20 +167,21 @@ impl Builder {
         }
     }
 
-    fn pool(&self, body: &PoolBody) -> Result<Pool, Fault> {
-        if body.tls.is_some() {
-            return Err(Fault::unsupported("TLS to members is not built yet"));
-        }
-        let protocol = match body.protocol {
-            UpstreamProtocol::Http1 => Protocol::Http1,
-            UpstreamProtocol::H2 => Protocol::Http2,
-            UpstreamProtocol::Raw => return Err(Fault::unsupported("raw pools are not built yet")),
+    fn pool(&self, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
+        let live = |name: &config::CertificateName| {
+            let missing = || Fault::missing(format!("its client certificate {} is not live", name.to_name()));
+            state.certificates.get(name).map(Arc::clone).ok_or_else(missing)
         };
+        let tls = body.tls.as_ref().map(|tls| {
+            let certificate = tls.client_certificate.as_ref().map(live).transpose()?;
+            MemberTls::build(tls, body.protocol, certificate, &self.keys).map(Box::new)
+        });
+        let tls = tls.transpose()?;
         let targets = match &body.members {
             MemberSource::Set(name) => self.members.targets(name.to_name().as_str()),
             MemberSource::Dns { host, port } => self.resolver.targets(host, *port),
         };
-        Ok(Pool { protocol, targets })
+        Ok(Pool { protocol: body.protocol, targets, tls })
     }
 }
 

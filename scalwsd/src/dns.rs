@@ -103,11 +103,13 @@ impl Resolver {
     pub fn targets(self: &Arc<Self>, host: &str, port: u16) -> Arc<Targets> {
         let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         names.retain(|_, targets| targets.strong_count() > 0);
+        let host = host.trim_matches(['[', ']']);
         let key = (host.to_owned(), port);
         if let Some(known) = names.get(&key).and_then(Weak::upgrade) {
             return known;
         }
-        let targets = Targets::empty();
+        let targets =
+            Targets::of_name(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") });
         names.insert(key, Arc::downgrade(&targets));
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(keep_up(self.rules.clone(), host.to_owned(), port, Arc::downgrade(&targets)));
@@ -140,6 +142,10 @@ async fn keep_up(rules: AddressRules, host: String, port: u16, targets: Weak<Tar
                 RETRY
             }
         };
+        if let Some(targets) = targets.upgrade() {
+            targets.looked_up();
+            targets.load().iter().for_each(|member| member.sweep());
+        }
         tokio::time::sleep(pause).await;
     }
 }
@@ -198,11 +204,8 @@ mod tests {
         let resolver = Arc::new(Resolver::new(AddressRules { allow_loopback: true, own: Vec::new() }));
         let targets = resolver.targets("localhost", 4242);
         assert!(Arc::ptr_eq(&targets, &resolver.targets("localhost", 4242)));
-        let limit = tokio::time::Instant::now() + Duration::from_secs(10);
-        while targets.load().is_empty() {
-            assert!(tokio::time::Instant::now() < limit, "localhost was not found");
-            tokio::task::yield_now().await;
-        }
+        targets.known().await;
+        assert!(!targets.load().is_empty(), "localhost was not found");
         assert!(targets.load().iter().all(|m| m.address.ip().is_loopback() && m.address.port() == 4242));
     }
 }

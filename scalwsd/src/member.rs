@@ -2,21 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::TcpStream;
 
-use crate::body::RequestBody;
 use crate::clock;
-use crate::member_stream::MemberStream;
+use crate::pool::connections::Connections;
 
-/// How many idle HTTP/1.1 connections are kept to one member.
-const IDLE_MAX: usize = 128;
-/// How long an idle connection is kept, in milliseconds.
-const IDLE_MS: u64 = 60_000;
 /// How long a member that refused a connection is passed over, in milliseconds: at first, and at most.
 const COOL_MS: (u64, u64) = (500, 10_000);
 
@@ -30,18 +23,6 @@ pub struct Member {
     usable_from_ms: AtomicU64,
     /// Made with the first connection: most members never have one.
     connections: OnceLock<Box<Connections>>,
-}
-
-#[derive(Debug, Default)]
-struct Connections {
-    idle: Mutex<Vec<Idle>>,
-    multiplexed: Mutex<Option<http2::SendRequest<RequestBody>>>,
-}
-
-#[derive(Debug)]
-struct Idle {
-    sender: http1::SendRequest<RequestBody>,
-    since_ms: u64,
 }
 
 /// Why there is no connection.
@@ -63,24 +44,16 @@ pub enum ConnectError {
         /// What the operating system or the peer says.
         why: String,
     },
-}
-
-/// A connection to send one HTTP/1.1 request on.
-#[derive(Debug)]
-pub struct Http1 {
-    /// Sends it.
-    pub sender: http1::SendRequest<RequestBody>,
-    /// Whether it has carried a request before: the member may have closed it in the meantime.
-    pub reused: bool,
-}
-
-/// A connection to send HTTP/2 requests on.
-#[derive(Debug)]
-pub struct Http2 {
-    /// Sends them.
-    pub sender: http2::SendRequest<RequestBody>,
-    /// Whether it was there already.
-    pub reused: bool,
+    /// The TLS handshake failed.
+    #[error("no TLS with {address} as {name}: {why}")]
+    Tls {
+        /// The member.
+        address: SocketAddr,
+        /// The name that its certificate must cover.
+        name: String,
+        /// What is wrong.
+        why: String,
+    },
 }
 
 /// Counts one request as load of its member for as long as it lives.
@@ -134,7 +107,8 @@ impl Member {
         self.usable_from_ms.store(clock::now_ms() + pause, Ordering::Relaxed);
     }
 
-    fn worked(&self) {
+    /// It has answered.
+    pub(crate) fn worked(&self) {
         // Written only when it changes: every request comes by here.
         if self.failures.load(Ordering::Relaxed) > 0 {
             self.failures.store(0, Ordering::Relaxed);
@@ -142,107 +116,19 @@ impl Member {
         }
     }
 
-    /// A kept HTTP/1.1 connection, the most recently used one, or a new one; always a new one for a WebSocket.
-    ///
-    /// # Errors
-    /// When a new one is needed and cannot be made.
-    pub async fn http1(&self, connect_ms: u64, websocket: bool) -> Result<Http1, ConnectError> {
-        let fresh_since = clock::now_ms().saturating_sub(IDLE_MS);
-        while let Some(mut kept) = if websocket { None } else { self.pop_idle(fresh_since) } {
-            // The connection's task may still be finishing what was before; a closed one says so at once.
-            if kept.sender.is_ready() || (!kept.sender.is_closed() && kept.sender.ready().await.is_ok()) {
-                return Ok(Http1 { sender: kept.sender, reused: true });
-            }
-        }
-        let stream = self.connect(connect_ms).await?;
-        let stream = MemberStream::new(stream, websocket).map_err(|e| self.refused(&e.to_string()))?;
-        let (sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.map_err(|e| self.refused(&e.to_string()))?;
-        tokio::spawn(async move {
-            if let Err(error) = connection.with_upgrades().await {
-                tracing::debug!(%error, "a connection to a member ended");
-            }
-        });
-        Ok(Http1 { sender, reused: false })
-    }
-
-    fn pop_idle(&self, fresh_since_ms: u64) -> Option<Idle> {
-        let mut idle = self.connections.get()?.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        let last = idle.pop()?;
-        if last.since_ms < fresh_since_ms {
-            // The last one was used last: all others are older still.
-            idle.clear();
-            return None;
-        }
-        Some(last)
-    }
-
-    /// Gives back a connection whose request and answer are complete.
-    pub fn keep(&self, sender: http1::SendRequest<RequestBody>) {
-        self.worked();
-        if sender.is_closed() {
-            return;
-        }
-        let mut idle = self.connections().idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < IDLE_MAX {
-            idle.push(Idle { sender, since_ms: clock::now_ms() });
-        }
-    }
-
     /// Closes connections that were idle for too long.
     pub fn sweep(&self) {
-        let Some(connections) = self.connections.get() else { return };
-        let fresh_since = clock::now_ms().saturating_sub(IDLE_MS);
-        let mut idle = connections.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.retain(|kept| kept.since_ms >= fresh_since && !kept.sender.is_closed());
-    }
-
-    /// The HTTP/2 connection, or a new one.
-    ///
-    /// # Errors
-    /// When a new one is needed and cannot be made.
-    pub async fn http2(&self, connect_ms: u64) -> Result<Http2, ConnectError> {
-        if let Some(sender) = self.multiplexed().clone().filter(|s| !s.is_closed()) {
-            return Ok(Http2 { sender, reused: true });
+        if let Some(connections) = self.connections.get() {
+            connections.sweep();
         }
-        let stream = self.connect(connect_ms).await?;
-        let (sender, connection) = http2::Builder::new(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .adaptive_window(true)
-            // A member that is gone without a word must not hold requests for ever.
-            .keep_alive_interval(Duration::from_secs(20))
-            .keep_alive_timeout(Duration::from_secs(10))
-            .max_header_list_size(64 * 1024)
-            .handshake(TokioIo::new(stream))
-            .await
-            .map_err(|e| self.refused(&e.to_string()))?;
-        tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!(%error, "a connection to a member ended");
-            }
-        });
-        let mut slot = self.multiplexed();
-        // Several requests may have connected at once; one connection is enough for those that come.
-        if slot.as_ref().is_none_or(http2::SendRequest::is_closed) {
-            *slot = Some(sender.clone());
-        }
-        Ok(Http2 { sender, reused: false })
     }
 
-    fn multiplexed(&self) -> std::sync::MutexGuard<'_, Option<http2::SendRequest<RequestBody>>> {
-        self.connections().multiplexed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn connections(&self) -> &Connections {
+    pub(crate) fn connections(&self) -> &Connections {
         self.connections.get_or_init(Box::default)
     }
 
-    /// The HTTP/2 connection carried an answer.
-    pub fn answered(&self) {
-        self.worked();
-    }
-
-    async fn connect(&self, connect_ms: u64) -> Result<TcpStream, ConnectError> {
+    /// A TCP connection within so many milliseconds; 0 is without limit. After a failure the member is passed over for a while.
+    pub(crate) async fn connect(&self, connect_ms: u64) -> Result<TcpStream, ConnectError> {
         let connecting = TcpStream::connect(self.address);
         let result = match connect_ms {
             0 => connecting.await,

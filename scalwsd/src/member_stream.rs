@@ -23,15 +23,15 @@ pub(crate) struct MemberStream {
 }
 
 impl MemberStream {
-    /// With the limit, unless it is for a WebSocket: its ends may write much while the other one reads nothing.
+    /// With the limit, unless it is `duplex`, as WebSocket and HTTP/2 are: one end may write much while the other one reads nothing.
     ///
     /// # Errors
     /// When the system does not take the limit.
-    pub(crate) fn new(stream: TcpStream, websocket: bool) -> io::Result<MemberStream> {
-        if !websocket {
+    pub(crate) fn new(stream: TcpStream, duplex: bool) -> io::Result<MemberStream> {
+        if !duplex {
             set_tcp_user_timeout(&stream, UNACKNOWLEDGED_MS)?;
         }
-        Ok(MemberStream { stream, unanswered: (!websocket).then_some(0) })
+        Ok(MemberStream { stream, unanswered: (!duplex).then_some(0) })
     }
 
     fn wrote(&mut self, bytes: usize) -> io::Result<usize> {

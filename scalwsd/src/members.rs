@@ -2,39 +2,103 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use arc_swap::ArcSwap;
 use journal::members::MemberSet;
 use journal::{Digest, MemberTree};
+use tokio::sync::SetOnce;
 
 use crate::member::Member;
+use crate::pool::ring::Ring;
 
 /// The addresses that requests to a pool go to now. Pools hold it; changes of the set are seen at once.
 #[derive(Debug)]
-pub struct Targets(ArcSwap<Vec<Arc<Member>>>);
+pub struct Targets {
+    members: ArcSwap<MemberList>,
+    lookup: Option<Box<Lookup>>,
+}
+
+/// The name that addresses come from.
+#[derive(Debug)]
+struct Lookup {
+    authority: String,
+    tried: SetOnce<()>,
+}
+
+/// The members at one time, in the order of their addresses.
+#[derive(Debug, Default)]
+pub struct MemberList {
+    members: Box<[Arc<Member>]>,
+    /// Made for the first request that has a key.
+    ring: OnceLock<Box<Ring>>,
+}
+
+impl std::ops::Deref for MemberList {
+    type Target = [Arc<Member>];
+
+    fn deref(&self) -> &[Arc<Member>] {
+        &self.members
+    }
+}
+
+impl MemberList {
+    pub(crate) fn ring(&self) -> &Ring {
+        self.ring.get_or_init(|| Box::new(Ring::new(self.iter().map(|member| member.address))))
+    }
+
+    /// The usable member that a key leads to.
+    pub(crate) fn by_key(&self, key: u64, usable: impl Fn(&Arc<Member>) -> bool) -> Option<&Arc<Member>> {
+        self.get(self.ring().find(key, |number| self.get(number).is_some_and(&usable))?)
+    }
+}
 
 impl Targets {
     /// No addresses.
     pub fn empty() -> Arc<Targets> {
-        Arc::new(Targets(ArcSwap::default()))
+        Arc::new(Targets { members: ArcSwap::default(), lookup: None })
+    }
+
+    /// The addresses of a host and port that are yet to be looked up.
+    pub(crate) fn of_name(authority: String) -> Arc<Targets> {
+        let lookup = Box::new(Lookup { authority, tried: SetOnce::new() });
+        Arc::new(Targets { members: ArcSwap::default(), lookup: Some(lookup) })
+    }
+
+    /// That host and port.
+    pub(crate) fn authority(&self) -> Option<&str> {
+        self.lookup.as_ref().map(|lookup| lookup.authority.as_str())
+    }
+
+    /// A lookup is over, whatever came of it.
+    pub(crate) fn looked_up(&self) {
+        if let Some(lookup) = &self.lookup {
+            let _not_the_first = lookup.tried.set(());
+        }
+    }
+
+    /// Waits until the first lookup is over, which has a time limit.
+    pub async fn known(&self) {
+        if let Some(lookup) = &self.lookup {
+            lookup.tried.wait().await;
+        }
     }
 
     /// The members now.
-    pub fn load(&self) -> arc_swap::Guard<Arc<Vec<Arc<Member>>>> {
-        self.0.load()
+    pub fn load(&self) -> arc_swap::Guard<Arc<MemberList>> {
+        self.members.load()
     }
 
     /// Replaces the addresses. A member that stays keeps its connections, its load and what is known of its health.
     pub fn set(&self, mut addresses: Vec<SocketAddr>) {
         addresses.sort_unstable();
         addresses.dedup();
-        let old = self.0.load();
+        let old = self.load();
         let members = addresses.into_iter().map(|address| match old.binary_search_by_key(&address, |m| m.address) {
             Ok(at) => Arc::clone(&old[at]),
             Err(_) => Arc::new(Member::new(address)),
         });
-        self.0.store(Arc::new(members.collect()));
+        self.members.store(Arc::new(MemberList { members: members.collect(), ring: OnceLock::new() }));
     }
 }
 

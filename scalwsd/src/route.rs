@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::{FragmentBody, Name, PathRewrite, Redirect, RouteAction, Share, Timeouts, UrlTemplate};
-use http::{HeaderValue, StatusCode};
+use config::{FragmentBody, Name, Redirect, RouteAction, UrlTemplate};
+use http::StatusCode;
 
+use crate::forward::Forward;
 use crate::headers::Changes;
 use crate::policy::{Policies, Policy};
 use crate::pool::Pool;
@@ -59,53 +60,6 @@ pub enum Action {
     Unavailable,
 }
 
-/// Forwarding.
-#[derive(Debug)]
-pub struct Forward {
-    shares: Box<[(u32, Target)]>,
-    total: u64,
-    /// The changed path.
-    pub path: Option<Box<PathRewrite>>,
-    /// Another Host.
-    pub host: Option<Box<HeaderValue>>,
-    /// Changes to the request's headers.
-    pub request_headers: Changes,
-    /// How long things may take.
-    pub limits: Limits,
-    /// Tries beyond the first.
-    pub retries: u8,
-}
-
-/// Where a share of the traffic goes.
-#[derive(Clone, Debug)]
-pub enum Target {
-    /// To a pool.
-    Pool(Arc<Pool>),
-    /// A fixed answer.
-    Status(StatusCode),
-}
-
-/// Times in milliseconds; 0 is without limit.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// To a connection.
-    pub connect_ms: u64,
-    /// Between two reads or writes, of a WebSocket connection too.
-    pub idle_ms: u64,
-    /// For the whole.
-    pub request_ms: u64,
-}
-
-impl From<&Timeouts> for Limits {
-    fn from(timeouts: &Timeouts) -> Limits {
-        Limits {
-            connect_ms: timeouts.connect_ms.unwrap_or(5_000),
-            idle_ms: timeouts.idle_ms.unwrap_or(60_000),
-            request_ms: timeouts.request_ms.unwrap_or(0),
-        }
-    }
-}
-
 /// The pools that are live, by encoded name.
 pub type Pools = BTreeMap<Name, Arc<Pool>>;
 
@@ -152,21 +106,7 @@ fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<
         config::Action::Redirect(redirect) => {
             Action::Redirect { redirect: Box::new(redirect.clone()), status: status(redirect.status)? }
         }
-        config::Action::Forward(forward) => {
-            let shares =
-                forward.shares.iter().map(|share| build_share(share, pools)).collect::<Result<Box<[_]>, _>>()?;
-            let host = forward.host.as_deref().map(HeaderValue::from_str).transpose();
-            Action::Forward(Box::new(Forward {
-                total: shares.iter().map(|(weight, _)| u64::from(*weight)).sum(),
-                shares,
-                path: forward.path.clone().map(Box::new),
-                host: host.map_err(|_| "host: it cannot be sent".to_owned())?.map(Box::new),
-                request_headers: Changes::compile(&forward.request_headers)
-                    .map_err(|why| format!("requestHeaders: {why}"))?,
-                limits: Limits::from(&forward.timeouts),
-                retries: forward.retries,
-            }))
-        }
+        config::Action::Forward(forward) => Action::Forward(Box::new(Forward::build(forward, pools)?)),
     };
     let to_https = match &route.to_https {
         Some(to) => Some(ToHttps { status: status(to.status)?, port: to.port, trim_slash: to.trim_slash }),
@@ -177,70 +117,9 @@ fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<
     Ok(Route { to_https, tls_only: route.tls_only, policies: policies.unwrap_or_default(), action, response_headers })
 }
 
-fn build_share(share: &Share, pools: &Pools) -> Result<(u32, Target), String> {
-    Ok(match share {
-        Share::Status { status: code, weight } => (*weight, Target::Status(status(*code)?)),
-        Share::Pool { name, weight } => match pools.get(&name.to_name()) {
-            Some(pool) => (*weight, Target::Pool(Arc::clone(pool))),
-            None => (*weight, Target::Status(StatusCode::SERVICE_UNAVAILABLE)),
-        },
-    })
-}
-
-fn status(code: u16) -> Result<StatusCode, String> {
+pub(crate) fn status(code: u16) -> Result<StatusCode, String> {
     StatusCode::from_u16(code)
         .ok()
         .filter(|s| !s.is_informational())
         .ok_or_else(|| format!("{code} is no status of an answer"))
-}
-
-impl Forward {
-    /// Chooses a share by weight. If all weigh 0 the answer is 500 (Gateway API, HTTPBackendRef.weight).
-    pub fn choose(&self) -> Target {
-        if let [(1.., only)] = &*self.shares {
-            return only.clone();
-        }
-        if self.total == 0 {
-            return Target::Status(StatusCode::INTERNAL_SERVER_ERROR);
-        }
-        self.at(rand::random_range(0..self.total))
-    }
-
-    fn at(&self, mut point: u64) -> Target {
-        for (weight, target) in &self.shares {
-            match point.checked_sub(u64::from(*weight)) {
-                Some(rest) => point = rest,
-                None => return target.clone(),
-            }
-        }
-        Target::Status(StatusCode::INTERNAL_SERVER_ERROR)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shares_get_traffic_by_weight_and_none_when_all_weigh_nothing() {
-        let share = |code, weight| (weight, Target::Status(StatusCode::from_u16(code).unwrap()));
-        let forward = |shares: Vec<(u32, Target)>| Forward {
-            total: shares.iter().map(|s| u64::from(s.0)).sum(),
-            shares: shares.into(),
-            path: None,
-            host: None,
-            request_headers: Changes::default(),
-            limits: Limits::from(&Timeouts::default()),
-            retries: 2,
-        };
-        let code = |target| match target {
-            Target::Status(status) => status.as_u16(),
-            Target::Pool(_) => 0,
-        };
-        let three = forward(vec![share(201, 1), share(202, 0), share(203, 3)]);
-        let drawn: Vec<u16> = (0..4).map(|point| code(three.at(point))).collect();
-        assert_eq!(drawn, [201, 203, 203, 203]);
-        assert_eq!(code(forward(vec![share(201, 0)]).choose()), 500);
-        assert_eq!(code(forward(vec![share(201, 0), share(202, 0)]).choose()), 500);
-    }
 }

@@ -17,7 +17,7 @@ use crate::forward;
 use crate::headers::Origin;
 use crate::policy::{Admission, Admitted, Denial, Reason};
 use crate::proxy::Proxy;
-use crate::route::{self, Action, Route, Routes, Target};
+use crate::route::{self, Action, Route, Routes};
 use crate::snapshot::{Host, HostTable, Snapshot};
 use crate::tls::Handshake;
 use crate::trace::Trace;
@@ -173,23 +173,11 @@ async fn act(
             redirected(trace, *status, redirect::location(change, &facts, found.covered, origin.port))
         }
         Action::RedirectTo(status, url) => redirected(trace, *status, facts.url(url)),
-        Action::Forward(forward) => match forward.choose() {
-            Target::Status(status) => {
-                trace.because("the share of the route answers by itself");
-                fixed(trace, status)
-            }
-            Target::Pool(pool) => {
-                let way = forward::Way {
-                    forward,
-                    pool: &pool,
-                    path,
-                    covered: found.covered,
-                    captures: found.captures.as_ref(),
-                    identity: &admission.identity,
-                };
-                way.go(trace, head, body, upgrade, origin).await
-            }
-        },
+        Action::Forward(forward) => {
+            let (covered, captures) = (found.covered, found.captures.as_ref());
+            let way = forward::Way { forward, path, covered, captures, identity: &admission.identity };
+            way.go(trace, head, body, upgrade, origin).await
+        }
     }
 }
 

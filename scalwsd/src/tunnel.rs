@@ -108,7 +108,6 @@ pub fn open(
             flight.trace.because(why);
         }
         // The connection to the member is used up.
-        flight.sender = None;
         drop(flight);
     });
     answer

@@ -1,106 +1,19 @@
-//! Bodies on their way through: streamed, watched for standstill, and counted.
+//! The body of an answer: streamed, watched for standstill, and counted.
 
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::{Instant, Sleep};
 
+use super::BodyError;
+use super::read_ahead::ReadAhead;
 use crate::clock;
 
-/// What a body can fail with.
-#[derive(Debug, thiserror::Error)]
-pub enum BodyError {
-    /// The peer broke off or broke the protocol.
-    #[error(transparent)]
-    Http(#[from] hyper::Error),
-    /// Nothing came for too long, or the whole took too long.
-    #[error("the time for this request is over")]
-    Late,
-}
-
-/// How far a request's body is.
-#[derive(Debug, Default)]
-pub struct Progress {
-    last_ms: AtomicU64,
-    bytes: AtomicU64,
-    done: AtomicBool,
-}
-
-impl Progress {
-    /// When the last part was read, as [`clock::now_ms`] counts.
-    pub fn last_ms(&self) -> u64 {
-        self.last_ms.load(Ordering::Relaxed)
-    }
-
-    /// How many bytes were read.
-    pub fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
-    }
-
-    /// Whether the whole body was read.
-    pub fn is_done(&self) -> bool {
-        self.done.load(Ordering::Acquire)
-    }
-
-    fn note(&self, bytes: usize) {
-        self.last_ms.store(clock::now_ms(), Ordering::Relaxed);
-        self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-}
-
-/// The body of a request to an upstream.
-#[derive(Debug)]
-pub struct RequestBody {
-    incoming: Option<Incoming>,
-    progress: Option<Arc<Progress>>,
-}
-
-impl RequestBody {
-    /// No body.
-    pub fn empty() -> RequestBody {
-        RequestBody { incoming: None, progress: None }
-    }
-
-    /// The client's body. Its progress is there unless there is no body.
-    pub fn new(incoming: Incoming) -> (RequestBody, Option<Arc<Progress>>) {
-        if incoming.is_end_stream() {
-            return (RequestBody::empty(), None);
-        }
-        let progress = Arc::new(Progress::default());
-        progress.note(0);
-        (RequestBody { incoming: Some(incoming), progress: Some(Arc::clone(&progress)) }, Some(progress))
-    }
-}
-
-impl Body for RequestBody {
-    type Data = Bytes;
-    type Error = hyper::Error;
-
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        let Some(incoming) = &mut self.incoming else { return Poll::Ready(None) };
-        let frame = ready!(Pin::new(&mut *incoming).poll_frame(cx));
-        let ended = frame.is_none() || incoming.is_end_stream();
-        if let Some(progress) = &self.progress {
-            progress.note(frame.as_ref().and_then(|f| f.as_ref().ok()?.data_ref()).map_or(0, Bytes::len));
-            if ended {
-                progress.done.store(true, Ordering::Release);
-            }
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.incoming.as_ref().is_none_or(Body::is_end_stream)
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.incoming.as_ref().map_or(SizeHint::with_exact(0), Body::size_hint)
-    }
-}
+/// The most bytes of an unwanted body that are read to keep its connection.
+const UNWANTED_MAX: usize = 64 * 1024;
 
 /// What wants to know how the body of an answer ended.
 pub trait Watch: Send {
@@ -114,6 +27,8 @@ pub enum ResponseBody {
     Fixed(Option<Bytes>),
     /// The upstream's.
     Upstream(Box<UpstreamBody>),
+    /// The upstream's, read ahead of the client.
+    ReadAhead(Box<ReadAhead>),
 }
 
 /// A body that comes from an upstream.
@@ -134,6 +49,19 @@ impl ResponseBody {
     pub fn fixed(text: impl Into<Bytes>) -> ResponseBody {
         let text = text.into();
         ResponseBody::Fixed(Some(text).filter(|t| !t.is_empty()))
+    }
+
+    /// Reads a short body that nobody wants to its end, so that its connection is kept.
+    pub async fn skip(self) {
+        let mut body = Limited::new(self, UNWANTED_MAX);
+        while let Some(Ok(_)) = body.frame().await {}
+    }
+
+    /// As [`ResponseBody::skip`], without waiting for it.
+    pub fn discard(self) {
+        if !self.is_end_stream() {
+            tokio::spawn(self.skip());
+        }
     }
 
     /// The upstream's body.
@@ -231,6 +159,7 @@ impl Body for ResponseBody {
         match &mut *self {
             ResponseBody::Fixed(text) => Poll::Ready(text.take().map(|t| Ok(Frame::data(t)))),
             ResponseBody::Upstream(body) => body.poll_next(cx),
+            ResponseBody::ReadAhead(body) => body.poll_next(cx),
         }
     }
 
@@ -238,6 +167,7 @@ impl Body for ResponseBody {
         match self {
             ResponseBody::Fixed(text) => text.is_none(),
             ResponseBody::Upstream(body) => body.incoming.is_end_stream(),
+            ResponseBody::ReadAhead(body) => body.is_over(),
         }
     }
 
@@ -245,6 +175,7 @@ impl Body for ResponseBody {
         match self {
             ResponseBody::Fixed(text) => SizeHint::with_exact(text.as_ref().map_or(0, |t| t.len() as u64)),
             ResponseBody::Upstream(body) => body.incoming.size_hint(),
+            ResponseBody::ReadAhead(body) => body.left().map_or_else(SizeHint::new, SizeHint::with_exact),
         }
     }
 }

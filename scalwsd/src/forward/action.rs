@@ -1,0 +1,131 @@
+//! The action of a route that forwards, built.
+
+use std::sync::LazyLock;
+
+use config::{BODY_BYTES_DEFAULT, ForwardAction, ForwardOptions, PathRewrite, Replace, Retry, Template};
+use http::uri::PathAndQuery;
+use http::{HeaderName, HeaderValue, StatusCode};
+use router::Facts;
+
+use super::destination::{Balancer, Canary, Shares};
+use super::error_pages::ErrorPages;
+use super::mirror::Mirror;
+use crate::headers::Changes;
+use crate::pool::{Limits, SendError};
+use crate::route::Pools;
+
+/// Forwarding.
+#[derive(Debug)]
+pub struct Forward {
+    pub(super) shares: Shares,
+    path: Option<Box<PathRewrite>>,
+    host: Option<Box<HeaderValue>>,
+    pub(super) request_headers: Changes,
+    pub(super) limits: Limits,
+    pub(super) retries: u8,
+    pub(super) body_bytes: u64,
+    pub(super) stream_request: bool,
+    options: Option<Box<Options>>,
+}
+
+/// What few routes have of [`ForwardOptions`]. A canary, a mirror or error pages whose pool is not live are left out.
+#[derive(Debug, Default)]
+pub(super) struct Options {
+    query: Option<Template>,
+    host: Option<Template>,
+    pub(super) computed_headers: Box<[(HeaderName, Template)]>,
+    pub(super) pass_client_certificate: bool,
+    pub(super) buffer_response: bool,
+    pub(super) head_bytes: Option<u32>,
+    pub(super) retry: Retry,
+    pub(super) balancer: Balancer,
+    pub(super) canary: Option<Box<Canary>>,
+    pub(super) mirror: Option<Box<Mirror>>,
+    pub(super) error_pages: Option<Box<ErrorPages>>,
+    pub(super) location: Option<Box<Replace>>,
+    pub(super) cookie_domain: Option<Box<Replace>>,
+    pub(super) cookie_path: Option<Box<Replace>>,
+}
+
+impl Forward {
+    /// Builds it. `pools` has those that are live.
+    ///
+    /// # Errors
+    /// A sentence when something of it cannot be built.
+    pub fn build(action: &ForwardAction, pools: &Pools) -> Result<Forward, String> {
+        let host = action.host.as_deref().map(HeaderValue::from_str).transpose();
+        let ForwardOptions { body_bytes, stream_request, .. } = *action.options;
+        let plain = *action.options == ForwardOptions { body_bytes, stream_request, ..ForwardOptions::default() };
+        Ok(Forward {
+            shares: Shares::build(&action.shares, pools)?,
+            path: action.path.clone().map(Box::new),
+            host: host.map_err(|_| "host: it cannot be sent".to_owned())?.map(Box::new),
+            request_headers: Changes::compile(&action.request_headers)
+                .map_err(|why| format!("requestHeaders: {why}"))?,
+            limits: Limits::from(&action.timeouts),
+            retries: action.retries,
+            body_bytes: body_bytes.map_or(BODY_BYTES_DEFAULT, |bytes| if bytes == 0 { u64::MAX } else { bytes }),
+            stream_request,
+            options: if plain { None } else { Some(Box::new(Options::build(action, pools)?)) },
+        })
+    }
+
+    pub(super) fn options(&self) -> &Options {
+        static PLAIN: LazyLock<Options> = LazyLock::new(Options::default);
+        self.options.as_deref().unwrap_or(&PLAIN)
+    }
+
+    /// Path and query for the upstream; none: as the client wrote them. `covered` is what a prefix match covered, in bytes.
+    ///
+    /// # Errors
+    /// 400 when the request makes a path that cannot be sent.
+    pub fn target(&self, facts: &Facts<'_>, covered: usize) -> Result<Option<PathAndQuery>, SendError> {
+        let target = router::upstream_target(self.path.as_deref(), self.options().query.as_ref(), facts, covered);
+        let target = target.ok().and_then(|changed| changed.map(PathAndQuery::try_from).transpose().ok());
+        target.ok_or_else(|| SendError::new(StatusCode::BAD_REQUEST, "the rewritten path cannot be sent"))
+    }
+
+    /// The Host for the upstream; none: the client's. No request goes without one, so a template that comes out empty says nothing.
+    ///
+    /// # Errors
+    /// 400 when the request makes one that is no host.
+    pub fn host(&self, facts: &Facts<'_>) -> Result<Option<HeaderValue>, SendError> {
+        match self.options().host.as_ref().map(|host| facts.text(host)).filter(|host| !host.is_empty()) {
+            Some(host) => as_host(host).map(Some).ok_or_else(SendError::unwritable),
+            None => Ok(self.host.as_deref().cloned()),
+        }
+    }
+}
+
+/// A text that a client had a hand in, if it is a host with or without a port.
+pub(super) fn as_host(text: String) -> Option<HeaderValue> {
+    router::authority(&text).ok()?;
+    text.try_into().ok()
+}
+
+impl Options {
+    fn build(action: &ForwardAction, pools: &Pools) -> Result<Options, String> {
+        let options = &action.options;
+        let live = |name: &config::PoolName| pools.get(&name.to_name()).cloned();
+        let (hosts, computed): (Vec<_>, Vec<_>) = options.computed_headers.iter().partition(|(name, _)| name == "host");
+        let computed = computed.into_iter().map(|(name, value)| name.parse().map(|name| (name, value.clone())));
+        let canary = options.canary.as_ref().and_then(|c| Some(Canary::build(c, live(&c.pool)?, &options.balancing)));
+        let pages = options.error_pages.as_ref().and_then(|pages| Some(ErrorPages::build(pages, live(&pages.pool)?)));
+        Ok(Options {
+            query: options.query.clone(),
+            host: hosts.last().map(|(_, host)| host.clone()),
+            computed_headers: computed.collect::<Result<_, _>>().map_err(|why| format!("computedHeaders: {why}"))?,
+            pass_client_certificate: options.pass_client_certificate,
+            buffer_response: options.buffer_response,
+            head_bytes: options.response_head_bytes,
+            retry: options.retry.clone(),
+            balancer: Balancer::of_shares(&options.balancing, &action.shares),
+            canary: canary.transpose().map_err(|why| format!("canary: {why}"))?.map(Box::new),
+            mirror: options.mirror.as_ref().and_then(|mirror| Some(Box::new(Mirror::new(mirror, live(&mirror.pool)?)))),
+            error_pages: pages.transpose().map_err(|why| format!("errorPages: {why}"))?.map(Box::new),
+            location: options.location.clone().map(Box::new),
+            cookie_domain: options.cookie_domain.clone().map(Box::new),
+            cookie_path: options.cookie_path.clone().map(Box::new),
+        })
+    }
+}

@@ -1,0 +1,87 @@
+//! Session affinity without state: the cookie holds a key on the ring of the members, which every proxy has.
+//!
+//! A random key moves when a new member comes closer to it. A point of a member never does: that is a persistent session.
+
+use std::net::SocketAddr;
+use std::time::{Duration, SystemTime};
+
+use config::{PoolName, SameSite};
+use http::HeaderValue;
+use router::Facts;
+
+use crate::members::MemberList;
+use crate::pool::ring;
+
+/// A [`config::Affinity`] for one Service.
+#[derive(Debug)]
+pub(super) struct Affinity {
+    cookie: config::Affinity,
+    /// What values begin with. It tells them from those of a canary, or of another route with a cookie of the same name.
+    mark: String,
+    /// Hides keys from who does not know the name of the Service.
+    mask: u64,
+}
+
+/// The session of one request.
+pub(super) struct Session<'a> {
+    affinity: &'a Affinity,
+    pub(super) key: u64,
+    /// The client has no cookie that counts.
+    new: bool,
+    https: bool,
+}
+
+impl Affinity {
+    pub(super) fn new(cookie: &config::Affinity, pool: &PoolName) -> Affinity {
+        // Without the variant: sessions outlive a change of protocol or TLS.
+        let derived = |what: &str| ring::key_of(&format!("{what} {}/{}:{}", pool.namespace, pool.service, pool.port));
+        Affinity { cookie: cookie.clone(), mark: format!("{:016x}", derived("mark")), mask: derived("mask") }
+    }
+
+    /// The keys in those cookies of a request that are for this Service.
+    pub(super) fn keys(&self, facts: &Facts<'_>) -> impl Iterator<Item = u64> {
+        let digits = facts.cookies(&self.cookie.name).filter_map(|value| value.strip_prefix(&self.mark));
+        digits.filter_map(|digits| Some(u64::from_str_radix(digits, 16).ok()? ^ self.mask))
+    }
+
+    pub(super) fn session(&self, facts: &Facts<'_>, members: &MemberList) -> Session<'_> {
+        let key = self.keys(facts).find(|key| !self.cookie.persistent || members.ring().has_point(*key));
+        Session { affinity: self, key: key.unwrap_or_else(rand::random), new: key.is_none(), https: facts.https }
+    }
+
+    /// The value of `Set-Cookie` (RFC 6265 section 4.1.1).
+    fn line(&self, key: u64, https: bool) -> String {
+        let cookie = &self.cookie;
+        let date = |seconds: u32| httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(seconds.into()));
+        let site = |site| match site {
+            SameSite::None => "None",
+            SameSite::Lax => "Lax",
+            SameSite::Strict => "Strict",
+        };
+        let mut line = format!("{}={}{:016x}", cookie.name, self.mark, key ^ self.mask);
+        line.extend(cookie.expires.map(|seconds| format!("; Expires={}", date(seconds))));
+        line.extend(cookie.max_age.map(|seconds| format!("; Max-Age={seconds}")));
+        line.extend(cookie.domain.as_ref().map(|domain| format!("; Domain={domain}")));
+        line.extend(["; Path=", &cookie.path, if https || cookie.secure { "; Secure" } else { "" }, "; HttpOnly"]);
+        line.extend(cookie.same_site.map(|same| format!("; SameSite={}", site(same))));
+        line
+    }
+}
+
+impl Session<'_> {
+    /// The cookie to set now that this member has answered, if the client needs one.
+    pub(super) fn cookie(&self, answered: SocketAddr, members: &MemberList) -> Option<HeaderValue> {
+        let cookie = &self.affinity.cookie;
+        let strayed = || members.by_key(self.key, |_| true).is_none_or(|member| member.address != answered);
+        if !(self.new || cookie.change_on_failure && strayed()) {
+            return None;
+        }
+        let key = if cookie.persistent || strayed() {
+            // Any of its points, so that its sessions scatter while it fails.
+            ring::points_of(answered).nth(rand::random_range(0..ring::POINTS))?
+        } else {
+            self.key
+        };
+        self.affinity.line(key, self.https).try_into().ok()
+    }
+}

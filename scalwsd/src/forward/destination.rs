@@ -1,0 +1,203 @@
+//! Where a request goes: to the canary, a share, or the backend that stands in; and how a member is chosen there.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+
+use config::{Balancing, PoolName, Share, Template};
+use http::StatusCode;
+use router::{CanaryRule, Facts, Leg};
+
+use super::Forward;
+use super::affinity::{Affinity, Session};
+use crate::pool::{Choice, Pool, SendError, ring};
+use crate::route::{self, Pools};
+
+/// Where one request goes.
+pub(super) struct Destination<'a> {
+    /// Or the status that its share answers by itself.
+    pub(super) pool: Result<&'a Pool, StatusCode>,
+    pub(super) choice: Choice<'a>,
+    pub(super) session: Option<Session<'a>>,
+    /// The pool is that of the error pages, because the share has no member.
+    pub(super) stands_in: bool,
+}
+
+/// Pools and fixed answers, with their weights.
+#[derive(Debug)]
+pub(super) struct Shares(Box<[(u32, Target)]>);
+
+type Target = Result<Arc<Pool>, StatusCode>;
+
+/// A [`Balancing`], built.
+#[derive(Debug, Default)]
+pub(super) enum Balancer {
+    #[default]
+    LeastLoaded,
+    RoundRobin(AtomicUsize),
+    Hash(Template),
+    Cookie(Box<Affinity>),
+}
+
+/// A [`config::Canary`], built.
+#[derive(Debug)]
+pub(super) struct Canary {
+    pool: Arc<Pool>,
+    balancer: Balancer,
+    rule: CanaryRule,
+    sticky: bool,
+}
+
+impl Forward {
+    /// The pool of a share that is drawn by weight; none if that share answers by itself.
+    pub fn main_pool(&self) -> Option<&Pool> {
+        self.shares.draw().ok()
+    }
+
+    pub(super) async fn destination(&self, facts: &Facts<'_>) -> Destination<'_> {
+        let options = self.options();
+        if let Some(canary) = &options.canary
+            && canary.takes(facts, &options.balancer)
+            && canary.pool.has_members().await
+        {
+            return canary.balancer.within(&canary.pool, facts);
+        }
+        let share = self.shares.draw();
+        if let Ok(pool) = share {
+            pool.targets.known().await;
+        }
+        let empty = || share.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
+        match (options.error_pages.as_ref().and_then(|pages| pages.stand_in()), share) {
+            (Some(pool), _) if empty() => Destination { stands_in: true, ..Destination::at(Ok(pool)) },
+            (_, Ok(pool)) => options.balancer.within(pool, facts),
+            (_, Err(status)) => Destination::at(Err(status)),
+        }
+    }
+}
+
+impl<'a> Destination<'a> {
+    fn at(pool: Result<&'a Pool, StatusCode>) -> Destination<'a> {
+        Destination { pool, choice: Choice::LeastLoaded, session: None, stands_in: false }
+    }
+
+    /// What the client is answered. When the backend that stands in fails too, the first status counts.
+    pub(super) fn status_of(&self, error: &SendError) -> StatusCode {
+        if self.stands_in && error.status().is_server_error() {
+            StatusCode::SERVICE_UNAVAILABLE
+        } else {
+            error.status()
+        }
+    }
+}
+
+impl Shares {
+    /// A share of a pool that is not live answers 503.
+    pub(super) fn build(shares: &[Share], pools: &Pools) -> Result<Shares, String> {
+        let build = |share: &Share| match share {
+            Share::Status { status, weight } => Ok((*weight, Err(route::status(*status)?))),
+            Share::Pool { name, weight } => {
+                Ok((*weight, pools.get(&name.to_name()).cloned().ok_or(StatusCode::SERVICE_UNAVAILABLE)))
+            }
+        };
+        shares.iter().map(build).collect::<Result<_, _>>().map(Shares)
+    }
+
+    fn draw(&self) -> Result<&Pool, StatusCode> {
+        let total: u64 = self.0.iter().map(|(weight, _)| u64::from(*weight)).sum();
+        self.at(if self.0.len() > 1 && total > 0 { rand::random_range(0..total) } else { 0 })
+    }
+
+    /// If all weigh 0 the answer is 500 (Gateway API, HTTPBackendRef.weight).
+    fn at(&self, mut point: u64) -> Result<&Pool, StatusCode> {
+        for (weight, target) in &self.0 {
+            match point.checked_sub(u64::from(*weight)) {
+                Some(rest) => point = rest,
+                None => return target.as_deref().map_err(|status| *status),
+            }
+        }
+        Err(StatusCode::INTERNAL_SERVER_ERROR)
+    }
+}
+
+impl Balancer {
+    pub(super) fn of_shares(balancing: &Balancing, shares: &[Share]) -> Balancer {
+        let first = shares.iter().find_map(|share| match share {
+            Share::Pool { name, .. } => Some(name),
+            Share::Status { .. } => None,
+        });
+        first.map(|pool| Balancer::new(balancing, pool)).unwrap_or_default()
+    }
+
+    fn new(balancing: &Balancing, pool: &PoolName) -> Balancer {
+        match balancing {
+            Balancing::LeastLoaded => Balancer::LeastLoaded,
+            // Not all proxies and routes begin with the same member.
+            Balancing::RoundRobin => Balancer::RoundRobin(AtomicUsize::new(rand::random::<u16>().into())),
+            Balancing::Hash(key) => Balancer::Hash(key.clone()),
+            Balancing::Cookie(cookie) => Balancer::Cookie(Box::new(Affinity::new(cookie, pool))),
+        }
+    }
+
+    fn within<'a>(&'a self, pool: &'a Pool, facts: &Facts<'_>) -> Destination<'a> {
+        let (choice, session) = match self {
+            Balancer::LeastLoaded => (Choice::LeastLoaded, None),
+            Balancer::RoundRobin(counter) => (Choice::Turn(counter), None),
+            Balancer::Hash(key) => match facts.text(key).as_str() {
+                // Or one member would get all who lack the header or cookie.
+                "" => (Choice::LeastLoaded, None),
+                text => (Choice::Key(ring::key_of(text)), None),
+            },
+            Balancer::Cookie(affinity) => {
+                let session = affinity.session(facts, &pool.targets.load());
+                (Choice::Key(session.key), Some(session))
+            }
+        };
+        Destination { choice, session, ..Destination::at(Ok(pool)) }
+    }
+
+    fn has_session(&self, facts: &Facts<'_>) -> bool {
+        matches!(self, Balancer::Cookie(affinity) if affinity.keys(facts).next().is_some())
+    }
+}
+
+impl Canary {
+    /// `main` is the balancing of the shares.
+    pub(super) fn build(canary: &config::Canary, pool: Arc<Pool>, main: &Balancing) -> Result<Canary, String> {
+        let sticky = !canary.rule.ignore_affinity;
+        let balancing = match (main, &canary.balancing) {
+            // Without a cookie here, every client would end up at the shares.
+            (Balancing::Cookie(_), Balancing::LeastLoaded) if sticky => main,
+            (_, own) => own,
+        };
+        Ok(Canary {
+            pool,
+            balancer: Balancer::new(balancing, &canary.pool),
+            rule: CanaryRule::new(&canary.rule)?,
+            sticky,
+        })
+    }
+
+    fn takes(&self, facts: &Facts<'_>, main: &Balancer) -> bool {
+        match self.rule.decide(facts) {
+            _ if self.sticky && main.has_session(facts) => false,
+            _ if self.sticky && self.balancer.has_session(facts) => true,
+            Leg::Main => false,
+            Leg::Canary => true,
+            Leg::Drawn { weight, total } => rand::random_ratio(weight, total),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shares_get_traffic_by_weight_and_none_when_all_weigh_nothing() {
+        let share = |status, weight| Share::Status { status, weight };
+        let shares = |shares: &[Share]| Shares::build(shares, &Pools::new()).unwrap();
+        let three = shares(&[share(201, 1), share(202, 0), share(203, 3)]);
+        assert_eq!([0, 1, 2, 3].map(|point| three.at(point).unwrap_err()), [201, 203, 203, 203]);
+        assert_eq!(shares(&[share(201, 0)]).draw().unwrap_err(), 500);
+        assert_eq!(shares(&[share(201, 0), share(202, 0)]).draw().unwrap_err(), 500);
+    }
+}

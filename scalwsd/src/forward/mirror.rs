@@ -1,0 +1,86 @@
+//! Mirrors: a copy of each request goes its own way, and is dropped when too many are under way.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::HOST;
+use http::uri::PathAndQuery;
+use http::{HeaderMap, HeaderName, Request};
+use router::Facts;
+use tokio::sync::Semaphore;
+
+use super::action::as_host;
+use crate::body::RequestBody;
+use crate::headers::has_token;
+use crate::pool::Pool;
+
+/// How long a copy may take.
+const LIMIT: Duration = Duration::from_secs(10);
+/// How many copies of one route are under way at most.
+const OF_ROUTE: usize = 128;
+/// And of all routes.
+static OF_ALL: Semaphore = Semaphore::const_new(512);
+
+/// Lists the proxies that have copied a request (RFC 8586 section 2).
+const CDN_LOOP: HeaderName = HeaderName::from_static("cdn-loop");
+/// This process in that list. A fixed name would let any client switch the mirror off.
+static PSEUDONYM: LazyLock<String> = LazyLock::new(|| format!("scalws-{:016x}", rand::random::<u64>()));
+
+/// A [`config::Mirror`], built.
+#[derive(Debug)]
+pub(super) struct Mirror {
+    pool: Arc<Pool>,
+    config: config::Mirror,
+    slots: Arc<Semaphore>,
+}
+
+/// Where the copy of one request goes.
+pub(super) struct Addressed<'a> {
+    mirror: &'a Mirror,
+    target: PathAndQuery,
+    /// Those that differ from the original's.
+    headers: HeaderMap,
+}
+
+impl Mirror {
+    pub(super) fn new(config: &config::Mirror, pool: Arc<Pool>) -> Mirror {
+        Mirror { pool, config: config.clone(), slots: Arc::new(Semaphore::new(OF_ROUTE)) }
+    }
+
+    /// None for a copy of ours that has come back, and for one that cannot be written.
+    pub(super) fn address(&self, facts: &Facts<'_>) -> Option<Addressed<'_>> {
+        if has_token(facts.headers, &CDN_LOOP, &PSEUDONYM) {
+            return None;
+        }
+        let mut headers: HeaderMap = facts.headers.get_all(CDN_LOOP).iter().map(|by| (CDN_LOOP, by.clone())).collect();
+        headers.append(CDN_LOOP, PSEUDONYM.as_str().try_into().ok()?);
+        headers.insert(HOST, as_host(facts.text(&self.config.host))?);
+        Some(Addressed { mirror: self, target: facts.target(&self.config.target).try_into().ok()?, headers })
+    }
+}
+
+impl Addressed<'_> {
+    /// Sends the copy as soon as the original's body has passed.
+    pub(super) fn follow(self, original: &mut Request<RequestBody>) {
+        let mut copy = Request::new(());
+        *copy.method_mut() = original.method().clone();
+        *copy.uri_mut() = self.target.into();
+        *copy.headers_mut() = original.headers().clone();
+        copy.headers_mut().extend(self.headers);
+        let (pool, slots) = (Arc::clone(&self.mirror.pool), Arc::clone(&self.mirror.slots));
+        let start = move |body| drop(tokio::spawn(send(pool, slots, copy.map(|()| body))));
+        if self.mirror.config.without_body { start(Bytes::new()) } else { original.body_mut().copy_to(start) }
+    }
+}
+
+async fn send(pool: Arc<Pool>, slots: Arc<Semaphore>, copy: Request<Bytes>) {
+    let (Ok(_of_route), Ok(_of_all)) = (slots.try_acquire(), OF_ALL.try_acquire()) else {
+        tracing::warn!(repeats = true, "a mirror is too slow, and copies are dropped");
+        return;
+    };
+    match pool.send(copy, LIMIT).await {
+        Ok(response) => response.into_body().skip().await,
+        Err(error) => tracing::warn!(%error, repeats = true, "a mirror does not answer"),
+    }
+}

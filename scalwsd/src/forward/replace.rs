@@ -1,0 +1,75 @@
+//! What a backend says of its own address, put as clients see it: `Location`, `Refresh`, and the scope of cookies.
+
+use config::Replace;
+use http::header::{Entry, LOCATION, REFRESH, SET_COOKIE};
+use http::{HeaderMap, HeaderName};
+use router::Facts;
+
+use super::action::Options;
+
+/// What is there, and what is put in its place.
+type Pair<'a> = Option<(&'a str, String)>;
+
+/// The replacements of a route, filled from one request.
+pub(super) struct Replacements<'a> {
+    location: Pair<'a>,
+    domain: Pair<'a>,
+    path: Pair<'a>,
+}
+
+impl<'a> Replacements<'a> {
+    /// None if the route has none.
+    pub(super) fn of(options: &'a Options, facts: &Facts<'_>) -> Option<Box<Replacements<'a>>> {
+        let all = [&options.location, &options.cookie_domain, &options.cookie_path].map(Option::as_deref);
+        all.iter().any(Option::is_some).then(|| {
+            let fill = |replace: &'a Replace| (replace.from.as_str(), facts.text(&replace.to));
+            let [location, domain, path] = all.map(|replace| replace.map(fill));
+            Box::new(Replacements { location, domain, path })
+        })
+    }
+
+    pub(super) fn apply(&self, headers: &mut HeaderMap) {
+        change(headers, LOCATION, |url| self.url(url));
+        change(headers, REFRESH, |refresh| {
+            let (front, url) = refresh.split_at(refresh.to_ascii_lowercase().find("url=")? + "url=".len());
+            Some(format!("{front}{}", self.url(url)?))
+        });
+        change(headers, SET_COOKIE, |line| {
+            let (cookie, attributes) = line.split_once(';')?;
+            let attributes = attributes.split(';').map(|old| self.attribute(old).unwrap_or_else(|| old.to_owned()));
+            Some(attributes.fold(cookie.to_owned(), |line, attribute| line + ";" + &attribute))
+        });
+    }
+
+    fn url(&self, url: &str) -> Option<String> {
+        let (from, to) = self.location.as_ref()?;
+        let new = format!("{to}{}", url.strip_prefix(from)?);
+        // A path stays a path: `//name` would be another server (RFC 3986 section 4.2).
+        let path = new.starts_with('/') && !from.starts_with("//");
+        Some(if path { format!("/{}", new.trim_start_matches(['/', '\\'])) } else { new })
+    }
+
+    /// An attribute of a cookie (RFC 6265 section 5.2), if it changes.
+    fn attribute(&self, attribute: &str) -> Option<String> {
+        let (name, value) = attribute.split_once('=')?;
+        let (to, rest) = match (name.trim().to_ascii_lowercase().as_str(), &self.domain, &self.path) {
+            ("domain", Some((from, to)), _) => {
+                let same = value.trim().trim_start_matches('.').eq_ignore_ascii_case(from.trim_start_matches('.'));
+                (to, same.then_some("")?)
+            }
+            ("path", _, Some((from, to))) => (to, value.trim().strip_prefix(from)?),
+            _ => return None,
+        };
+        // What a client chose adds no attribute.
+        Some(format!("{name}={}{rest}", to.replace(';', "%3B")))
+    }
+}
+
+fn change(headers: &mut HeaderMap, name: HeaderName, new: impl Fn(&str) -> Option<String>) {
+    let Entry::Occupied(mut entry) = headers.entry(name) else { return };
+    for value in entry.iter_mut() {
+        if let Some(Ok(new)) = str::from_utf8(value.as_bytes()).ok().and_then(&new).map(TryInto::try_into) {
+            *value = new;
+        }
+    }
+}

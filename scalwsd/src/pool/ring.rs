@@ -1,0 +1,111 @@
+//! Consistent hashing with several probes (Appleton and O'Reilly, 2015): a small ring that spreads as evenly as a large one.
+//!
+//! Proxies of different versions serve side by side and cookies outlive them, so nothing here may ever give other numbers.
+
+use std::net::SocketAddr;
+
+use ring::digest::{SHA256, digest};
+
+/// The points of one member.
+pub(crate) const POINTS: usize = 16;
+/// The places at which one key is looked up.
+const PROBES: usize = 16;
+
+/// The points of all members in order, each with the number of its member.
+#[derive(Debug)]
+pub(crate) struct Ring(Box<[(u64, usize)]>);
+
+/// The key of a text.
+pub(crate) fn key_of(text: &str) -> u64 {
+    digest(&SHA256, text.as_bytes()).as_ref().first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
+}
+
+/// The points of a member. As a key, each leads to this member whichever others there are.
+pub(crate) fn points_of(address: SocketAddr) -> impl Iterator<Item = u64> {
+    scattered(key_of(&address.to_string())).take(POINTS)
+}
+
+/// The numbers of SplitMix64 (Steele, Lea and Flood, 2014).
+fn scattered(mut state: u64) -> impl Iterator<Item = u64> {
+    std::iter::repeat_with(move || {
+        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    })
+}
+
+impl Ring {
+    pub(crate) fn new(members: impl Iterator<Item = SocketAddr>) -> Ring {
+        let numbered = |(number, address)| points_of(address).map(move |point| (point, number));
+        let mut points: Box<[_]> = members.enumerate().flat_map(numbered).collect();
+        points.sort_unstable();
+        Ring(points)
+    }
+
+    /// Whether a key is a point of a member.
+    pub(crate) fn has_point(&self, key: u64) -> bool {
+        self.0.binary_search_by_key(&key, |(point, _)| *point).is_ok()
+    }
+
+    /// The usable member with the point that follows one of the key's probes most closely.
+    pub(crate) fn find(&self, key: u64, usable: impl Fn(usize) -> bool) -> Option<usize> {
+        let follower = |probe: u64| {
+            let (before, after) = self.0.split_at(self.0.partition_point(|(point, _)| *point < probe));
+            let (point, member) = after.iter().chain(before).find(|(_, member)| usable(*member))?;
+            Some((point.wrapping_sub(probe), *member))
+        };
+        std::iter::once(key).chain(scattered(key)).take(PROBES).map_while(follower).min().map(|(_, member)| member)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn address(number: usize) -> SocketAddr {
+        SocketAddr::from(([10, 0, 0, number as u8], 80))
+    }
+
+    fn ring(members: usize) -> Ring {
+        Ring::new((0..members).map(address))
+    }
+
+    fn keys(count: usize) -> impl Iterator<Item = u64> {
+        (0..count).map(|number| key_of(&format!("/{number}")))
+    }
+
+    #[test]
+    fn every_member_gets_about_its_share() {
+        for members in [2, 3, 10, 40] {
+            let (ring, mut counts) = (ring(members), vec![0; members]);
+            keys(500 * members).for_each(|key| counts[ring.find(key, |_| true).unwrap()] += 1);
+            assert!(counts.iter().all(|count| (375..600).contains(count)), "not about 500 each: {counts:?}");
+        }
+    }
+
+    #[test]
+    fn keys_move_only_to_a_new_member_and_one_that_is_passed_over_is_as_good_as_gone() {
+        for members in [0, 1, 2, 7, 100] {
+            let (before, after) = (ring(members), ring(members + 1));
+            for key in keys(500) {
+                let old = before.find(key, |_| true);
+                assert!([old, Some(members)].contains(&after.find(key, |_| true)), "a key moved among old members");
+                assert_eq!(after.find(key, |member| member != members), old);
+            }
+        }
+    }
+
+    #[test]
+    fn the_points_of_a_member_lead_to_it_among_any_others() {
+        for ring in [ring(2), ring(200)] {
+            assert!(points_of(address(1)).all(|point| ring.has_point(point) && ring.find(point, |_| true) == Some(1)));
+        }
+    }
+
+    #[test]
+    fn every_version_chooses_the_same() {
+        let chosen: Vec<_> = keys(12).filter_map(|key| ring(10).find(key, |_| true)).collect();
+        assert_eq!(chosen, [0, 0, 1, 4, 9, 9, 2, 9, 6, 5, 8, 8], "an upgrade would move every session");
+    }
+}
