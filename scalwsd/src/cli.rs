@@ -55,7 +55,7 @@ pub struct Common {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     pub drain_timeout: Duration,
     /// Where access log lines go: off, stdout or a file. Default: stdout, and off with --supervised.
-    #[arg(long, value_name = "off|stdout|PATH")]
+    #[arg(long, value_name = "off|stdout|PATH", env = "SCALWS_ACCESS_LOG")]
     pub access_log: Option<Destination>,
     /// The form of log lines on standard error.
     #[arg(long, value_name = "FORM", default_value = "text")]
