@@ -76,7 +76,9 @@ impl Builder {
                 state.pools.remove(&id.name);
                 Ok(())
             }
-            (TypedName::Policy(name), Some(Body::Policy(body))) => state.policies.build(&name, &body),
+            (TypedName::Policy(name), Some(Body::Policy(body))) => {
+                state.policies.build(&name, &body, &state.pools, &self.keys)
+            }
             (TypedName::Policy(name), _) => {
                 state.policies.remove(&name);
                 Ok(())

@@ -10,6 +10,11 @@ pub fn now_ms() -> u64 {
     u64::try_from(START.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
+/// The same in nanoseconds.
+pub fn now_ns() -> u64 {
+    u64::try_from(START.elapsed().as_nanos()).unwrap_or(u64::MAX)
+}
+
 /// The instant at which [`now_ms`] reaches this number.
 pub fn instant_of(ms: u64) -> tokio::time::Instant {
     tokio::time::Instant::from_std(*START + Duration::from_millis(ms))

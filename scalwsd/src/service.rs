@@ -15,7 +15,7 @@ use crate::connection::Peer;
 use crate::edge;
 use crate::forward;
 use crate::headers::Origin;
-use crate::policy::{Admission, Admitted, Denial, Reason};
+use crate::policy::{Admission, Admitted, Applicant, Denial, Reason};
 use crate::proxy::Proxy;
 use crate::route::{self, Action, Route, Routes};
 use crate::snapshot::{Host, HostTable, Snapshot};
@@ -32,6 +32,7 @@ struct Exchange {
 
 /// The route that a request takes.
 struct Routed<'a> {
+    host: &'a HostTable,
     route: &'a Route,
     found: router::Found<'a, Routes>,
     /// The path in normal form.
@@ -92,7 +93,7 @@ fn find_route<'a>(
     }
     let route =
         route::of(&found).ok_or_else(|| because(trace, "the route is not live", StatusCode::SERVICE_UNAVAILABLE))?;
-    Ok(Routed { route, found, path })
+    Ok(Routed { host: table, route, found, path })
 }
 
 /// The routes of a host that this connection may ask.
@@ -147,7 +148,9 @@ async fn admit(
     if route.policies.is_empty() {
         return Ok(());
     }
-    match admission.decide(&facts).map_err(Instead::Denied)? {
+    let decided = admission.decide(&Applicant { facts, origin, host: routed.host }, &mut trace.slots).await;
+    trace.id = admission.request_id();
+    match decided.map_err(Instead::Denied)? {
         Admitted::Request => Ok(()),
         Admitted::Preflight => Err(Instead::Preflight),
     }
@@ -160,7 +163,8 @@ async fn act(
     admission: &Admission<'_>,
     exchange: Exchange,
 ) -> Response<ResponseBody> {
-    let Exchange { mut trace, head, body, upgrade } = exchange;
+    let Exchange { mut trace, mut head, body, upgrade } = exchange;
+    admission.redact(&mut head.headers);
     let Routed { route, found, path, .. } = routed;
     let facts = origin.facts(&head, path, found.captures.as_ref());
     match &route.action {
@@ -175,7 +179,7 @@ async fn act(
         Action::RedirectTo(status, url) => redirected(trace, *status, facts.url(url)),
         Action::Forward(forward) => {
             let (covered, captures) = (found.covered, found.captures.as_ref());
-            let way = forward::Way { forward, path, covered, captures, identity: &admission.identity };
+            let way = forward::Way { forward, path, covered, captures, identity: admission.identity() };
             way.go(trace, head, body, upgrade, origin).await
         }
     }

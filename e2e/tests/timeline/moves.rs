@@ -135,11 +135,15 @@ fn requests(scene: &Scene) -> Result<()> {
     scene.is("scalwsd_tunnels_active", 0)?;
 
     let member = TcpListener::bind((ENDPOINT, 8081))?;
-    scene.apply(&format!("{}\n---\n{}", route("cut", &[8081]), route("closed", &[1, 2])))?;
+    let list = "metadata: {annotations: {nginx.ingress.kubernetes.io/allowlist-source-range: 192.0.2.0/24}, ";
+    let listed = ingress(NAMESPACE, "listed", "listed.example.com", "still", 80).replace("metadata: {", list);
+    scene.apply(&format!("{listed}\n---\n{}\n---\n{}", route("cut", &[8081]), route("closed", &[1, 2])))?;
     // One is the API server's own.
     scene.is("scalws_controller_objects kind=EndpointSlice", 15)?;
     scene.is("scalws_controller_member_sets", 13)?;
     scene.settled(1)?;
+    let _denied = send(HTTP, "GET / HTTP/1.1\r\nhost: listed.example.com\r\n\r\n")?;
+    scene.is("scalwsd_requests_denied_total reason=address", 1)?;
     let _failed = send(HTTP, "GET / HTTP/1.1\r\nhost: closed.example.com\r\n\r\n")?;
     scene.is("scalwsd_requests_total code=5xx", 1)?;
     scene.is("scalwsd_requests_active", 0)?;

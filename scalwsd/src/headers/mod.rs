@@ -104,7 +104,7 @@ fn has_harmless_underscores(name: &str, changes: &Changes) -> bool {
     is_plain(&read) && !(is_own(&read) || is_forwarding(&read) || decided || changed)
 }
 
-fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
+pub(crate) fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
     let names: Vec<HeaderName> = headers.keys().filter(|name| unwanted(name.as_str())).cloned().collect();
     for name in names {
         headers.remove(name);
@@ -147,6 +147,7 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
     if trailers {
         headers.insert(TE, HeaderValue::from_static("trailers"));
     }
+    join_cookies(headers);
     origin.tell(headers, hearsay);
     let id = match headers.get(X_REQUEST_ID) {
         Some(id) if !id.is_empty() && id.len() <= 128 && id.as_bytes().iter().all(u8::is_ascii_graphic) => id.clone(),
@@ -158,6 +159,16 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
         remove_hop_by_hop(headers);
     }
     id
+}
+
+/// HTTP/2 clients send a line for each cookie, and many programs read only one (RFC 9113 section 8.2.3).
+fn join_cookies(headers: &mut HeaderMap) {
+    let lines = headers.get_all(COOKIE);
+    if lines.iter().nth(1).is_some()
+        && let Ok(line) = lines.iter().map(HeaderValue::as_bytes).collect::<Vec<_>>().join(&b"; "[..]).try_into()
+    {
+        headers.insert(COOKIE, line);
+    }
 }
 
 fn text(text: String) -> HeaderValue {

@@ -2,11 +2,27 @@
 
 use std::sync::Arc;
 
+use config::Satisfy;
+use http::header::{AUTHORIZATION, SET_COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use router::Facts;
 
 use super::cors::Cors;
-use super::{Denial, Policy, Reason};
+use super::external::Heard;
+use super::{Denial, Policy, Reason, Slot};
+use crate::clock;
+use crate::headers::{self, Origin, X_REQUEST_ID};
+use crate::snapshot::HostTable;
+
+/// A request that asks to be let in.
+pub struct Applicant<'a> {
+    /// What is believed of it.
+    pub facts: Facts<'a>,
+    /// Where it came from.
+    pub origin: &'a Origin<'a>,
+    /// The routes of its host, one of which may lead to its authentication service.
+    pub host: &'a HostTable,
+}
 
 /// How a request that is not denied goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,8 +39,7 @@ pub struct Admission<'a> {
     policies: &'a [Arc<Policy>],
     /// The first policy with CORS speaks for all, with the origin that it allows.
     cors: Option<(&'a Cors, Option<HeaderValue>)>,
-    /// Headers in which authentication services tell the backend about the client.
-    pub identity: Vec<(HeaderName, HeaderValue)>,
+    heard: Heard,
 }
 
 impl<'a> Admission<'a> {
@@ -32,21 +47,86 @@ impl<'a> Admission<'a> {
     pub fn new(policies: &'a [Arc<Policy>], headers: &HeaderMap) -> Admission<'a> {
         let cors = policies.iter().find_map(|policy| policy.cors.as_deref());
         let cors = cors.map(|cors| (cors, router::cors::allowed_origin(&cors.origins, headers)));
-        Admission { policies, cors, identity: Vec::new() }
+        Admission { policies, cors, heard: Heard::default() }
     }
 
-    /// Decides.
+    /// Takes each step for all policies before the next, the cheap ones first. What comes into `slots` is to be kept until the answer
+    /// is over.
     ///
     /// # Errors
     /// When the request is not let in.
-    pub fn decide(&mut self, facts: &Facts<'_>) -> Result<Admitted, Denial> {
-        if !self.policies.iter().all(|policy| policy.admits_address(facts.client)) {
-            return Err(Denial::new(Reason::Address, StatusCode::FORBIDDEN, "the address is not allowed"));
+    pub async fn decide(&mut self, applicant: &Applicant<'_>, slots: &mut Vec<Slot>) -> Result<Admitted, Denial> {
+        let Facts { client, method, headers, .. } = applicant.facts;
+        if self.policies.iter().any(|policy| policy.deny.contains(client)) {
+            return Err(forbidden("the address is on the deny list"));
         }
-        let cors = self.cors.as_ref();
-        let preflight =
-            cors.is_some_and(|(cors, _)| router::cors::is_preflight(&cors.origins, facts.method, facts.headers));
-        Ok(if preflight { Admitted::Preflight } else { Admitted::Request })
+        for limits in self.policies.iter().filter_map(|policy| policy.limits.as_ref()) {
+            slots.extend(limits.take(client, clock::now_ns())?);
+        }
+        // Browsers send no credentials with it.
+        if self.cors.as_ref().is_some_and(|(cors, _)| router::cors::is_preflight(&cors.origins, method, headers)) {
+            return Ok(Admitted::Preflight);
+        }
+        for policy in self.policies {
+            self.satisfy(policy, applicant).await?;
+        }
+        Ok(Admitted::Request)
+    }
+
+    /// Asks the access controls of a policy until the outcome is certain.
+    async fn satisfy(&mut self, policy: &Policy, applicant: &Applicant<'_>) -> Result<(), Denial> {
+        let mut denied = None;
+        let mut certain = |vote: Result<(), Denial>| match (policy.satisfy, vote) {
+            (Satisfy::All, Ok(())) => None,
+            (Satisfy::Any, Err(denial)) => {
+                denied = Some(denial.after(denied.take()));
+                None
+            }
+            (_, outcome) => Some(outcome),
+        };
+        if let Some(allow) = &policy.allow {
+            let listed = allow.contains(applicant.facts.client).then_some(());
+            if let Some(outcome) = certain(listed.ok_or_else(|| forbidden("the address is not on the allow list"))) {
+                return outcome;
+            }
+        }
+        if let Some(basic) = &policy.basic
+            && let Some(outcome) = certain(basic.check(applicant.facts.headers).await)
+        {
+            return outcome;
+        }
+        // Boxed, or every request would carry the room for a second one.
+        if let Some(external) = &policy.external
+            && let Some(outcome) = certain(Box::pin(external.check(applicant, &mut self.heard)).await)
+        {
+            return outcome;
+        }
+        denied.map_or(Ok(()), Err)
+    }
+
+    /// Takes from a request that was let in, by whichever control, its password and all that only a service may say of it.
+    pub fn redact(&self, headers: &mut HeaderMap) {
+        for policy in self.policies {
+            if policy.basic.is_some() {
+                headers.remove(AUTHORIZATION);
+            }
+            for name in policy.external.iter().flat_map(|external| &external.response_headers) {
+                headers::remove_every_spelling(headers, name);
+            }
+        }
+        if let Some(id) = self.request_id() {
+            headers.insert(X_REQUEST_ID, id);
+        }
+    }
+
+    /// The id under which authentication services saw the request, if any was asked.
+    pub fn request_id(&self) -> Option<HeaderValue> {
+        self.heard.id.clone()
+    }
+
+    /// Headers in which authentication services tell the backend about the client.
+    pub fn identity(&self) -> &[(HeaderName, HeaderValue)] {
+        &self.heard.identity
     }
 
     /// Adds to an answer, whoever made it, what the policies have for the client.
@@ -54,7 +134,16 @@ impl<'a> Admission<'a> {
         if let Some((cors, allowed)) = self.cors {
             cors.decorate(allowed, response.headers_mut());
         }
+        for (cookie, always) in self.heard.cookies {
+            if always || response.status() < StatusCode::BAD_REQUEST {
+                response.headers_mut().append(SET_COOKIE, cookie);
+            }
+        }
     }
+}
+
+fn forbidden(why: &'static str) -> Denial {
+    Denial::new(Reason::Address, StatusCode::FORBIDDEN, why)
 }
 
 /// Puts [`Admission::identity`] into a request that is ready for the backend, in the place of whatever has these names.

@@ -38,18 +38,33 @@ impl Reason {
 /// A request that is not let in.
 #[derive(Debug)]
 pub struct Denial {
-    pub(super) reason: Reason,
-    pub(super) status: StatusCode,
+    reason: Reason,
+    status: StatusCode,
     /// For the access log.
     why: Cow<'static, str>,
     /// A challenge, or a location.
-    pub(super) headers: Vec<(HeaderName, HeaderValue)>,
+    headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Denial {
     /// A denial whose answer has no headers of its own. `why` goes to the access log, never to the client.
     pub fn new(reason: Reason, status: StatusCode, why: impl Into<Cow<'static, str>>) -> Denial {
         Denial { reason, status, why: why.into(), headers: Vec::new() }
+    }
+
+    pub(super) fn with<'v>(mut self, name: HeaderName, values: impl IntoIterator<Item = &'v HeaderValue>) -> Denial {
+        self.headers.extend(values.into_iter().map(|value| (name.clone(), value.clone())));
+        self
+    }
+
+    /// The answer when this control or an earlier one would have been enough: rather a way in than 403, and every challenge.
+    pub(super) fn after(mut self, earlier: Option<Denial>) -> Denial {
+        match earlier {
+            Some(earlier) if earlier.status == self.status => drop(self.headers.splice(..0, earlier.headers)),
+            Some(earlier) if self.status == StatusCode::FORBIDDEN => return earlier,
+            _ => {}
+        }
+        self
     }
 
     /// Counts it, and answers.

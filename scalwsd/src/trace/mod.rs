@@ -15,6 +15,7 @@ use crate::body::Progress;
 use crate::clock::rfc3339;
 use crate::connection::Peer;
 use crate::edge::Authority;
+use crate::policy::Slot;
 use crate::proxy::Proxy;
 use crate::trace::access_log::{Line, cut};
 
@@ -25,6 +26,8 @@ const CLIENT_LEFT: u16 = 499;
 #[derive(Debug)]
 pub struct Trace {
     proxy: Arc<Proxy>,
+    /// Its places among the requests that its client may have under way.
+    pub slots: Vec<Slot>,
     /// Who asks.
     pub peer: Arc<Peer>,
     time: SystemTime,
@@ -69,6 +72,7 @@ impl Trace {
             fragment: None,
             member: None,
             tries: 0,
+            slots: Vec::new(),
             progress: None,
             why: None,
             status: None,

@@ -11,6 +11,7 @@ mod edge;
 mod forwarding;
 mod loading;
 mod members;
+mod policy;
 mod retries;
 mod semantics;
 mod tls;

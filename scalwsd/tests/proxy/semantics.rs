@@ -124,15 +124,16 @@ async fn a_policy_is_never_skipped() {
         host(site.http, "a.example", None),
         fragment(&[site.http], "a.example", vec![("/", guarded)]),
     ];
-    let answer = site.commit(edits).await;
-    assert_eq!(
-        (answer.not_live[0].resource.clone(), answer.not_live[0].code.as_str()),
-        (id.to_string(), codes::UNSUPPORTED)
-    );
-    assert_eq!(get(site.http, "a.example", "/").await.status, 503);
-    site.commit([Edit::Remove(id)]).await;
-    assert_eq!(get(site.http, "a.example", "/").await.status, 503);
-    assert_eq!(backend.requests(), 0);
+    site.commit(edits).await;
+    for (what, edit, status) in [
+        ("does not read", raw(id.clone(), None, r#"{"newer":true}"#), 503),
+        ("is live", raw(id.clone(), None, "{}"), 200),
+        ("is gone", Edit::Remove(id), 503),
+    ] {
+        assert_eq!(site.commit([edit]).await.not_live.is_empty(), status == 200, "the policy {what}");
+        assert_eq!(get(site.http, "a.example", "/").await.status, status, "the policy {what}");
+    }
+    assert_eq!(backend.requests(), 1);
 }
 
 #[tokio::test]

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use config::{
     Action, Body, CertificateBody, CertificateName, Claims, Envelope, ForwardAction, FragmentBody, FragmentName,
     HeaderChanges, HostBody, HostName, HostTls, Kind, ListenerBody, ListenerName, ListenerProtocol, Match,
-    MemberSetName, MemberSource, Name, ObjectRef, OrderKey, PathMatch, PoolBody, PoolName, Resource, ResourceId,
-    RouteAction, SecretDigest, Share, Timeouts, Transport, UnknownName, UpstreamProtocol,
+    MemberSetName, MemberSource, Name, ObjectRef, OrderKey, PathMatch, PolicyName, PoolBody, PoolName, Resource,
+    ResourceId, RouteAction, SecretDigest, Share, Timeouts, Transport, UnknownName, UpstreamProtocol,
 };
 use journal::admin::{NotLive, ReloadAnswer, ReloadRequest};
 use journal::record::encode_transaction;
@@ -229,6 +229,14 @@ pub(crate) fn pool(service: &str, protocol: UpstreamProtocol) -> Edit {
 
 pub(crate) fn pool_id(service: &str) -> ResourceId {
     ResourceId { kind: Kind::Pool, name: pool_name(service).to_name() }
+}
+
+pub(crate) fn policy_name(name: &str) -> PolicyName {
+    PolicyName { namespace: "t".to_owned(), name: name.to_owned(), variant: String::new() }
+}
+
+pub(crate) fn policy(name: &str, body: &serde_json::Value) -> Edit {
+    put(Kind::Policy, policy_name(name).to_name(), None, &Body::Policy(serde_json::from_value(body.clone()).unwrap()))
 }
 
 pub(crate) fn forward_to(service: &str) -> ForwardAction {

@@ -196,7 +196,7 @@ table! {
             meaning: "asks for a password";
         AUTH_SECRET = "auth-secret": Reference, Guard,
             meaning: "the Secret with the users: bcrypt, apr1, md5-crypt, SHA or sha-crypt", needs: "auth-type",
-            difference: "users with DES or plain passwords never pass";
+            difference: "users with DES or plain passwords, bcrypt above cost 14 or sha-crypt above a million rounds never pass";
         AUTH_SECRET_TYPE = "auth-secret-type": IsMap, Refuse,
             meaning: "the key `auth` is an htpasswd file, or each key is a user", default: "auth-file",
             needs: "auth-type";

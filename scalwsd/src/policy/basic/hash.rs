@@ -1,0 +1,108 @@
+//! The password hashes of htpasswd files.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use md5::{Digest, Md5};
+use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
+use sha_crypt::{PasswordHashRef, PasswordVerifier, ShaCrypt};
+use subtle::ConstantTimeEq;
+
+/// The highest cost of bcrypt: about a second. A hash cannot be stopped once it runs, and other tenants wait for its thread.
+const COST_MAX: u32 = 14;
+/// The most rounds of sha-crypt: about as long.
+const ROUNDS_MAX: u32 = 1_000_000;
+/// The longest text of a hash, in bytes.
+const TEXT_MAX: usize = 256;
+/// The digits of crypt(3).
+const DIGITS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+
+/// A hash of a known kind and bearable cost.
+pub(super) enum Hash {
+    /// `$2a$`, `$2b$` or `$2y$`.
+    Bcrypt(Box<str>),
+    /// `$5$` or `$6$`.
+    ShaCrypt(Box<str>),
+    /// `$1$` or `$apr1$`, which differ in that prefix alone.
+    Md5Crypt { prefix: &'static str, salt: Box<str>, digest: Box<str> },
+    /// `{SHA}`, or `{SSHA}` with a salt.
+    Sha1 { digest: [u8; SHA1_OUTPUT_LEN], salt: Box<[u8]> },
+}
+
+impl Hash {
+    pub(super) fn read(text: &str) -> Option<Hash> {
+        if text.len() > TEXT_MAX {
+            return None;
+        }
+        if let Some(encoded) = text.strip_prefix("{SHA}").or_else(|| text.strip_prefix("{SSHA}")) {
+            let bytes = STANDARD.decode(encoded).ok()?;
+            let (digest, salt) = bytes.split_first_chunk()?;
+            return Some(Hash::Sha1 { digest: *digest, salt: salt.into() });
+        }
+        let sha_crypt = || PasswordHashRef::new(text).ok().map(|_| Hash::ShaCrypt(text.into()));
+        match text.strip_prefix('$')?.split('$').collect::<Vec<_>>()[..] {
+            ["2a" | "2b" | "2y", ..] => {
+                let cost = text.parse::<bcrypt::HashParts>().ok()?.get_cost();
+                (4..=COST_MAX).contains(&cost).then(|| Hash::Bcrypt(text.into()))
+            }
+            ["5" | "6", salt, _] if !salt.starts_with("rounds=") => sha_crypt(),
+            ["5" | "6", rounds, _, _] => {
+                let rounds = rounds.strip_prefix("rounds=")?.parse().ok()?;
+                sha_crypt().filter(|_| (1_000..=ROUNDS_MAX).contains(&rounds))
+            }
+            ["1", salt, digest] => Some(Hash::Md5Crypt { prefix: "$1$", salt: salt.into(), digest: digest.into() }),
+            ["apr1", salt, digest] => {
+                Some(Hash::Md5Crypt { prefix: "$apr1$", salt: salt.into(), digest: digest.into() })
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether it is the hash of this password. Slow by design; digests are compared in constant time.
+    pub(super) fn is_of(&self, password: &[u8]) -> bool {
+        match self {
+            Hash::Bcrypt(text) => bcrypt::verify(password, text).unwrap_or(false),
+            Hash::ShaCrypt(text) => ShaCrypt::default().verify_password(password, &**text).is_ok(),
+            Hash::Md5Crypt { prefix, salt, digest } => {
+                md5_digits(md5_crypt(password, prefix, salt.as_bytes())).ct_eq(digest.as_bytes()).into()
+            }
+            Hash::Sha1 { digest, salt } => {
+                let mut sha1 = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
+                sha1.update(password);
+                sha1.update(salt);
+                sha1.finish().as_ref().ct_eq(digest).into()
+            }
+        }
+    }
+}
+
+/// The MD5 scheme of crypt(3). Its steps have no reasons but that everybody takes them.
+fn md5_crypt(password: &[u8], prefix: &str, salt: &[u8]) -> [u8; 16] {
+    let md5 = |parts: &[&[u8]]| -> [u8; 16] { parts.iter().fold(Md5::new(), Md5::chain_update).finalize().into() };
+    let filler: Vec<u8> = md5(&[password, salt, password]).into_iter().cycle().take(password.len()).collect();
+    let halves =
+        std::iter::successors(Some(password.len()), |length| Some(length / 2)).take_while(|length| *length > 0);
+    let bits: Vec<u8> = halves.map(|length| if length % 2 == 1 { 0 } else { password[0] }).collect();
+    (0..1000).fold(md5(&[password, prefix.as_bytes(), salt, &filler, &bits]), |digest, round: i32| {
+        let (first, last) = if round % 2 == 1 { (password, &digest[..]) } else { (&digest[..], password) };
+        md5(&[first, if round % 3 == 0 { &[] } else { salt }, if round % 7 == 0 { &[] } else { password }, last])
+    })
+}
+
+/// The 22 digits of such a digest: its bytes, shuffled, as one number with the lowest digit first.
+fn md5_digits(digest: [u8; 16]) -> [u8; 22] {
+    let number = u128::from_le_bytes([12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11].map(|at| digest[at]));
+    std::array::from_fn(|place| DIGITS[(number >> (6 * place)) as usize % 64])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hash_that_would_hold_a_thread_for_long_is_not_taken() {
+        let bcrypt = |cost| Hash::read(&format!("$2b${cost}$abcdefghijklmnopqrstuu/LVz6MZlItEy42I2juLihZ66HnQx/cy"));
+        assert_eq!([14, 15, 31].map(|cost| bcrypt(cost).is_some()), [true, false, false]);
+        let sha = |rounds| Hash::read(&format!("$5$rounds={rounds}$fn6nUx.sE0fgz/VX03yrwL05pkenQ/0yTOmQ37f3fd4"));
+        assert_eq!(["1000000$s", "1000001$s", "999999999"].map(|rounds| sha(rounds).is_some()), [true, false, false]);
+    }
+}

@@ -1,0 +1,213 @@
+//! External authentication: a service is asked about each request, and nothing but its 2xx lets the client in.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use config::{AuthMethod, ExternalAuth, Piece, Template, UrlTemplate};
+use http::header::{
+    CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, LOCATION, SET_COOKIE, TRAILER, WWW_AUTHENTICATE,
+};
+use http::{Method, Request, StatusCode};
+use router::Facts;
+
+use super::{Applicant, Denial, Reason};
+use crate::headers::{self, X_FORWARDED_PROTO, X_REQUEST_ID};
+use crate::not_live::Fault;
+use crate::pool::Pool;
+use crate::route::{self, Action, Pools};
+use crate::snapshot::HostTable;
+
+/// How long the service may take, with all tries.
+const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+/// What services read the request from when other proxies ask them. Even a trusted peer may have these from the client.
+const OF_OTHER_PROXIES: [&str; 3] = ["x-forwarded-method", "x-forwarded-uri", "x-forwarded-url"];
+
+/// [`ExternalAuth`], built.
+#[derive(Debug)]
+pub(super) struct External {
+    service: Service,
+    target: Template,
+    method: Method,
+    /// The proxy's own, then those of the policy. The last of a name counts; an empty one is not sent.
+    request_headers: Box<[(HeaderName, Template)]>,
+    pub(super) response_headers: Box<[HeaderName]>,
+    signin: Option<UrlTemplate>,
+    always_set_cookie: bool,
+}
+
+#[derive(Debug)]
+enum Service {
+    /// A pool, if it is live.
+    Pool(Option<Arc<Pool>>),
+    /// A route of the request's own host.
+    OwnHost,
+}
+
+/// What stays of asking services about a request.
+#[derive(Debug, Default)]
+pub(super) struct Heard {
+    /// The id of the request, which the backend and the log get too.
+    pub(super) id: Option<HeaderValue>,
+    /// Headers for the backend.
+    pub(super) identity: Vec<(HeaderName, HeaderValue)>,
+    /// `Set-Cookie` for the client, and whether with every status.
+    pub(super) cookies: Vec<(HeaderValue, bool)>,
+}
+
+impl External {
+    pub(super) fn build(auth: &ExternalAuth, pools: &Pools) -> Result<External, Fault> {
+        let name = |text: &str| {
+            HeaderName::try_from(text).map_err(|_| Fault::invalid(format!("external: {text:?} is no header name")))
+        };
+        let given = auth.request_headers.iter().map(|(name, value)| (name.as_str(), value.clone()));
+        let request_headers = own_headers(auth).into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
+        Ok(External {
+            service: auth
+                .pool
+                .as_ref()
+                .map_or(Service::OwnHost, |pool| Service::Pool(pools.get(&pool.to_name()).cloned())),
+            target: auth.target.clone(),
+            method: match auth.method {
+                AuthMethod::Get => Method::GET,
+                AuthMethod::Head => Method::HEAD,
+                AuthMethod::Post => Method::POST,
+            },
+            request_headers: request_headers.collect::<Result<_, Fault>>()?,
+            response_headers: auth.response_headers.iter().map(|text| name(text)).collect::<Result<_, _>>()?,
+            signin: auth.signin.clone(),
+            always_set_cookie: auth.always_set_cookie,
+        })
+    }
+
+    /// Asks the service.
+    pub(super) async fn check(&self, applicant: &Applicant<'_>, heard: &mut Heard) -> Result<(), Denial> {
+        let (pool, request) = self.subrequest(applicant, &mut heard.id)?;
+        let (answer, body) = pool.send(request, ANSWER_LIMIT).await.map_err(failed)?.into_parts();
+        body.discard();
+        let cookies = answer.headers.get_all(SET_COOKIE).iter();
+        heard.cookies.extend(cookies.map(|cookie| (cookie.clone(), self.always_set_cookie)));
+        if !answer.status.is_success() {
+            return Err(self.denial(answer.status, &answer.headers, &applicant.facts));
+        }
+        for name in &self.response_headers {
+            let values = answer.headers.get_all(name).iter().filter(|value| !value.is_empty());
+            heard.identity.extend(values.map(|value| (name.clone(), value.clone())));
+        }
+        Ok(())
+    }
+
+    fn denial(&self, status: StatusCode, headers: &HeaderMap, facts: &Facts<'_>) -> Denial {
+        let no = |ours| Denial::new(Reason::External, ours, format!("the authentication service answered {status}"));
+        match (status, &self.signin) {
+            (StatusCode::UNAUTHORIZED, Some(signin)) => HeaderValue::try_from(facts.url(signin))
+                .map_or_else(failed, |location| no(StatusCode::FOUND).with(LOCATION, [&location])),
+            (StatusCode::UNAUTHORIZED, None) => no(status).with(WWW_AUTHENTICATE, headers.get_all(WWW_AUTHENTICATE)),
+            (StatusCode::FORBIDDEN, _) => no(status),
+            _ => failed(format_args!("the service answered {status}")),
+        }
+    }
+
+    fn subrequest<'a>(
+        &'a self,
+        applicant: &Applicant<'a>,
+        id: &mut Option<HeaderValue>,
+    ) -> Result<(&'a Pool, Request<Bytes>), Denial> {
+        let believed = believed_headers(applicant, id);
+        // The service judges what the backend would get: `/public/../admin` is `/admin` to both.
+        let resolved = router::upstream_target(None, None, &applicant.facts, 0).map_err(failed)?;
+        let facts = Facts {
+            target: resolved.as_deref().unwrap_or(applicant.facts.target),
+            headers: &believed,
+            ..applicant.facts
+        };
+        let target = facts.target(&self.target);
+        let path = router::normalise(target.split('?').next().unwrap_or_default()).map_err(failed)?;
+        let asking = Facts { method: self.method.as_str(), target: &target, path: &path, captures: None, ..facts };
+        if router::upstream_target(None, None, &asking, 0) != Ok(None) {
+            return Err(failed("the request leads out of the service's path"));
+        }
+        let mut request = Request::builder().method(&self.method).uri(&target).body(Bytes::new()).map_err(failed)?;
+        *request.headers_mut() = self.headers(&facts)?;
+        let pool = match &self.service {
+            Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
+            Service::OwnHost => route_within(applicant.host, &asking, &mut request)?,
+        };
+        Ok((pool, request))
+    }
+
+    fn headers(&self, facts: &Facts<'_>) -> Result<HeaderMap, Denial> {
+        let mut headers = facts.headers.clone();
+        // There is no body. The scheme is in X-Original-URL; ingress-nginx sends no X-Forwarded-Proto here.
+        for name in &[CONTENT_LENGTH, TRAILER, X_FORWARDED_PROTO] {
+            headers.remove(name);
+        }
+        for (name, value) in &self.request_headers {
+            headers::remove_every_spelling(&mut headers, name);
+            let value = HeaderValue::try_from(facts.text(value)).map_err(failed)?;
+            if !value.is_empty() {
+                headers.insert(name, value);
+            }
+        }
+        Ok(headers)
+    }
+}
+
+/// What services that were set up for ingress-nginx expect to be told.
+fn own_headers(auth: &ExternalAuth) -> [(&str, Template); 6] {
+    let mut url = Template::own_origin();
+    url.push(Piece::Target);
+    [
+        ("host", auth.host.as_ref().map_or_else(|| Template(vec![Piece::Host, Piece::Port]), Template::text)),
+        ("x-original-url", url),
+        ("x-original-uri", Template(vec![Piece::Target])),
+        ("x-original-method", Template(vec![Piece::Method])),
+        ("x-auth-request-redirect", Template(vec![Piece::Target])),
+        ("x-sent-from", Template::text("nginx-ingress-controller")),
+    ]
+}
+
+/// The client's headers as a backend would get them, without any that a service could take for a description of the request.
+fn believed_headers(applicant: &Applicant<'_>, id: &mut Option<HeaderValue>) -> HeaderMap {
+    let mut headers = applicant.facts.headers.clone();
+    headers::remove_where(&mut headers, |name| {
+        let original = name.get(..10).is_some_and(|front| ["x-original", "x_original"].contains(&front));
+        original || OF_OTHER_PROXIES.contains(&name)
+    });
+    if let Some(id) = id.take() {
+        headers.insert(X_REQUEST_ID, id);
+    }
+    *id = Some(headers::prepare_request(&mut headers, applicant.origin, false));
+    headers
+}
+
+/// The pool that a host sends a subrequest to. The subrequest gets the target and the Host that the route gives it.
+fn route_within<'a>(host: &'a HostTable, asking: &Facts<'_>, request: &mut Request<Bytes>) -> Result<&'a Pool, Denial> {
+    // Without headers, and without the canary below: no client chooses who judges it.
+    let found = host.route(asking.method, asking.path, &HeaderMap::new(), asking.query()).map_err(failed)?;
+    let found = found.ok_or_else(|| failed("the host has no route to the service"))?;
+    let route = route::of(&found).ok_or_else(|| failed("the route to the service is not live"))?;
+    if !route.policies.iter().all(|policy| policy.admits_address(asking.client)) {
+        return Err(failed("the route to the service asks for credentials itself, or does not allow the address"));
+    }
+    let Action::Forward(forward) = &route.action else {
+        return Err(failed("the route to the service does not forward"));
+    };
+    let asking = Facts { captures: found.captures.as_ref(), ..*asking };
+    if let Some(target) = forward.target(&asking, found.covered).map_err(failed)? {
+        *request.uri_mut() = target.into();
+    }
+    if let Some(host) = forward.host(&asking).map_err(failed)? {
+        request.headers_mut().insert(HOST, host);
+    }
+    forward.main_pool().ok_or_else(|| failed("the route to the service leads to no pool"))
+}
+
+fn failed(why: impl Display) -> Denial {
+    Denial::new(
+        Reason::ExternalError,
+        StatusCode::INTERNAL_SERVER_ERROR,
+        format!("external authentication failed: {why}"),
+    )
+}
