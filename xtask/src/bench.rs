@@ -23,6 +23,8 @@ enum What {
     Cluster,
     /// Instructions, allocations and CPU time of a single change, stage by stage
     Counts,
+    /// CPU time of a request in the proxy, with each policy and with none
+    Policy,
 }
 
 #[derive(Args)]
@@ -42,6 +44,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         What::Footprint => "footprint",
         What::Cluster => "cluster",
         What::Counts => "counts",
+        What::Policy => {
+            let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", "policy", "--"]);
+            bench.args(&options.args);
+            return command::succeed(bench);
+        }
     };
     if !matches!(options.what, What::Translate | What::Counts) {
         // The bench starts the shipped binaries.

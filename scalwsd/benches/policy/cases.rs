@@ -1,0 +1,123 @@
+//! What is measured: a proxy for each case, and one request for all, so that only the configuration differs.
+
+use std::net::Ipv4Addr;
+
+use config::{Action, FragmentBody, HeaderMatch, PathMatch, RouteAction, UpstreamProtocol, ValueMatch};
+use http::Request;
+use serde_json::{Value, json};
+
+use crate::site::{self, Edit, Site};
+
+const NETWORKS: usize = 2_000;
+const MATCHES: usize = 60;
+/// `ali`, with the password `open sesame`.
+const USERS: &str = "ali:$2y$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW";
+
+pub(crate) struct Case {
+    pub(crate) name: String,
+    pub(crate) site: Site,
+    /// Nothing is decided without a socket.
+    pub(crate) asks_service: bool,
+    hosts: usize,
+}
+
+/// All cases; the first is `none`.
+pub(crate) async fn all(backend: &str, hosts: usize) -> Vec<Case> {
+    let (none, mut beside) =
+        (Case::new("none", backend, 1).await, Case::new("none, beside routes with policies", backend, 1).await);
+    let (mut guarded, mut routes) = (Vec::new(), vec![("/", route(None))]);
+    for (name, path, body) in policies(&none.site) {
+        let mut case = Case::new(name, backend, 1).await;
+        case.asks_service = body.get("external").is_some();
+        case.load([site::policy("p", &body), case.routes(0, vec![("/", route(Some("p")))])]).await;
+        guarded.push(case);
+        routes.push((path, route(Some(&path[1..]))));
+        beside.load([site::policy(&path[1..], &body), beside.routes(0, routes.clone())]).await;
+    }
+    let mut matches = Case::new("60 matches on one path, the last wins", backend, 1).await;
+    matches.load([by_header(matches.site.http)]).await;
+    let many = Case::new(&format!("{hosts} hosts"), backend, hosts).await;
+    [none, beside].into_iter().chain(guarded).chain([matches, many]).collect()
+}
+
+/// Each with the name of its case, and its path where it stands beside the others. All let every request in.
+fn policies(site: &Site) -> [(&'static str, &'static str, Value); 5] {
+    let allow: Vec<String> = (0..NETWORKS).map(|number| format!("{}/24", address(number))).collect();
+    let rate = json!({"requests": 1_000, "seconds": 1, "burst": u32::MAX});
+    let cors = json!({"origins": ["https://*.example.com"], "methods": "GET, PUT", "headers": "Range", "credentials": true, "maxAge": 600});
+    [
+        ("2,000 CIDRs", "/list", json!({"allow": allow})),
+        ("basic auth, cached", "/basic", json!({"basic": {"users": site.write_key(USERS)}})),
+        ("rate limit", "/rate", json!({"limits": {"rates": [rate], "status": 503}})),
+        ("CORS", "/cors", json!({"cors": cors})),
+        (
+            "external auth",
+            "/external",
+            json!({"external": {"pool": site::pool_name("app"), "target": [{"text": "/check"}]}}),
+        ),
+    ]
+}
+
+impl Case {
+    /// So many hosts with one plain route each.
+    async fn new(name: &str, backend: &str, hosts: usize) -> Case {
+        let mut case = Case { name: name.to_owned(), site: Site::new().await, asks_service: false, hosts };
+        case.site.members("app", &[backend]);
+        case.site.write_key(USERS);
+        let mut edits = vec![site::pool("app", UpstreamProtocol::Http1)];
+        for host in 0..hosts {
+            edits
+                .extend([site::host(case.site.http, &domain(host), None), case.routes(host, vec![("/", route(None))])]);
+        }
+        case.load(edits).await;
+        case
+    }
+
+    async fn load(&mut self, edits: impl IntoIterator<Item = Edit>) {
+        assert_eq!(self.site.commit(edits).await.not_live, [], "{}", self.name);
+    }
+
+    fn routes(&self, host: usize, routes: Vec<(&str, RouteAction)>) -> Edit {
+        site::fragment(&[self.site.http], &domain(host), routes)
+    }
+
+    /// The host of a request. A prime step visits all, in an order that no cache likes.
+    pub(crate) fn host(&self, number: usize) -> String {
+        domain(number * 7_919 % self.hosts)
+    }
+
+    pub(crate) fn request(&self, number: usize) -> Request<String> {
+        let request = Request::get("/shop/items?page=2")
+            .header("host", self.host(number))
+            .header("authorization", "Basic YWxpOm9wZW4gc2VzYW1l")
+            .header("origin", "https://app.example.com")
+            .header("x-version", format!("v{MATCHES}"));
+        request.body(String::new()).unwrap()
+    }
+}
+
+/// One of 50,000 addresses, spread over networks that do not touch. The first is that of the real clients.
+pub(crate) fn address(number: usize) -> Ipv4Addr {
+    let (network, host) = (number * 7_919 % NETWORKS, number / NETWORKS % 25);
+    Ipv4Addr::from_bits((127 << 24) + (network * 512 + host) as u32)
+}
+
+fn domain(host: usize) -> String {
+    format!("h{host:05}.example.com")
+}
+
+fn route(policy: Option<&str>) -> RouteAction {
+    let policies = policy.into_iter().map(site::policy_name).collect();
+    RouteAction { policies, ..site::act(Action::Forward(site::forward_to("app"))) }
+}
+
+fn by_header(port: u16) -> Edit {
+    let mut claims = site::claims(&[port], &domain(0), &vec![PathMatch::Prefix("/".to_owned()); MATCHES]);
+    for (version, claim) in (1..).zip(&mut claims.matches) {
+        claim
+            .headers
+            .push(HeaderMatch { name: "x-version".to_owned(), value: ValueMatch::Exact(format!("v{version:02}")) });
+    }
+    let body = json!(FragmentBody { actions: vec![route(None); MATCHES] });
+    site::raw(site::fragment_id(&domain(0)), Some(claims), &body.to_string())
+}

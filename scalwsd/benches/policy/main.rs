@@ -1,0 +1,95 @@
+//! `cargo xtask bench policy`: what each policy costs a request.
+//!
+//! The proxy has one thread to itself, whose CPU time is read; clients and backend share another. Sockets hide a microsecond, so
+//! lookup and policy are also timed alone. Every round visits every case, so that a slow moment of the machine meets all alike.
+
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a bench prints its figures, and fails by panicking")]
+
+mod alone;
+mod cases;
+#[allow(dead_code, reason = "the tests use more of it")]
+#[path = "../../tests/proxy/site.rs"]
+mod site;
+mod sockets;
+
+use std::time::{Duration, Instant};
+
+use clap::Parser;
+use rustix::time::{ClockId, clock_gettime};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::cases::Case;
+
+#[derive(Parser)]
+struct Options {
+    /// How often each case is measured
+    #[arg(long, default_value_t = 21, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// Requests over sockets, for each case and round; ten times as many are decided alone
+    #[arg(long, default_value_t = 3_200)]
+    requests: usize,
+    /// Hosts of the case with many
+    #[arg(long, default_value_t = 50_000)]
+    hosts: usize,
+    /// Cargo passes it to every bench
+    #[arg(long = "bench", hide = true)]
+    _bench: bool,
+}
+
+/// Microseconds for one request, in one round.
+struct Sample {
+    cpu: f64,
+    wall: f64,
+    alone: Option<f64>,
+}
+
+fn main() {
+    let options = Options::parse();
+    let proxy = Builder::new_current_thread().enable_all().build().unwrap();
+    let others = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let backend = others.block_on(sockets::backend());
+    let cases = proxy.block_on(cases::all(&backend, options.hosts));
+    let round = |number| -> Vec<Sample> {
+        cases.iter().map(|case| proxy.block_on(measure(case, &others, number as usize, options.requests))).collect()
+    };
+    // It opens connections to the backend and hashes the password.
+    let _warming = round(0);
+    print(&cases, &(1..=options.rounds).map(round).collect::<Vec<_>>());
+}
+
+async fn measure(case: &Case, others: &Runtime, round: usize, requests: usize) -> Sample {
+    let each = |time: Duration, count: usize| time.as_secs_f64() * 1e6 / count as f64;
+    let numbers = |count: usize| round * count..(round + 1) * count;
+    let clients = sockets::clients(case.site.http, numbers(requests).map(|number| case.request(number)).collect());
+    let (cpu, wall) = (thread_cpu(), Instant::now());
+    others.spawn(clients).await.unwrap();
+    let (cpu, wall) = (each(thread_cpu() - cpu, requests), each(wall.elapsed(), requests));
+    let alone = if case.asks_service { None } else { Some(alone::cpu(case, numbers(requests * 10)).await) };
+    Sample { cpu, wall, alone: alone.map(|time| each(time, requests * 10)) }
+}
+
+/// The CPU time of this thread, in the kernel too.
+fn thread_cpu() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
+}
+
+fn print(cases: &[Case], rounds: &[Vec<Sample>]) {
+    println!("Microseconds for one request; medians of {} rounds, each compared with its own `none`.\n", rounds.len());
+    println!("| case | CPU of the proxy | ratio to none | wall | lookup and policy alone | more than none |");
+    println!("|---|--:|--:|--:|--:|--:|");
+    for (number, case) in cases.iter().enumerate() {
+        let median = |figure: fn(&Sample, &Sample) -> Option<f64>| {
+            let mut all: Vec<f64> = rounds.iter().filter_map(|round| figure(&round[number], &round[0])).collect();
+            all.sort_by(f64::total_cmp);
+            all.get(all.len() / 2).map_or("–".to_owned(), |median| format!("{median:.2}"))
+        };
+        let figures = [
+            median(|it, _| Some(it.cpu)),
+            median(|it, none| Some(it.cpu / none.cpu)),
+            median(|it, _| Some(it.wall)),
+            median(|it, _| it.alone),
+            median(|it, none| Some(it.alone? - none.alone?)),
+        ];
+        println!("| {} | {} |", case.name, figures.join(" | "));
+    }
+}
