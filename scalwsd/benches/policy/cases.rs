@@ -18,6 +18,7 @@ pub(crate) struct Case {
     pub(crate) site: Site,
     /// Nothing is decided without a socket.
     pub(crate) asks_service: bool,
+    /// How many of its hosts are asked.
     hosts: usize,
 }
 
@@ -36,8 +37,12 @@ pub(crate) async fn all(backend: &str, hosts: usize) -> Vec<Case> {
     }
     let mut matches = Case::new("60 matches on one path, the last wins", backend, 1).await;
     matches.load([by_header(matches.site.http)]).await;
-    let many = Case::new(&format!("{hosts} hosts"), backend, hosts).await;
-    [none, beside].into_iter().chain(guarded).chain([matches, many]).collect()
+    // The first shows what the search costs, the second what memory costs that is in no cache of the CPU.
+    let asked = hosts.min(100);
+    let warm =
+        Case { hosts: asked, ..Case::new(&format!("{hosts} hosts, {asked} of them asked"), backend, hosts).await };
+    let cold = Case::new(&format!("{hosts} hosts, all asked in turn"), backend, hosts).await;
+    [none, beside].into_iter().chain(guarded).chain([matches, warm, cold]).collect()
 }
 
 /// Each with the name of its case, and its path where it stands beside the others. All let every request in.
