@@ -179,7 +179,7 @@ async fn act(
         Action::RedirectTo(status, url) => redirected(trace, *status, facts.url(url)),
         Action::Forward(forward) => {
             let (covered, captures) = (found.covered, found.captures.as_ref());
-            let way = forward::Way { forward, path, covered, captures, identity: admission.identity() };
+            let way = forward::Way { forward, path, covered, captures, admission };
             way.go(trace, head, body, upgrade, origin).await
         }
     }

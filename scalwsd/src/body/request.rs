@@ -88,6 +88,7 @@ struct Rest {
     limit: u64,
     awaits_continue: bool,
     tap: Option<Tap>,
+    withheld: Box<[http::HeaderName]>,
 }
 
 /// Collects a copy of a body that passes.
@@ -122,8 +123,16 @@ impl RequestBody {
             limit,
             awaits_continue: headers.contains_key(http::header::EXPECT),
             tap: None,
+            withheld: Box::default(),
         };
         (RequestBody { held: Bytes::new(), rest: Some(Box::new(rest)) }, Some(progress))
+    }
+
+    /// Lets no trailer of these names pass: some upstreams take trailers for headers.
+    pub fn withhold_trailers<'n>(&mut self, names: impl Iterator<Item = &'n http::HeaderName>) {
+        if let Some(rest) = &mut self.rest {
+            rest.withheld = names.cloned().collect();
+        }
     }
 
     /// All of it, if all of it is held.
@@ -192,6 +201,7 @@ impl Rest {
         let mut frame = ready!(Pin::new(&mut *incoming).poll_frame(cx)).transpose()?;
         if let Some(trailers) = frame.as_mut().and_then(Frame::trailers_mut) {
             headers::clean_trailers(trailers);
+            self.withheld.iter().for_each(|name| headers::remove_every_spelling(trailers, name));
         }
         let data = frame.as_ref().and_then(Frame::data_ref);
         if let Some(data) = data {

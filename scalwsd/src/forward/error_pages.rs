@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::answer::{Flight, is_sent, passed_on};
 use crate::body::ResponseBody;
 use crate::headers::{Changes, remove_every_spelling};
-use crate::policy;
+use crate::policy::Admission;
 use crate::pool::{Answer, Pool};
 use crate::service::fixed;
 use crate::trace::Trace;
@@ -83,7 +83,7 @@ impl ErrorPages {
         &self,
         original: &Parts,
         headers: &HeaderMap,
-        identity: &[(HeaderName, HeaderValue)],
+        admission: &Admission<'_>,
     ) -> Option<Box<Request<Bytes>>> {
         self.statuses.first()?;
         // These are about another body and another resource: a page is never 304 or 206.
@@ -93,7 +93,7 @@ impl ErrorPages {
         *request.method_mut() = if original.method == Method::HEAD { Method::HEAD } else { Method::GET };
         *request.headers_mut() = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
         self.tell(original, request.headers_mut());
-        policy::set_identity(identity, request.headers_mut());
+        admission.set_identity(request.headers_mut());
         Some(request)
     }
 

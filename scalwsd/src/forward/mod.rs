@@ -25,10 +25,11 @@ pub use answer::Flight;
 
 use crate::body::{BodyError, RequestBody, ResponseBody};
 use crate::headers::{self, Origin};
+use crate::policy::Admission;
 use crate::pool::{Answer, SendError, Tries};
 use crate::service::fixed;
 use crate::trace::Trace;
-use crate::{policy, tunnel};
+use crate::tunnel;
 use destination::Destination;
 use replace::Replacements;
 
@@ -43,8 +44,8 @@ pub struct Way<'a> {
     pub covered: usize,
     /// The groups of the expression that matched.
     pub captures: Option<&'a router::Captures>,
-    /// What authentication services say of the client. It is set last, so that nothing takes it away.
-    pub identity: &'a [(HeaderName, HeaderValue)],
+    /// What the policies made of the request.
+    pub admission: &'a Admission<'a>,
 }
 
 /// What is settled while the request is still there, for when it is gone.
@@ -67,7 +68,8 @@ impl<'a> Way<'a> {
         upgrade: OnUpgrade,
         origin: &Origin<'_>,
     ) -> Response<ResponseBody> {
-        let (body, progress) = RequestBody::new(body, &head.headers, self.forward.body_bytes);
+        let (mut body, progress) = RequestBody::new(body, &head.headers, self.forward.body_bytes);
+        body.withhold_trailers(self.admission.reserved());
         trace.progress = progress;
         let mut plan = self.plan(&head, origin).await;
         let result = {
@@ -138,7 +140,7 @@ impl<'a> Way<'a> {
         }
         match &options.error_pages {
             Some(pages) if plan.to.stands_in => pages.tell_of_empty(head, headers),
-            Some(pages) => plan.page = pages.request(head, headers, self.identity),
+            Some(pages) => plan.page = pages.request(head, headers, self.admission),
             None => {}
         }
         self.change_headers(headers, origin, host, computed);
@@ -176,7 +178,7 @@ impl<'a> Way<'a> {
         if self.forward.options().pass_client_certificate {
             origin.pass_certificate(headers);
         }
-        policy::set_identity(self.identity, headers);
+        self.admission.set_identity(headers);
     }
 
     async fn send(

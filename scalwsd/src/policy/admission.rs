@@ -106,17 +106,18 @@ impl<'a> Admission<'a> {
 
     /// Takes from a request that was let in, by whichever control, its password and all that only a service may say of it.
     pub fn redact(&self, headers: &mut HeaderMap) {
-        for policy in self.policies {
-            if policy.basic.is_some() {
-                headers.remove(AUTHORIZATION);
-            }
-            for name in policy.external.iter().flat_map(|external| &external.response_headers) {
-                headers::remove_every_spelling(headers, name);
-            }
+        if self.policies.iter().any(|policy| policy.basic.is_some()) {
+            headers.remove(AUTHORIZATION);
         }
+        self.reserved().for_each(|name| headers::remove_every_spelling(headers, name));
         if let Some(id) = self.request_id() {
             headers.insert(X_REQUEST_ID, id);
         }
+    }
+
+    /// The headers that a backend gets from an authentication service or not at all.
+    pub fn reserved(&self) -> impl Iterator<Item = &HeaderName> {
+        self.policies.iter().flat_map(|policy| &policy.external).flat_map(|external| &external.response_headers)
     }
 
     /// The id under which authentication services saw the request, if any was asked.
@@ -124,9 +125,14 @@ impl<'a> Admission<'a> {
         self.heard.id.clone()
     }
 
-    /// Headers in which authentication services tell the backend about the client.
-    pub fn identity(&self) -> &[(HeaderName, HeaderValue)] {
-        &self.heard.identity
+    /// Puts what authentication services say of the client into a request that is otherwise ready, so that nothing takes it away.
+    pub fn set_identity(&self, headers: &mut HeaderMap) {
+        for (name, _) in &self.heard.identity {
+            headers.remove(name);
+        }
+        for (name, value) in &self.heard.identity {
+            headers.append(name, value.clone());
+        }
     }
 
     /// Adds to an answer, whoever made it, what the policies have for the client.
@@ -144,14 +150,4 @@ impl<'a> Admission<'a> {
 
 fn forbidden(why: &'static str) -> Denial {
     Denial::new(Reason::Address, StatusCode::FORBIDDEN, why)
-}
-
-/// Puts [`Admission::identity`] into a request that is ready for the backend, in the place of whatever has these names.
-pub fn set_identity(identity: &[(HeaderName, HeaderValue)], headers: &mut HeaderMap) {
-    for (name, _) in identity {
-        headers.remove(name);
-    }
-    for (name, value) in identity {
-        headers.append(name, value.clone());
-    }
 }

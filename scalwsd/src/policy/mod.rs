@@ -14,7 +14,7 @@ use std::sync::Arc;
 use config::{Name, PolicyBody, PolicyName, Satisfy};
 use router::Networks;
 
-pub use self::admission::{Admission, Admitted, Applicant, set_identity};
+pub use self::admission::{Admission, Admitted, Applicant};
 use self::basic::{Basic, Verifiers};
 use self::cors::Cors;
 pub use self::denial::{Denial, Reason};

@@ -78,6 +78,10 @@ async fn the_backend_hears_listed_headers_from_the_service_alone() {
         ["ali", "one|two", "1"]
     );
     assert_eq!(values(&guarded.asked.try_recv().unwrap(), "authorization"), ["forged"], "the service judges the token");
+    let chunked = request("POST /", &["Transfer-Encoding: chunked", "Trailer: x-role, x-sum"]);
+    let reply =
+        send(&mut guarded.connect(1).await, &(chunked + "1\r\na\r\n0\r\nX-Role: forged\r\nX-Sum: 1\r\n\r\n")).await;
+    assert_eq!(reply.echo()["trailers"], r#"{"x-sum": "1"}"#);
 }
 
 #[tokio::test]
