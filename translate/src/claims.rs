@@ -1,9 +1,12 @@
 //! Who claims which host and which path, oldest first: indexes by host and by path.
 
+use std::sync::Arc;
+
 use config::{CertificateName, Domain};
 
 use crate::FleetName;
 use crate::few::{Map, Set};
+use crate::host::{Offer, Topic, Wishes};
 use crate::objects::NamespacedName;
 use crate::table::Table;
 
@@ -24,9 +27,6 @@ pub(crate) struct Claimant {
     pub(crate) ingress: NamespacedName,
 }
 
-/// What a claimant brings to a host. `None`: no TLS; empty: TLS, but no usable certificate.
-pub(crate) type Certificates = Option<Vec<CertificateName>>;
-
 /// Everything claimed for one host.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HostClaims {
@@ -34,11 +34,66 @@ pub(crate) struct HostClaims {
     by_namespace: Map<Box<str>, NamespaceClaims>,
 }
 
+/// What one namespace claims of a host.
 #[derive(Clone, Debug, Default)]
-struct NamespaceClaims {
+pub(crate) struct NamespaceClaims {
     all: Set<Claimant>,
-    tls: Set<Claimant>,
-    certified: Map<Claimant, Vec<CertificateName>>,
+    /// How many of them have a rule for it.
+    rules: usize,
+    /// Those with a rule first, and among them those that bring a certificate.
+    tls: Map<(bool, bool, Claimant), Vec<CertificateName>>,
+    wishes: Option<Box<ByTopic>>,
+}
+
+type ByTopic = Map<Topic, Map<Claimant, Arc<Wishes>>>;
+
+impl NamespaceClaims {
+    /// The best claim.
+    pub(crate) fn first(&self) -> Option<&Claimant> {
+        self.all.keys().next()
+    }
+
+    pub(crate) fn has_rule(&self) -> bool {
+        self.rules > 0
+    }
+
+    /// The claim that decides TLS, and its certificates. One without a rule must not change how the rules of others are reached.
+    pub(crate) fn tls(&self) -> Option<(&Claimant, &Vec<CertificateName>)> {
+        let ((without_rule, _, claimant), certificates) = self.tls.first()?;
+        (!without_rule || !self.has_rule()).then_some((claimant, certificates))
+    }
+
+    /// Those who say something about a topic, the oldest first.
+    pub(crate) fn wishing(&self, topic: Topic) -> impl Iterator<Item = (&Claimant, &Arc<Wishes>)> {
+        self.wishes.as_ref().and_then(|wishes| wishes.get(&topic)).into_iter().flat_map(Map::iter)
+    }
+
+    pub(crate) fn oldest(&self, topic: Topic) -> Option<&Claimant> {
+        self.wishing(topic).next().map(|(claimant, _)| claimant)
+    }
+
+    fn add(&mut self, claimant: &Claimant, offer: &Offer) {
+        self.all.insert(claimant.clone(), ());
+        self.rules += usize::from(offer.has_rule);
+        if let Some(certificates) = &offer.certificates {
+            self.tls.insert((!offer.has_rule, certificates.is_empty(), claimant.clone()), certificates.clone());
+        }
+        let Some(wishes) = &offer.wishes else { return };
+        for topic in &wishes.topics {
+            self.wishes.get_or_insert_default().or_default(*topic).insert(claimant.clone(), Arc::clone(wishes));
+        }
+    }
+
+    fn remove(&mut self, claimant: &Claimant, offer: &Offer) {
+        self.all.remove(claimant);
+        self.rules -= usize::from(offer.has_rule);
+        if let Some(certificates) = &offer.certificates {
+            self.tls.remove(&(!offer.has_rule, certificates.is_empty(), claimant.clone()));
+        }
+        for (_, wishing) in self.wishes.iter_mut().flat_map(|wishes| wishes.iter_mut()) {
+            wishing.remove(claimant);
+        }
+    }
 }
 
 impl HostClaims {
@@ -52,19 +107,12 @@ impl HostClaims {
         self.all.keys()
     }
 
-    /// The best claim of a namespace.
-    pub(crate) fn first_of(&self, namespace: &str) -> Option<&Claimant> {
-        self.by_namespace.get(namespace)?.all.first().map(|(claimant, ())| claimant)
+    pub(crate) fn of(&self, namespace: &str) -> Option<&NamespaceClaims> {
+        self.by_namespace.get(namespace)
     }
 
-    /// The best claim of a namespace that brings a certificate.
-    pub(crate) fn certified(&self, namespace: &str) -> Option<(&Claimant, &Vec<CertificateName>)> {
-        self.by_namespace.get(namespace)?.certified.first()
-    }
-
-    /// Whether a claim of a namespace asks for TLS.
-    pub(crate) fn has_tls(&self, namespace: &str) -> bool {
-        self.by_namespace.get(namespace).is_some_and(|claims| !claims.tls.is_empty())
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = &NamespaceClaims> {
+        self.by_namespace.values()
     }
 }
 
@@ -110,8 +158,12 @@ impl Claims {
         self.hosts.sorted().into_iter().map(|(key, _)| key)
     }
 
-    pub(crate) fn winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender> {
-        self.paths.get(slot)?.get(namespace)?.first().map(|(contender, ())| contender)
+    /// The oldest of the namespace that owns the host, else the oldest of all.
+    pub(crate) fn winner(&self, slot: &PathSlot, owner: &str) -> Option<&Contender> {
+        let namespaces = self.paths.get(slot)?;
+        let first =
+            namespaces.get(owner).and_then(Set::first).or_else(|| namespaces.values().filter_map(Set::first).min());
+        first.map(|(contender, ())| contender)
     }
 
     /// Everybody who wants a path.
@@ -119,26 +171,17 @@ impl Claims {
         self.paths.get(slot).into_iter().flat_map(Map::values).flat_map(Set::keys)
     }
 
-    pub(crate) fn add_host(&mut self, key: HostKey, claimant: Claimant, certificates: &Certificates) {
+    pub(crate) fn add_host(&mut self, key: HostKey, claimant: Claimant, offer: &Offer) {
         let host = self.hosts.or_default(&key);
-        let namespace = host.by_namespace.or_default(claimant.ingress.namespace.clone());
-        if let Some(certificates) = certificates {
-            namespace.tls.insert(claimant.clone(), ());
-            if !certificates.is_empty() {
-                namespace.certified.insert(claimant.clone(), certificates.clone());
-            }
-        }
-        namespace.all.insert(claimant.clone(), ());
+        host.by_namespace.or_default(claimant.ingress.namespace.clone()).add(&claimant, offer);
         host.all.insert(claimant, ());
     }
 
-    pub(crate) fn remove_host(&mut self, key: &HostKey, claimant: &Claimant) {
+    pub(crate) fn remove_host(&mut self, key: &HostKey, claimant: &Claimant, offer: &Offer) {
         let Some(host) = self.hosts.get_mut(key) else { return };
         host.all.remove(claimant);
         if let Some(namespace) = host.by_namespace.get_mut(&claimant.ingress.namespace) {
-            namespace.all.remove(claimant);
-            namespace.tls.remove(claimant);
-            namespace.certified.remove(claimant);
+            namespace.remove(claimant, offer);
             if namespace.all.is_empty() {
                 host.by_namespace.remove(&claimant.ingress.namespace);
             }

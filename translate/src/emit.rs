@@ -7,8 +7,8 @@ use config::{
 
 use crate::certificate::Certificate;
 use crate::claims::HostKey;
-use crate::host::HostState;
 use crate::output;
+use crate::stages::Stages;
 use crate::world::FleetSettings;
 
 fn object(kind: &str, namespace: &str, name: &str) -> ObjectRef {
@@ -23,18 +23,23 @@ pub(crate) fn host_ids(key: &HostKey, listeners: &FleetSettings) -> [ResourceId;
     })
 }
 
-/// A host on both listeners; nothing when its owner claims only the wildcard above it. Over TLS it is reached in any
-/// case: without a certificate of its own with the default one, as clients of ingress-nginx know it.
-pub(crate) fn host(key: &HostKey, state: &HostState) -> Vec<Resource> {
-    let Some(first) = &state.first else { return Vec::new() };
-    let mut origin = vec![output::reference(first)];
-    origin.extend(state.tls.iter().filter_map(|tls| tls.source.as_ref()).map(output::reference));
+/// A name on both listeners, if it is served. Over TLS it is reached in any case: without a certificate of its own with the
+/// default one, as clients of ingress-nginx know it.
+pub(crate) fn host(stages: &Stages, key: &HostKey) -> Vec<Resource> {
+    let Some(state) = stages.served(key) else { return Vec::new() };
+    let modes = state.modes();
+    let (asking, client_auth) = modes.client_auth.as_ref().map(|(source, auth, _)| (source, auth.clone())).unzip();
+    let certifying = state.tls.as_ref().and_then(|tls| tls.source.as_ref());
+    let sources = [state.first.as_ref(), certifying, asking, modes.passthrough.as_ref()];
+    let mut origin: Vec<_> = sources.into_iter().flatten().map(output::reference).collect();
     origin.sort();
     origin.dedup();
-    let certificates = state.tls.as_ref().map(|tls| tls.certificates.clone()).unwrap_or_default();
-    let terminate = HostTls::Terminate { certificates, fallback: UnknownName::Default, client_auth: None };
+    let passing = modes.passthrough.as_ref().and_then(|ingress| stages.ingresses.get(ingress)?.output.as_ref());
+    let tls = passing.and_then(|output| output.passed.get(&key.domain).cloned()).unwrap_or_else(|| {
+        HostTls::Terminate { certificates: state.certificates().to_vec(), fallback: UnknownName::Default, client_auth }
+    });
     let ids = host_ids(key, &state.listeners);
-    let resources = ids.into_iter().zip([None, Some(terminate)]).map(|(id, tls)| {
+    let resources = ids.into_iter().zip([None, Some(tls)]).map(|(id, tls)| {
         let body = HostBody { owner: state.namespace().to_owned(), tls };
         Envelope::with_body(id, origin.clone(), None, &Body::Host(body))
     });

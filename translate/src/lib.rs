@@ -9,6 +9,7 @@
 mod address;
 pub mod annotations;
 mod backend;
+mod caps;
 mod certificate;
 mod claims;
 mod class;
@@ -27,6 +28,7 @@ pub mod objects;
 mod outcome;
 mod output;
 mod parse;
+mod paths;
 mod pem;
 mod plain;
 mod policy;

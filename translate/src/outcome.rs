@@ -110,6 +110,18 @@ reasons! {
     HOST_CONFLICT = "HostConflict";
     /// An older Ingress has the path.
     PATH_CONFLICT = "PathConflict";
+    /// Another Ingress has put the host into regex mode.
+    REGEX_MODE = "RegexMode";
+    /// A path looks like a regular expression and is matched as text.
+    PATH_LITERAL = "PathLiteral";
+    /// The host does its TLS in a way with which the Ingress cannot be served.
+    TLS_MODE_CONFLICT = "TlsModeConflict";
+    /// Another Ingress asks for client certificates on the host.
+    CLIENT_CERTIFICATES = "ClientCertificates";
+    /// A path has no effect, because the TLS of its host is passed through.
+    PASSTHROUGH = "Passthrough";
+    /// The namespace would be above a cap of the fleet.
+    CAP_EXCEEDED = "CapExceeded";
     /// A host is no DNS name.
     HOST_INVALID = "HostInvalid";
     /// A path cannot be matched as it is written.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use config::CertificateName;
 
+use crate::caps::{self, Tenant};
 use crate::certificate::CertificateState;
 use crate::held::Held;
 use crate::objects::{NamespacedName, ObjectId};
@@ -22,18 +23,14 @@ pub fn translate(world: &World) -> Translation {
     fleets(world, &mut stages, &mut translation);
     parse_all(world, &mut stages);
     claim_all(world, &mut stages);
-    for (key, state) in stages.hosts.sorted() {
-        let Some(fleet) = translation.fleets.get_mut(&key.fleet) else { continue };
-        let resources = emit::host(key, state);
-        if !resources.is_empty() {
-            let used = state.tls.iter().flat_map(|tls| &tls.certificates);
-            used.for_each(|name| keep_certificate(fleet, &stages, name));
-        }
-        fleet.resources.extend(resources.into_iter().map(|r| (r.id.clone(), r)));
-    }
-    for (key, _) in stages.ours() {
+    name_all(world, &mut stages);
+    let keys: Vec<NamespacedName> = stages.ours().map(|(key, _)| key.clone()).collect();
+    for key in &keys {
         let unit = Unit::Output(key.clone());
         let Some(output) = output::output(&View::new(world, &stages, &unit), key) else { continue };
+        if !output.passed.is_empty() {
+            stages.ingresses.or_default(key).output = Some(Arc::new(output.clone()));
+        }
         if let Some(name) = &output.fleet
             && let Some(fleet) = translation.fleets.get_mut(name)
         {
@@ -47,6 +44,7 @@ pub fn translate(world: &World) -> Translation {
         let draft: Arc<Draft> = output.draft;
         translation.drafts.insert(ObjectId::new("Ingress", key.clone()), draft);
     }
+    serve_all(&stages, &mut translation);
     for object in world.gateway_objects() {
         translation.drafts.extend(gateway::draft(object).map(|draft| (object.id(), draft)));
     }
@@ -105,8 +103,16 @@ fn fleets(world: &World, stages: &mut Stages, translation: &mut Translation) {
 fn parse_all(world: &World, stages: &mut Stages) {
     for key in world.ingress_keys() {
         let unit = Unit::Parse(key.clone());
-        if let Some(parsed) = parse::parse(&View::new(world, stages, &unit), key) {
-            stages.ingresses.or_default(key).parsed = Some(Arc::new(parsed));
+        let view = View::new(world, stages, &unit);
+        let Some(parsed) = parse::parse(&view, key).map(Arc::new) else { continue };
+        match Tenant::capped(&view, &parsed) {
+            Some(tenant) => drop(stages.demands.or_default(&tenant).insert(parsed.age(), parsed)),
+            None => stages.ingresses.or_default(key).parsed = Some(parsed),
+        }
+    }
+    for (tenant, _) in stages.demands.sorted() {
+        for parsed in caps::admit(&View::new(world, stages, &Unit::Caps(tenant.clone())), tenant) {
+            stages.ingresses.or_default(&parsed.key).parsed = Some(Arc::clone(&parsed));
         }
     }
     let services: BTreeSet<_> = stages.ours().flat_map(|(_, parsed)| parsed.services()).collect();
@@ -142,8 +148,8 @@ fn claim_all(world: &World, stages: &mut Stages) {
     for (_, ingress) in stages.ingresses.sorted() {
         let Some(parsed) = &ingress.parsed else { continue };
         let claims = Registration::new(parsed, ingress.tls.as_deref());
-        for (host, (claimant, certificates)) in claims.hosts {
-            stages.claims.add_host(host, claimant, &certificates);
+        for (host, (claimant, offer)) in claims.hosts {
+            stages.claims.add_host(host, claimant, &offer);
         }
         for (slot, contender) in claims.slots {
             stages.claims.add_path(slot, contender);
@@ -155,5 +161,24 @@ fn claim_all(world: &World, stages: &mut Stages) {
         if let Some(state) = host::decide(&View::new(world, stages, &unit), key) {
             stages.hosts.insert(key.clone(), Arc::new(state));
         }
+    }
+}
+
+fn name_all(world: &World, stages: &mut Stages) {
+    for (name, applicant) in stages.hosts.sorted().into_iter().flat_map(|(key, state)| state.applications(key)) {
+        stages.applicants.or_default(&name).insert(applicant, ());
+    }
+    for (name, _) in stages.applicants.sorted() {
+        if let Some(state) = host::alias::decide(&View::new(world, stages, &Unit::Alias(name.clone())), name) {
+            stages.aliases.insert(name.clone(), state);
+        }
+    }
+}
+
+fn serve_all(stages: &Stages, translation: &mut Translation) {
+    for key in stages.claims.host_keys().chain(stages.aliases.sorted().into_iter().map(|(key, _)| key)) {
+        let (Some(fleet), Some(state)) = (translation.fleets.get_mut(&key.fleet), stages.served(key)) else { continue };
+        keep(fleet, stages, &state.held());
+        fleet.resources.extend(emit::host(stages, key).into_iter().map(|r| (r.id.clone(), r)));
     }
 }

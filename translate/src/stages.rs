@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use crate::FleetName;
 use crate::backend::BackendState;
+use crate::caps::{Demands, Tenant};
 use crate::certificate::CertificateState;
-use crate::claims::{Certificates, Claimant, Claims, Contender, HostKey, PathSlot};
+use crate::claims::{Claimant, Claims, Contender, HostKey, PathSlot};
+use crate::few::Set;
 use crate::fleet::FleetState;
-use crate::host::HostState;
+use crate::host::{AliasState, Applicant, HostState, Offer};
 use crate::objects::NamespacedName;
 use crate::output::Output;
 use crate::parse::Parsed;
@@ -29,11 +31,18 @@ pub(crate) struct Stages {
     pub(crate) files: Table<NamespacedName, Arc<Files>>,
     pub(crate) claims: Claims,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
+    /// Who asks for a name as a further one of a host.
+    pub(crate) applicants: Table<HostKey, Set<Applicant>>,
+    pub(crate) aliases: Table<HostKey, AliasState>,
+    /// Only of namespaces with caps.
+    pub(crate) demands: Table<Tenant, Demands>,
 }
 
 /// What the units of one Ingress have made.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct IngressStages {
+    /// What stands among the demands, if its namespace has caps. `parsed` is what they leave of it.
+    pub(crate) asked: Option<Arc<Parsed>>,
     pub(crate) parsed: Option<Arc<Parsed>>,
     pub(crate) tls: Option<Arc<TlsChoices>>,
     pub(crate) output: Option<Arc<Output>>,
@@ -46,7 +55,7 @@ pub(crate) struct IngressStages {
 /// What an Ingress has in the indexes of claims.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Registration {
-    pub(crate) hosts: BTreeMap<HostKey, (Claimant, Certificates)>,
+    pub(crate) hosts: BTreeMap<HostKey, (Claimant, Offer)>,
     /// Sorted, each once.
     pub(crate) slots: Vec<(PathSlot, Contender)>,
 }
@@ -56,8 +65,8 @@ impl Registration {
     pub(crate) fn new(parsed: &Parsed, choices: Option<&TlsChoices>) -> Registration {
         let hosts = parsed.hosts().filter_map(|key| {
             let claim = parsed.domains.get(&key.domain)?;
-            let certificates = choices.and_then(|choices| choices.certificates.get(&key.domain)).cloned();
-            Some((key, (parsed.claimant(claim), certificates)))
+            let offer = Offer::new(parsed, choices, &key.domain, claim);
+            Some((key, (parsed.claimant(claim), offer)))
         });
         let mut slots: Vec<_> = parsed.slots().collect();
         slots.sort_unstable();
@@ -73,6 +82,14 @@ impl Stages {
 
     pub(crate) fn tls(&self, key: &NamespacedName) -> Option<&Arc<TlsChoices>> {
         self.ingresses.get(key)?.tls.as_ref()
+    }
+
+    /// How a name is served: as a further name of a host, else as a host. Not at all if its owner claims only the wildcard above it.
+    pub(crate) fn served(&self, key: &HostKey) -> Option<&Arc<HostState>> {
+        match self.aliases.get(key) {
+            Some(AliasState::Granted(_, state)) => Some(state),
+            _ => self.hosts.get(key).filter(|state| state.first.is_some()),
+        }
     }
 
     /// The Ingresses of ours, sorted.

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use config::Domain;
 
 use crate::backend::Shape;
+use crate::caps::{self, Tenant};
 use crate::certificate::CertificateState;
 use crate::claims::{HostClaims, HostKey, PathSlot};
 use crate::class::{self, ClassChoice};
+use crate::few::Map;
 use crate::fleet::{self, FleetState};
-use crate::host::HostState;
+use crate::host::{AliasState, Applicant, HostState, alias};
 use crate::objects::{ConfigMap, EndpointSlice, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret, Service};
 use crate::parse::Parsed;
 use crate::referents::{self, Files};
@@ -58,6 +60,14 @@ pub(crate) enum Key {
     Path(PathSlot),
     /// Who owns a host.
     Host(HostKey),
+    /// Which hosts ask for a name as a further one.
+    Applicants(HostKey),
+    /// Which of them has it.
+    Alias(HostKey),
+    /// The names that a certificate covers which some Ingress brings.
+    Coverage(NamespacedName),
+    /// What the Ingresses of a namespace with caps ask for.
+    Demands(Tenant),
 }
 
 /// A unit of work. Units run in the order of the variants; each reads only what earlier ones made.
@@ -67,6 +77,8 @@ pub(crate) enum Unit {
     Fleet(FleetName),
     /// One Ingress to what it asks for.
     Parse(NamespacedName),
+    /// One namespace with caps to what its Ingresses may ask for.
+    Caps(Tenant),
     /// One Service with its slices to what it offers.
     Backend(NamespacedName),
     /// One Secret to what it holds.
@@ -77,6 +89,8 @@ pub(crate) enum Unit {
     Tls(NamespacedName),
     /// One host to its owner. Wildcards come before the hosts that they cover (`false` before `true`).
     Host(bool, HostKey),
+    /// One further name to the host that has it.
+    Alias(HostKey),
     /// One Ingress to its fragments and its draft.
     Output(NamespacedName),
 }
@@ -89,6 +103,8 @@ impl Key {
             Key::Ingress(key) => Some(Unit::Parse(key.clone())),
             Key::Service(key) | Key::Slices(key) => Some(Unit::Backend(key.clone())),
             Key::Tls(key) => Some(Unit::Output(key.clone())),
+            Key::Applicants(key) => Some(Unit::Alias(key.clone())),
+            Key::Demands(tenant) => Some(Unit::Caps(tenant.clone())),
             Key::Claims(key) => Some(Unit::host(key.clone())),
             _ => None,
         }
@@ -100,8 +116,8 @@ impl Key {
     pub(crate) fn is_indexed_for(&self, reader: &Unit) -> bool {
         match self {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
-            Key::Files(_) | Key::ConfigMap(_) => true,
-            Key::Host(_) => matches!(reader, Unit::Host(..)),
+            Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) => true,
+            Key::Host(_) => matches!(reader, Unit::Host(..) | Unit::Alias(_)),
             _ => false,
         }
     }
@@ -133,7 +149,7 @@ impl Unit {
         Unit::Host(!key.domain.is_wildcard(), key)
     }
 
-    /// Every key that the unit may read, worked out from its object and from what it asks for alone. Sorted, each once.
+    /// Every key that the unit may read, worked out from its object and from what earlier units made of it. Sorted, each once.
     pub(crate) fn refs(&self, world: &World, stages: &Stages) -> Vec<Key> {
         let mut keys = Vec::new();
         match self {
@@ -164,6 +180,20 @@ impl Unit {
                     keys.extend(referents::keys(&parsed.annotations));
                 }
             }
+            Unit::Caps(tenant) => {
+                keys.extend([Key::Fleet(tenant.fleet.clone()), Key::Demands(tenant.clone())]);
+                let demands = stages.demands.get(tenant).into_iter().flat_map(Map::values);
+                keys.extend(demands.flat_map(|parsed| caps::config_maps(parsed)).map(Key::ConfigMap));
+            }
+            Unit::Alias(key) => {
+                keys.extend([Key::Applicants(key.clone()), Key::Host(key.clone())]);
+                keys.extend(key.parent().map(Key::Host));
+                for Applicant { host, .. } in stages.applicants.get(key).into_iter().flat_map(Map::keys) {
+                    let tls = stages.hosts.get(host).into_iter().flat_map(|host| &host.tls);
+                    keys.extend(tls.flat_map(|tls| &tls.certificates).map(alias::secret_of).map(Key::Coverage));
+                    keys.push(Key::Host(host.clone()));
+                }
+            }
             Unit::Host(_, key) => {
                 keys.push(Key::Fleet(key.fleet.clone()));
                 keys.push(Key::Claims(key.clone()));
@@ -174,7 +204,11 @@ impl Unit {
                 keys.push(Key::Tls(key.clone()));
                 if let Some(parsed) = stages.parsed(key) {
                     keys.extend(parsed.fleet.clone().map(Key::Fleet));
-                    keys.extend(parsed.hosts().map(Key::Host));
+                    for host in parsed.hosts() {
+                        let names = stages.hosts.get(&host).into_iter().flat_map(|state| state.modes().names.keys());
+                        keys.extend(names.map(|name| Key::Alias(host.with(name))));
+                        keys.push(Key::Host(host));
+                    }
                     keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot)));
                     keys.extend(parsed.services().map(Key::Backend));
                 }
@@ -303,10 +337,32 @@ impl<'a> View<'a> {
         self.stages.claims.host(key)
     }
 
-    /// The Ingress of this namespace that has a path of a host.
+    /// Who has a path of a host that this namespace owns.
     pub(crate) fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&'a crate::claims::Contender> {
         self.reads(|| Key::Path(slot.clone()));
         self.stages.claims.winner(slot, namespace)
+    }
+
+    /// The oldest first.
+    pub(crate) fn demands(&self, tenant: &Tenant) -> impl Iterator<Item = &'a Arc<Parsed>> {
+        self.reads(|| Key::Demands(tenant.clone()));
+        self.stages.demands.get(tenant).into_iter().flat_map(Map::values)
+    }
+
+    /// The best first.
+    pub(crate) fn applicants(&self, key: &HostKey) -> impl Iterator<Item = &'a Applicant> {
+        self.reads(|| Key::Applicants(key.clone()));
+        self.stages.applicants.get(key).into_iter().flat_map(Map::keys)
+    }
+
+    pub(crate) fn alias(&self, key: &HostKey) -> Option<&'a AliasState> {
+        self.reads(|| Key::Alias(key.clone()));
+        self.stages.aliases.get(key)
+    }
+
+    pub(crate) fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool {
+        self.reads(|| Key::Coverage(secret.clone()));
+        matches!(self.stages.certificates.get(secret), Some(CertificateState::Usable(usable)) if usable.covers(name))
     }
 
     pub(crate) fn host(&self, key: &HostKey) -> Option<&'a HostState> {
@@ -316,6 +372,11 @@ impl<'a> View<'a> {
 }
 
 impl HostKey {
+    /// Another name in the same fleet.
+    pub(crate) fn with(&self, domain: &Domain) -> HostKey {
+        HostKey { fleet: self.fleet.clone(), domain: domain.clone() }
+    }
+
     /// The wildcard that covers this host, if it is no wildcard itself.
     pub(crate) fn parent(&self) -> Option<HostKey> {
         if self.domain.is_wildcard() {

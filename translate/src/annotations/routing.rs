@@ -1,6 +1,6 @@
 //! Annotations that say which requests are an Ingress's, and what is done in place of forwarding them as they are.
 
-use config::{CanaryHeader, CanaryRule, Domain, Recording, Span, Template, UrlTemplate};
+use config::{CanaryHeader, CanaryRule, Domain, Piece, Recording, Span, Template, UrlTemplate};
 
 use super::access::Access;
 use super::given::Given;
@@ -58,7 +58,7 @@ impl Routing {
             forwarded_prefix: rewrite.as_ref().and_then(|_| given.take(&a::X_FORWARDED_PREFIX)),
             rewrite,
             redirect: redirect(given, &origin),
-            app_root: given.take(&a::APP_ROOT).map(|target| UrlTemplate { origin, target }),
+            app_root: app_root(given).map(|target| UrlTemplate { origin, target }),
             ssl_redirect: given.take(&a::SSL_REDIRECT).unwrap_or(defaults.ssl_redirect),
             force_ssl_redirect: given.take(&a::FORCE_SSL_REDIRECT).unwrap_or(defaults.force_ssl_redirect),
             preserve_trailing_slash: given
@@ -93,6 +93,22 @@ fn use_regex(given: &mut Given<'_>, access: &Access) -> bool {
         }
         unclear
     })
+}
+
+fn app_root(given: &mut Given<'_>) -> Option<Template> {
+    let target = given.take(&a::APP_ROOT)?;
+    let mut path = String::new();
+    for piece in &target.0 {
+        match piece {
+            Piece::Text(text) | Piece::IfQuery(text) => path.push_str(text),
+            _ => path.push('$'),
+        }
+    }
+    if path.split(['?', '#']).next().is_some_and(|path| config::normalise(path).as_deref() == Ok("/")) {
+        given.ignore(&a::APP_ROOT, "/ would redirect to itself for ever; name another path");
+        return None;
+    }
+    Some(target)
 }
 
 fn redirect(given: &mut Given<'_>, origin: &Template) -> Option<(u16, UrlTemplate)> {

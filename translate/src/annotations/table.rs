@@ -119,7 +119,7 @@ table! {
             difference: "the oldest of a host counts, and the access control of its Ingress comes first";
         SERVER_ALIAS = "server-alias": Hosts, Refuse,
             meaning: "more names for the host",
-            difference: "an alias is claimed like a host; `~` expressions are refused";
+            difference: "those of all Ingresses of the host count, up to 100, but no name that another namespace owns; `~` expressions are refused";
         SSL_PASSTHROUGH = "ssl-passthrough": Bool, Refuse,
             meaning: "TLS for the host goes to the backend as it is", default: "false",
             difference: "needs no flag, goes to endpoints, and address lists hold; with `auth-*` it is refused";
@@ -155,7 +155,7 @@ table! {
             meaning: "its status", default: "302", needs: "temporal-redirect";
         FROM_TO_WWW_REDIRECT = "from-to-www-redirect": Bool, Default,
             meaning: "the twin of the host with or without `www.` redirects to it", default: "false",
-            difference: "the twin is claimed like a host, and the location has a port only if the client wrote one";
+            difference: "no twin is made of a name that another namespace owns, and the location has a port only if the client wrote one";
         RELATIVE_REDIRECTS = "relative-redirects": Bool, Default,
             meaning: "redirects to a path have no scheme and host", default: "false";
         PROXY_REDIRECT_FROM = "proxy-redirect-from": Prefix, Off,

@@ -1,10 +1,11 @@
-//! The indexes of claims, and the unit of a host.
+//! The indexes of claims, and the units of a host and of a further name.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Engine;
 use crate::claims::HostKey;
+use crate::host::{HostState, alias};
 use crate::objects::NamespacedName;
 use crate::parse::Parsed;
 use crate::stages::Registration;
@@ -28,7 +29,7 @@ impl Engine {
         let mut hosts = BTreeSet::new();
         for (host, claim) in &old.hosts {
             if new.hosts.get(host) != Some(claim) {
-                self.stages.claims.remove_host(host, &claim.0);
+                self.stages.claims.remove_host(host, &claim.0, &claim.1);
                 hosts.insert(host.clone());
             }
         }
@@ -55,37 +56,67 @@ impl Engine {
 
     pub(super) fn host(&mut self, unit: &Unit, key: &HostKey) {
         let claimed = self.stages.claims.host(key).is_some();
-        let refs = if claimed { unit.refs(&self.world, &self.stages) } else { Vec::new() };
-        self.declare(unit, refs);
-        if !claimed {
-            self.host_reads.remove(unit);
-        }
+        self.declare_while(unit, claimed);
         let new = if claimed { host::decide(&View::new(&self.world, &self.stages, unit), key) } else { None };
         let old = self.stages.hosts.get(key).cloned();
         if old.as_deref() == new.as_ref() {
             return;
         }
-        for id in old.iter().flat_map(|state| emit::host_ids(key, &state.listeners)) {
-            self.ledger.resource(&key.fleet, &id, None);
+        for (name, applicant) in old.iter().flat_map(|state| state.applications(key)) {
+            self.stages.applicants.or_default(&name).remove(&applicant);
+            self.touch(&Key::Applicants(name));
         }
-        for resource in new.iter().flat_map(|state| emit::host(key, state)) {
-            let id = resource.id.clone();
-            self.ledger.resource(&key.fleet, &id, Some(resource));
+        for (name, applicant) in new.iter().flat_map(|state| state.applications(key)) {
+            self.stages.applicants.or_default(&name).insert(applicant, ());
+            self.touch(&Key::Applicants(name));
         }
-        let served = |state: Option<&host::HostState>| {
-            let state = state.filter(|state| state.first.is_some());
-            state.and_then(|state| state.tls.as_ref()).map(|tls| tls.certificates.clone()).unwrap_or_default()
-        };
-        for certificate in served(new.as_ref()) {
-            self.needs.certificate(&key.fleet, &certificate, true);
-        }
-        for certificate in served(old.as_deref()) {
-            self.needs.certificate(&key.fleet, &certificate, false);
-        }
+        let served = self.stages.served(key).cloned();
         match new {
             Some(new) => drop(self.stages.hosts.insert(key.clone(), Arc::new(new))),
             None => drop(self.stages.hosts.remove(key)),
         }
+        self.serve(key, served.as_deref());
         self.touch(&Key::Host(key.clone()));
+    }
+
+    pub(super) fn alias(&mut self, unit: &Unit, key: &HostKey) {
+        let asked = self.stages.applicants.get(key).is_some_and(|applicants| !applicants.is_empty());
+        self.declare_while(unit, asked);
+        if !asked {
+            self.stages.applicants.remove(key);
+        }
+        let new = alias::decide(&View::new(&self.world, &self.stages, unit), key);
+        if self.stages.aliases.get(key) == new.as_ref() {
+            return;
+        }
+        let served = self.stages.served(key).cloned();
+        match new {
+            Some(new) => drop(self.stages.aliases.insert(key.clone(), new)),
+            None => drop(self.stages.aliases.remove(key)),
+        }
+        self.serve(key, served.as_deref());
+        self.touch(&Key::Alias(key.clone()));
+    }
+
+    /// Replaces the resources of a name, and what they hold.
+    fn serve(&mut self, key: &HostKey, old: Option<&HostState>) {
+        if let Some(new) = self.stages.served(key) {
+            self.needs.hold(&key.fleet, &new.held(), true);
+        }
+        if let Some(old) = old {
+            self.needs.hold(&key.fleet, &old.held(), false);
+            for id in emit::host_ids(key, &old.listeners) {
+                self.ledger.resource(&key.fleet, &id, None);
+            }
+        }
+        self.emit_host(key);
+    }
+
+    /// A host that is passed through comes here again when its Ingress has found the pool.
+    pub(super) fn emit_host(&mut self, key: &HostKey) {
+        for resource in emit::host(&self.stages, key) {
+            let id = resource.id.clone();
+            self.ledger.resource(&key.fleet, &id, Some(resource));
+        }
     }
 }

@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use super::Engine;
+use crate::caps::Tenant;
+use crate::claims::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
 use crate::output::Output;
+use crate::parse::Parsed;
 use crate::stages::IngressStages;
 use crate::view::{Key, Unit, View};
 use crate::{output, parse, tls};
@@ -14,14 +17,25 @@ impl Engine {
         let exists = self.world.ingress(key).is_some();
         let refs = if exists { unit.refs(&self.world, &self.stages) } else { Vec::new() };
         self.declare(unit, refs);
-        let new = parse::parse(&View::new(&self.world, &self.stages, unit), key);
+        let view = View::new(&self.world, &self.stages, unit);
+        let new = parse::parse(&view, key).map(Arc::new);
+        if let Some(tenant) = new.as_ref().and_then(|parsed| Tenant::capped(&view, parsed)) {
+            self.demand(key, new.map(|parsed| (tenant, parsed)));
+        } else {
+            self.demand(key, None);
+            self.pass_on(key, new);
+        }
+    }
+
+    /// Gives the later stages what an Ingress asks for.
+    pub(super) fn pass_on(&mut self, key: &NamespacedName, new: Option<Arc<Parsed>>) {
         let ours = new.is_some();
         let ingress = self.stages.ingresses.or_default(key);
-        if ingress.parsed.as_deref() == new.as_ref() {
+        if ingress.parsed == new {
             self.prune(key);
             return;
         }
-        ingress.parsed = new.map(Arc::new);
+        ingress.parsed = new;
         for later in [Unit::Tls(key.clone()), Unit::Output(key.clone())] {
             let refs = if ours { later.refs(&self.world, &self.stages) } else { Vec::new() };
             self.declare(&later, refs);
@@ -57,6 +71,13 @@ impl Engine {
             for id in old.fragments.iter().map(|resource| &resource.id).filter(|id| !stays(id)) {
                 self.ledger.resource(fleet, id, None);
             }
+        }
+        for output in old.iter().chain(&new) {
+            let Some(fleet) = &output.fleet else { continue };
+            output
+                .passed
+                .keys()
+                .for_each(|domain| self.emit_host(&HostKey { fleet: fleet.clone(), domain: domain.clone() }));
         }
         let draft = new.as_ref().map(|new| Arc::clone(&new.draft));
         self.ledger.draft(&ObjectId::new("Ingress", key.clone()), draft);

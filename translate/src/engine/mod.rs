@@ -1,5 +1,6 @@
 //! The engine: changes in, differences out, at the cost of the change.
 
+mod caps;
 mod hosts;
 mod ingress;
 mod referents;
@@ -17,7 +18,7 @@ use crate::stages::Stages;
 use crate::table::Table;
 use crate::view::{Key, Unit, View};
 use crate::world::{Change, FleetName, Settings, World};
-use crate::{emit, fleet, gateway};
+use crate::{fleet, gateway};
 
 /// Keeps a world and its translation, and tells what each change makes different.
 ///
@@ -108,11 +109,13 @@ impl Engine {
             match &unit {
                 Unit::Fleet(name) => self.fleet(&unit, name),
                 Unit::Parse(key) => self.parse(&unit, key),
+                Unit::Caps(tenant) => self.caps(&unit, tenant),
                 Unit::Backend(key) => self.backend(&unit, key),
                 Unit::Certificate(key) => self.certificate(&unit, key),
                 Unit::Files(key) => self.files(&unit, key),
                 Unit::Tls(key) => self.tls(&unit, key),
                 Unit::Host(_, key) => self.host(&unit, key),
+                Unit::Alias(key) => self.alias(&unit, key),
                 Unit::Output(key) => self.output(&unit, key),
             }
             debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");

@@ -50,6 +50,7 @@ impl Engine {
         if old.as_ref() != Some(&new) {
             self.needs.secret_changed(key);
             self.touch(&Key::Certificate(key.clone()));
+            self.touch(&Key::Coverage(key.clone()));
         }
     }
 }

@@ -74,6 +74,12 @@ impl Engine {
                 let claimants = self.stages.claims.host(host).into_iter().flat_map(HostClaims::all);
                 self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.ingress.clone())));
             }
+            Key::Alias(name) => {
+                let applicants = self.stages.applicants.get(name).into_iter().flat_map(Set::keys);
+                let claimants =
+                    applicants.filter_map(|one| self.stages.claims.host(&one.host)).flat_map(HostClaims::all);
+                self.queue.extend(claimants.map(|claimant| Unit::Output(claimant.ingress.clone())));
+            }
             Key::Path(slot) => {
                 let contenders = self.stages.claims.contenders(slot);
                 self.queue.extend(contenders.map(|contender| Unit::Output(contender.claimant.ingress.clone())));
@@ -107,12 +113,27 @@ impl Engine {
             Unit::Parse(key) => (key, 0),
             Unit::Tls(key) => (key, 1),
             Unit::Output(key) => (key, 2),
-            Unit::Fleet(_) | Unit::Host(..) | Unit::Backend(_) | Unit::Certificate(_) | Unit::Files(_) => {
+            Unit::Fleet(_)
+            | Unit::Caps(_)
+            | Unit::Alias(_)
+            | Unit::Host(..)
+            | Unit::Backend(_)
+            | Unit::Certificate(_)
+            | Unit::Files(_) => {
                 return self.host_reads.or_default(unit);
             }
         };
         let ingress = self.stages.ingresses.or_default(key);
         &mut ingress.reads[number]
+    }
+
+    /// Declares what a unit of no Ingress reads, or forgets the unit if it has no more work.
+    pub(super) fn declare_while(&mut self, unit: &Unit, exists: bool) {
+        let refs = if exists { unit.refs(&self.world, &self.stages) } else { Vec::new() };
+        self.declare(unit, refs);
+        if !exists {
+            self.host_reads.remove(unit);
+        }
     }
 
     /// Replaces what a unit declares to read. Services and Secrets are read only while somebody asks for them.

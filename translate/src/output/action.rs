@@ -53,7 +53,7 @@ fn lies_below(route: &Route, path: &str) -> bool {
         return true;
     }
     let (own, above) = (config::compared(&route.path), config::compared(path.trim_end_matches('/')));
-    let rest = own.strip_prefix(&*above).filter(|_| !route.regex && !above.is_empty());
+    let rest = own.strip_prefix(&*above).filter(|_| route.expression.is_none() && !above.is_empty());
     rest.is_some_and(|rest| rest.starts_with('/') || rest.is_empty())
 }
 

@@ -2,11 +2,19 @@
 
 use config::Domain;
 
+use super::site::Site;
 use super::{Work, shorten};
-use crate::claims::HostKey;
+use crate::claims::{Claimant, PathKind};
 use crate::host::HostState;
 use crate::outcome::{Finding, reasons};
-use crate::parse::{DomainClaim, Route};
+use crate::parse::{ACME, DomainClaim, Route};
+
+/// A route that has a place on its host.
+pub(super) struct Seat<'a> {
+    pub(super) route: &'a Route,
+    /// Another route has its path, and comes before it.
+    pub(super) lost: bool,
+}
 
 impl Work<'_> {
     pub(super) fn conflict(&mut self, domain: &Domain, host: &HostState, claim: &DomainClaim) {
@@ -30,17 +38,25 @@ impl Work<'_> {
         }
     }
 
-    pub(super) fn certificate_conflict(&mut self, domain: &Domain, host: &HostState) {
-        let Some(chosen) = &host.tls else { return };
+    pub(super) fn certificate_conflict(&mut self, site: Site<'_>) {
+        let (domain, chosen) = (site.name, site.host.tls.as_ref());
         let own = self.view.tls(&self.parsed.key).and_then(|tls| tls.certificates.get(domain));
-        if let Some(source) = &chosen.source {
-            let differs = own.is_some_and(|own| !own.is_empty() && *own != chosen.certificates);
-            if *source != self.parsed.key && differs {
-                let message = format!("host {domain} is served with the certificate of the older Ingress {source}");
-                self.say(Finding::warning(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
-            }
+        if own.is_some_and(|own| !own.is_empty() && chosen.is_none_or(|chosen| *own != chosen.certificates)) {
+            let message = match chosen.and_then(|chosen| chosen.source.as_ref()) {
+                _ if site.guest => format!(
+                    "the certificate is not used: host {domain} has those of its owner, Ingress {}",
+                    site.host.owner.ingress
+                ),
+                Some(source) if self.parsed.has_rule(site.claim) || !site.host.has_rule => {
+                    format!("host {domain} is served with the certificate of the older Ingress {source}")
+                }
+                _ => format!(
+                    "the certificate is not used for {domain}: other Ingresses have the rules for that host; name it in one of them"
+                ),
+            };
+            self.say(Finding::warning(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
         }
-        if let Some(wildcard) = &chosen.inherited {
+        if let Some(wildcard) = chosen.and_then(|chosen| chosen.inherited.as_ref()) {
             let message = format!(
                 "plain http of {domain} is redirected, because {wildcard} has TLS; set ssl-redirect to false to keep it"
             );
@@ -48,34 +64,66 @@ impl Work<'_> {
         }
     }
 
-    /// Whether this match has its path; the oldest Ingress of the namespace does. The router comes to the same by the
-    /// order keys, so the fragments of the others need not change.
-    pub(super) fn contest(&mut self, key: &HostKey, claim: &DomainClaim, route: &Route) -> bool {
-        let own = &self.parsed.key;
-        let Some(winner) = self.view.path_winner(&route.slot(key.clone()), &own.namespace) else { return true };
-        if winner.claimant.ingress == *own && winner.number == route.number {
-            return true;
+    /// The routes that get a match. Of the owner all do: the router finds the winner of a path by the order keys, so the
+    /// fragments of the others need not change.
+    pub(super) fn seats<'c>(&mut self, site: Site<'c>, served: bool) -> Vec<Seat<'c>> {
+        let mut seats = Vec::with_capacity(site.claim.routes.len());
+        for route in &site.claim.routes {
+            let conflict = self.contest(site, route).or_else(|| self.trespass(site, route));
+            if conflict.is_none() || !site.guest {
+                seats.push(Seat { route, lost: conflict.is_some() });
+            }
+            let Some(why) = conflict.filter(|_| served) else { continue };
+            let what = match route.kind {
+                PathKind::Exact => format!("exact path {:?}", shorten(&route.path)),
+                PathKind::Prefix => format!("path {:?}", shorten(&route.path)),
+                PathKind::Default => "the default backend".to_owned(),
+            };
+            let finding = if site.claim.weak { Finding::note } else { Finding::warning };
+            self.lost |= !site.claim.weak;
+            self.say(finding(
+                reasons::PATH_CONFLICT,
+                route.field.to_string(),
+                format!("{what} of host {} {why}", site.name),
+            ));
         }
-        let field = route.field.to_string();
-        let what = match route.kind {
-            crate::claims::PathKind::Exact => format!("exact path {:?}", shorten(&route.path)),
-            crate::claims::PathKind::Prefix => format!("path {:?}", shorten(&route.path)),
-            crate::claims::PathKind::Default => "the default backend".to_owned(),
-        };
-        let message = if winner.claimant.ingress == *own {
-            format!("{what} of host {} is given twice; the first one is used", key.domain)
+        seats
+    }
+
+    /// Why a route does not have its path. One with a fault has none to lose.
+    fn contest(&self, site: Site<'_>, route: &Route) -> Option<String> {
+        let winner = self
+            .view
+            .path_winner(&route.slot(site.key.clone()), site.host.namespace())
+            .filter(|_| route.fault.is_none())?;
+        let other = &winner.claimant.ingress;
+        if *other == self.parsed.key {
+            (winner.number != route.number).then(|| "is given twice; the first one is used".to_owned())
+        } else if site.guest && *other.namespace == *site.host.namespace() {
+            Some(format!("is taken by Ingress {other}, whose namespace owns the host"))
         } else {
-            format!(
-                "{what} of host {} is taken by Ingress {}, which is older or comes first by name",
-                key.domain, winner.claimant.ingress
-            )
+            Some(format!("is taken by Ingress {other}, which is older or comes first by name"))
+        }
+    }
+
+    /// Why a guest may not have a path that nobody else has (ADR 0060).
+    fn trespass(&self, site: Site<'_>, route: &Route) -> Option<String> {
+        if !site.guest {
+            return None;
+        }
+        let (path, own, owner) = (route.beginning(), self.parsed.claimant(site.claim), &site.host.owner.ingress);
+        let comes_first = |other: &Claimant| {
+            other.ingress.namespace == owner.namespace
+                || (other.ingress.namespace != own.ingress.namespace && *other < own)
         };
-        let weak = claim.weak && winner.claimant.ingress != *own;
-        self.say(if weak {
-            Finding::note(reasons::PATH_CONFLICT, field, message)
-        } else {
-            Finding::warning(reasons::PATH_CONFLICT, field, message)
-        });
-        weak
+        if let Some((above, other)) = site.host.modes().guarded_above(&path).find(|(_, other)| comes_first(other)) {
+            let (above, other) = (shorten(above), &other.ingress);
+            return Some(format!(
+                "is below {above:?} of Ingress {other}, which has access control or is refused; use another path"
+            ));
+        }
+        let takes_challenges = path.starts_with(ACME) || (path != "/" && ACME.starts_with(&path));
+        takes_challenges
+            .then(|| format!("would take the ACME challenges of its owner, Ingress {owner}; use another path"))
     }
 }

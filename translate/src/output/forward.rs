@@ -102,7 +102,7 @@ impl<'a> Work<'a> {
         {
             let path = &*route.path;
             let fits = !path.contains(';') && text::sent_path(path).is_ok() && text::header_value(path).is_ok();
-            cookie.path = if fits && !route.regex { path } else { "/" }.to_owned();
+            cookie.path = if fits && route.expression.is_none() { path } else { "/" }.to_owned();
         }
     }
 

@@ -1,19 +1,16 @@
 //! The fragment of an Ingress on one host: what it claims there, with or without a body.
 
-use std::collections::BTreeSet;
-
 use config::{
-    Action, Body, Claims, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match, PathMatch, Resource,
-    ResourceId, State, Withheld,
+    Action, Body, Claims, ClientVerify, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match, PathMatch,
+    Piece, Resource, ResourceId, RouteAction, State, Template, UrlTemplate, Withheld,
 };
 
+use super::conflicts::Seat;
+use super::site::Site;
 use super::{Work, reference, shorten};
-use crate::annotations::Refusal;
-use crate::claims::HostKey;
-use crate::host::HostState;
 use crate::outcome::{Finding, reasons};
-use crate::parse::DomainClaim;
-use crate::world::FleetSettings;
+use crate::parse::Route;
+use crate::paths::{self, Placing};
 
 /// From these sizes on it is checked whether a fragment still loads; below them it always does.
 const LARGE_BYTES: usize = 256 << 10;
@@ -23,72 +20,137 @@ const LARGE_ROUTES: usize = 1_000;
 const CLAIMABLE_BYTES: usize = 4 << 10;
 
 impl Work<'_> {
-    pub(super) fn fragment(&mut self, key: &HostKey, claim: &DomainClaim, host: &HostState, settings: &FleetSettings) {
-        let parsed = self.parsed;
-        let claimant = parsed.claimant(claim);
-        let source = reference(&parsed.key);
-        let mut listeners = vec![ListenerName::tcp(settings.http_port), ListenerName::tcp(settings.https_port)];
-        listeners.sort();
-        listeners.dedup();
-        let mut matches: Vec<Match> = claim.routes.iter().map(|route| route.to_match(&claimant)).collect();
-        let mut faulty = BTreeSet::new();
-        for (i, one) in matches.iter_mut().enumerate() {
-            let route = &claim.routes[i];
-            let field = || format!("{}.path", route.field);
-            if let Some(why) = &route.fault {
-                let message = format!(
-                    "no request can match it: {}; what is below {:?} answers 503 where no other path claims it",
-                    shorten(why),
-                    shorten(&route.path)
-                );
-                self.say(Finding::warning(reasons::PATH_INVALID, field(), message));
-                faulty.insert(i);
-            }
-            if let Err(why) = config::check_match(one) {
-                self.say(Finding::warning(
-                    reasons::PATH_INVALID,
-                    field(),
-                    format!("{}; what is below it answers 503", shorten(&why)),
-                ));
-                // The nearest path above it that can be claimed, with the same key.
-                one.path = PathMatch::Prefix(claimable(&route.path));
-                faulty.insert(i);
-            }
+    pub(super) fn fragment(&mut self, site: Site<'_>, seats: &[Seat<'_>], withheld: Option<&Withheld>) {
+        let (claimant, modes) = (self.parsed.claimant(site.claim), site.host.modes());
+        let mut whole = true;
+        if modes.passthrough.as_ref() == Some(&self.parsed.key) {
+            let passed = self.passthrough(site);
+            // Without it TLS ends at the proxy, which none of its backends expects.
+            whole = passed.is_some();
+            self.passed.extend(passed.map(|passed| (site.name.clone(), passed)));
         }
-        let frame = Claims { listeners, host: key.domain.clone(), matches: Vec::new() };
-        let claims = Claims { matches, ..frame.clone() };
-        let name = FragmentName { source: source.clone(), domain: key.domain.clone() };
-        let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
-        let resource = if let Some(Refusal { annotation, why }) = self.refusals().next() {
-            self.lost = true;
-            let message = format!("{annotation}: {why}");
-            let reason = Withheld { code: "AnnotationRefused".to_owned(), message };
-            Envelope::without_body(id.clone(), vec![source], Some(claims), reason)
-        } else {
-            let actions = claim.routes.iter().enumerate().map(|(i, route)| {
-                // A route with a fault has no path to lose.
-                self.lost |= route.fault.is_none() && !self.contest(key, claim, route);
-                let mut action = self.route(route, host);
-                if faulty.contains(&i) {
+        let (mut matches, mut actions) = (Vec::new(), Vec::new());
+        for &Seat { route, lost } in seats {
+            let at = Placing { claimant: &claimant, mode: modes.regex.as_ref(), guest: site.guest, lost };
+            let (own, sound) = self.matches(site, route, at);
+            let fence = self.mistaken(route, at);
+            if withheld.is_none() {
+                let mut action = self.route(route, site.host);
+                action.tls_only = needs_certificate(site) && !route.solves_acme();
+                if !sound || !whole {
                     self.lost = true;
                     action.action = Action::Respond(503);
                 }
-                action
+                actions.extend(std::iter::repeat_n(action, own.len()));
+                actions.extend(fence.iter().map(|_| RouteAction::of(Action::Respond(503))));
+            }
+            matches.extend(own.into_iter().chain(fence));
+        }
+        if let Some((_, url)) =
+            modes.app_root.as_ref().filter(|(source, _)| *source == self.parsed.key && withheld.is_none())
+        {
+            let action = Action::RedirectTo { status: 302, url: url.clone() };
+            actions.push(RouteAction {
+                action,
+                tls_only: needs_certificate(site),
+                ..self.guard(&Route::root(), site.host)
             });
-            let actions = actions.collect();
-            Envelope::with_body(id.clone(), vec![source], Some(claims), &Body::Fragment(FragmentBody { actions }))
+            matches.push(paths::exact_root(&claimant));
+        }
+        if !matches.is_empty() {
+            self.put(site, matches, actions, withheld);
+        }
+    }
+
+    /// The fragment of a `www` twin. It tells nothing but the name of the host, so it asks for nothing.
+    pub(super) fn twin(&mut self, site: Site<'_>, withheld: Option<&Withheld>) {
+        let Some(rules) = self.rules else { return };
+        let origin = Template(vec![Piece::Scheme, Piece::Text(format!("://{}", site.key.domain)), Piece::Port]);
+        let url = UrlTemplate { origin, target: Template(vec![Piece::Target]) };
+        let action = RouteAction::of(Action::RedirectTo { status: rules.settings.redirect_code, url });
+        self.put(site, vec![paths::whole_host(&self.parsed.claimant(site.claim))], vec![action], withheld);
+    }
+
+    /// The matches of a route, and whether they are what is written. Else they stand in for it.
+    fn matches(&mut self, site: Site<'_>, route: &Route, at: Placing<'_>) -> (Vec<Match>, bool) {
+        let mut matches = paths::matches(route, at);
+        let mut fault = route.fault.as_ref().map(|why| {
+            format!(
+                "no request can match it: {}; what is below {:?} answers 503 where no other path claims it",
+                shorten(why),
+                shorten(&route.path)
+            )
+        });
+        for one in &mut matches {
+            if let Err(why) = config::check_match(one) {
+                fault = Some(format!("{}; what is below it answers 503", shorten(&why)));
+                // The nearest path above it that can be claimed, with the same key.
+                one.path = PathMatch::Prefix(claimable(&route.path));
+            }
+        }
+        let (reason, message) = match fault {
+            // What stands in is wider than what is written, and a guest has no right to that.
+            Some(_) if site.guest => {
+                matches.clear();
+                (
+                    reasons::PATH_INVALID,
+                    format!(
+                        "{:?} is too long, or no request can match it; write another path",
+                        shorten(route.written())
+                    ),
+                )
+            }
+            Some(message) => (reasons::PATH_INVALID, message),
+            None if route.expression.is_some() && at.mode.is_none() => {
+                let (host, owner) = (&site.key.domain, site.host.namespace());
+                let message = format!(
+                    "it answers 503: only namespace {owner} can put its host {host} into regex mode; remove use-regex and rewrite-target"
+                );
+                (reasons::PATH_CONFLICT, message)
+            }
+            None => return (matches, true),
         };
-        let resource = self.within_bounds(resource, claim, frame);
+        self.say(Finding::warning(reason, format!("{}.path", route.field), message));
+        (matches, false)
+    }
+
+    /// Tells of a path that looks like an expression and is none. In regex mode ingress-nginx took it for one, so what it
+    /// protected there must not go to a wider path here: the match that comes back answers 503.
+    fn mistaken(&mut self, route: &Route, at: Placing<'_>) -> Option<Match> {
+        if route.expression.is_some() || !paths::looks_like_one(route.written()) {
+            return None;
+        }
+        let guarded = self.parsed.annotations.access.keeps_out() || self.refusals().next().is_some();
+        let fenced = guarded && at.mode.is_some() && !at.guest;
+        let message = format!(
+            "{:?} is matched as text{}; set the annotation use-regex to \"true\" if it is a regular expression, or write a plain prefix",
+            shorten(route.written()),
+            if fenced { ", and other paths that begin like it answer 503" } else { "" }
+        );
+        self.say(Finding::warning(reasons::PATH_LITERAL, format!("{}.path", route.field), message));
+        fenced.then(|| paths::fence(route, at))
+    }
+
+    fn put(&mut self, site: Site<'_>, matches: Vec<Match>, actions: Vec<RouteAction>, withheld: Option<&Withheld>) {
+        let source = reference(&self.parsed.key);
+        let name = FragmentName { source: source.clone(), domain: site.name.clone() };
+        let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
+        let many = matches.len() >= LARGE_ROUTES;
+        let claims = Some(claims(site, matches));
+        let mut resource = match withheld {
+            Some(reason) => Envelope::without_body(id.clone(), vec![source], claims, reason.clone()),
+            None => Envelope::with_body(id.clone(), vec![source], claims, &Body::Fragment(FragmentBody { actions })),
+        };
+        if many || resource.bytes.len() >= LARGE_BYTES {
+            resource = self.within_bounds(resource, site);
+        }
         self.resources.insert(id.clone());
         self.fragments.insert(id, resource);
     }
 
     /// What would not load is withheld, so that the rest of the configuration does. Only very large Ingresses come here.
-    fn within_bounds(&mut self, resource: Resource, claim: &DomainClaim, frame: Claims) -> Resource {
-        if resource.bytes.len() < LARGE_BYTES && claim.routes.len() < LARGE_ROUTES {
-            return resource;
-        }
-        let (why, claims) = match config::load(resource.id.clone(), &resource.bytes) {
+    fn within_bounds(&mut self, resource: Resource, site: Site<'_>) -> Resource {
+        let (why, loadable) = match config::load(resource.id.clone(), &resource.bytes) {
             Ok(loaded) => match loaded.state {
                 State::NotLive { message, .. } => (message, loaded.claims),
                 State::Live(_) | State::Withheld(_) => return resource,
@@ -100,19 +162,28 @@ impl Work<'_> {
             "too many or too long paths on this host, so all of them answer 503; use several Ingresses ({})",
             shorten(&why)
         );
-        self.say(Finding::warning(reasons::TOO_LARGE, claim.field.to_string(), message.clone()));
-        let claims = claims.unwrap_or_else(|| {
-            let claimant = self.parsed.claimant(claim);
-            let everything = claim.routes.first().map(|route| {
-                let mut one = route.to_match(&claimant);
-                (one.path, one.key.rank) = (PathMatch::Prefix("/".to_owned()), vec![1, 1]);
-                one
-            });
-            Claims { matches: everything.into_iter().collect(), ..frame }
-        });
+        self.say(Finding::warning(reasons::TOO_LARGE, site.claim.field.to_string(), message.clone()));
+        let everything = (!site.guest).then(|| paths::whole_host(&self.parsed.claimant(site.claim)));
+        let claims = loadable.unwrap_or_else(|| claims(site, everything.into_iter().collect()));
         let reason = Withheld { code: "TooLarge".to_owned(), message };
         Envelope::without_body(resource.id, vec![reference(&self.parsed.key)], Some(claims), reason)
     }
+}
+
+fn claims(site: Site<'_>, matches: Vec<Match>) -> Claims {
+    let mut listeners = [site.host.listeners.http_port, site.host.listeners.https_port].map(ListenerName::tcp).to_vec();
+    listeners.sort();
+    listeners.dedup();
+    Claims { listeners, host: site.name.clone(), matches }
+}
+
+/// Whether the host lets no client in without a certificate.
+fn needs_certificate(site: Site<'_>) -> bool {
+    site.host
+        .modes()
+        .client_auth
+        .iter()
+        .any(|(_, auth, _)| auth.verify == ClientVerify::Required || auth.subject.is_some())
 }
 
 /// The longest path above one that cannot be claimed: cut at a slash, so that it covers it.

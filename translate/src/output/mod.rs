@@ -5,11 +5,13 @@ mod backend;
 mod conflicts;
 mod forward;
 mod fragment;
+mod modes;
+mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{HostName, Kind, ListenerName, ObjectRef, Resource, ResourceId};
+use config::{Domain, HostTls, ObjectRef, Resource, ResourceId};
 
 use crate::FleetName;
 use crate::annotations::Refusal;
@@ -18,10 +20,9 @@ use crate::fleet::Rules;
 use crate::held::Held;
 use crate::objects::NamespacedName;
 use crate::outcome::{BackendRef, Draft, FINDINGS_MAX, Finding, Served, Severity, reasons};
-use crate::parse::{DomainClaim, Parsed};
+use crate::parse::Parsed;
 use crate::referents::{self, Referents};
 use crate::view::View;
-use crate::world::FleetSettings;
 
 /// What one Ingress comes to.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,7 +31,9 @@ pub(crate) struct Output {
     pub(crate) fleet: Option<FleetName>,
     /// In the order of their ids.
     pub(crate) fragments: Box<[Resource]>,
-    /// What the fragments name.
+    /// The hosts whose TLS it passes through, and where to.
+    pub(crate) passed: BTreeMap<Domain, HostTls>,
+    /// What these and the fragments name.
     pub(crate) held: Held,
     /// Every Service port that was found, served or not, sorted.
     pub(crate) backends: Box<[BackendRef]>,
@@ -63,11 +66,14 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
         referents: view.tls(key).map_or(&referents::NONE, |tls| tls.referents()),
         backends: BTreeSet::new(),
         resources: BTreeSet::new(),
+        passed: BTreeMap::new(),
         lost: false,
+        barred: false,
+        serves: false,
         more: 0,
     };
     if let Some(fleet) = &parsed.fleet
-        && let Some(settings) = view.fleet(fleet)
+        && work.rules.is_some()
     {
         for Refusal { annotation, why } in work.refusals() {
             let message = format!("not served because of the annotation {annotation}: {why}; its paths answer 503");
@@ -75,7 +81,7 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
             work.findings.push(Finding::warning(reasons::REJECTED, field, message));
         }
         for (domain, claim) in parsed.domains.iter() {
-            work.domain(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, claim, settings);
+            work.domain(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, claim);
         }
         work.findings.extend(parsed.annotations.findings.iter().chain(&work.referents.findings).cloned());
         if work.refusals().next().is_none()
@@ -97,7 +103,12 @@ struct Work<'a> {
     referents: &'a Referents,
     backends: BTreeSet<BackendRef>,
     resources: BTreeSet<ResourceId>,
+    passed: BTreeMap<Domain, HostTls>,
     lost: bool,
+    /// The TLS mode of some host keeps it out.
+    barred: bool,
+    /// It has routes on some host that does not.
+    serves: bool,
     /// Findings that are not listed.
     more: usize,
 }
@@ -127,31 +138,14 @@ impl<'a> Work<'a> {
         }
     }
 
-    fn domain(&mut self, key: &HostKey, claim: &DomainClaim, settings: &FleetSettings) {
-        let Some(host) = self.view.host(key) else { return };
-        if host.namespace() != &*self.parsed.key.namespace {
-            self.conflict(&key.domain, host, claim);
-            return;
-        }
-        let listeners = [settings.http_port, settings.https_port].map(ListenerName::tcp);
-        for listener in listeners {
-            let name = HostName { listener, domain: key.domain.clone() };
-            self.resources.insert(ResourceId { kind: Kind::Host, name: name.to_name() });
-        }
-        for certificate in host.tls.iter().flat_map(|tls| &tls.certificates) {
-            self.resources.insert(ResourceId { kind: Kind::Certificate, name: certificate.to_name() });
-        }
-        if !claim.routes.is_empty() {
-            self.fragment(key, claim, host, settings);
-        }
-        if self.refusals().next().is_none() {
-            self.certificate_conflict(&key.domain, host);
-        }
-    }
-
     fn finish(mut self) -> Output {
         let fleet = self.parsed.fleet.clone();
-        let refused = self.refusals().next().is_some() || fleet.is_none();
+        let barred = self.barred && !self.serves;
+        if barred {
+            let conflicts = self.findings.iter_mut().filter(|finding| finding.reason == reasons::TLS_MODE_CONFLICT);
+            conflicts.for_each(|finding| finding.reason = reasons::REJECTED);
+        }
+        let refused = barred || self.refusals().next().is_some() || fleet.is_none();
         let faulty = self.parsed.findings.iter().any(|finding| finding.severity == Severity::Warning);
         let served = match (refused, self.lost || faulty) {
             (true, _) => Served::Refused,
@@ -178,6 +172,7 @@ impl<'a> Work<'a> {
         Output {
             fleet,
             fragments: self.fragments.into_values().collect(),
+            passed: self.passed,
             held: self.held,
             backends: self.backends.into_iter().collect(),
             draft: Arc::new(draft),
@@ -186,7 +181,7 @@ impl<'a> Work<'a> {
 }
 
 /// At most 200 characters of a text, for a message.
-fn shorten(text: &str) -> String {
+pub(crate) fn shorten(text: &str) -> String {
     let mut short: String = text.chars().take(200).collect();
     if short.len() < text.len() {
         short.push_str("...");

@@ -1,8 +1,17 @@
-//! Third stage: who owns a host, and how it does TLS.
+//! Third stage: who owns a host, how it does TLS, and what else holds for all its paths.
+
+pub(crate) mod alias;
+mod modes;
+mod offer;
 
 use config::{CertificateName, Domain};
 
-use crate::claims::{Claimant, HostKey};
+pub(crate) use alias::{AliasState, Applicant, Purpose};
+pub(crate) use modes::{Modes, NAMES_MAX, RegexMode};
+pub(crate) use offer::{Offer, Topic, Wishes};
+
+use crate::claims::{Claimant, HostKey, NamespaceClaims};
+use crate::held::Held;
 use crate::objects::NamespacedName;
 use crate::view::View;
 use crate::world::FleetSettings;
@@ -20,6 +29,9 @@ pub(crate) struct HostState {
     pub(crate) first: Option<NamespacedName>,
     /// None: no TLS of its own; it is served over TLS with the default certificate.
     pub(crate) tls: Option<HostTlsChoice>,
+    /// The owning namespace has a rule for it. See [`Offer::has_rule`].
+    pub(crate) has_rule: bool,
+    modes: Option<Box<Modes>>,
 }
 
 /// How a host with TLS does it.
@@ -33,6 +45,23 @@ pub(crate) struct HostTlsChoice {
 }
 
 impl HostState {
+    pub(crate) fn modes(&self) -> &Modes {
+        self.modes.as_deref().unwrap_or(Modes::NONE)
+    }
+
+    /// Those that it is served with. No key is sent to the proxies for TLS that they pass through.
+    pub(crate) fn certificates(&self) -> &[CertificateName] {
+        self.tls.as_ref().filter(|_| self.modes().passthrough.is_none()).map_or(&[], |tls| &tls.certificates)
+    }
+
+    /// What its resources name, beside what the Ingress holds that passes it through.
+    pub(crate) fn held(&self) -> Held {
+        let mut held = Held::default();
+        self.certificates().iter().for_each(|name| held.certificate(name.clone()));
+        self.modes().client_auth.iter().for_each(|(.., authorities)| held.file(authorities));
+        held
+    }
+
     /// The namespace that owns the host.
     pub(crate) fn namespace(&self) -> &str {
         &self.owner.ingress.namespace
@@ -55,16 +84,19 @@ pub(crate) fn decide(view: &View<'_>, key: &HostKey) -> Option<HostState> {
         _ => (own.clone(), None),
     };
     let namespace = &owner.ingress.namespace;
-    let first = claims.first_of(namespace).map(|claimant| claimant.ingress.clone());
-    let tls = match claims.certified(namespace) {
+    let of_owner = claims.of(namespace);
+    let first = of_owner.and_then(NamespaceClaims::first).map(|claimant| claimant.ingress.clone());
+    let mut modes = of_owner.map(Modes::of).unwrap_or_default();
+    if view.rules(&key.fleet)?.settings.tenancy.cross_namespace_paths {
+        modes.guard(claims, namespace);
+    }
+    let has_rule = of_owner.is_some_and(NamespaceClaims::has_rule);
+    let tls = match of_owner.and_then(NamespaceClaims::tls) {
         Some((claimant, certificates)) => Some(HostTlsChoice {
-            source: Some(claimant.ingress.clone()),
+            source: (!certificates.is_empty()).then(|| claimant.ingress.clone()),
             certificates: certificates.clone(),
             inherited: None,
         }),
-        None if claims.has_tls(namespace) => {
-            Some(HostTlsChoice { source: None, certificates: Vec::new(), inherited: None })
-        }
         // As clients of ingress-nginx know it: a host without TLS under a wildcard with TLS uses that. Here only
         // within one namespace, so that nobody changes how another's host is reached.
         None => parent.filter(|parent| parent.namespace() == &**namespace).and_then(|parent| {
@@ -72,5 +104,5 @@ pub(crate) fn decide(view: &View<'_>, key: &HostKey) -> Option<HostState> {
             Some(HostTlsChoice { inherited: parent_key.map(|key| key.domain), ..tls })
         }),
     };
-    Some(HostState { listeners, owner, covered_by, first, tls })
+    Some(HostState { listeners, owner, covered_by, first, has_rule, modes: modes.boxed(), tls })
 }
