@@ -1,14 +1,15 @@
 //! Building resources: from a body that reads to what requests use, or to the reason why it is not live.
 
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use config::{
     Body, HostBody, HostTls, ListenerBody, ListenerName, ListenerProtocol, Loaded, MemberSource, Name, PoolBody,
     Transport, TypedName, UnknownName,
 };
+use journal::admin::codes;
 use router::Fragment;
 
-use crate::certificate;
 use crate::dns::Resolver;
 use crate::keys::Keys;
 use crate::listening::Listening;
@@ -18,6 +19,10 @@ use crate::pool::{MemberTls, Pool};
 use crate::route;
 use crate::snapshot::{Host, Listener, Speaks};
 use crate::state::{Batch, State};
+use crate::tls::authorities::Authorities;
+use crate::tls::certificate::{self, Candidates};
+use crate::tls::client_auth::ClientAuth;
+use crate::tls::passthrough::Passthrough;
 use crate::tls::{Handshake, Tls};
 
 /// What building needs from outside.
@@ -45,10 +50,7 @@ impl Builder {
         };
         let built = match (name, body) {
             (TypedName::Listener(name), Some(Body::Listener(body))) => {
-                let built = self.speaks(name, &body, state, batch).and_then(|speaks| {
-                    let options = Listening::build(&body.options).map_err(Fault::invalid)?;
-                    Ok(Arc::new(Listener { speaks, options }))
-                });
+                let built = self.listener(name, &body, state).map(Arc::new);
                 state.set_listener(name, built.as_ref().ok().cloned());
                 built.map(drop)
             }
@@ -104,69 +106,62 @@ impl Builder {
         fault.map_or(built, Err)
     }
 
-    fn speaks(
-        &self,
-        name: ListenerName,
-        body: &ListenerBody,
-        state: &State,
-        batch: &mut Batch,
-    ) -> Result<Speaks, Fault> {
+    fn listener(&self, name: ListenerName, body: &ListenerBody, state: &State) -> Result<Listener, Fault> {
         if name.transport == Transport::Udp {
             return Err(Fault::unsupported("UDP listeners are not built yet"));
         }
-        match body.protocol {
-            ListenerProtocol::Http => Ok(Speaks::Http),
-            ListenerProtocol::Raw => Err(Fault::unsupported("raw listeners are not built yet")),
+        let speaks = match body.protocol {
+            ListenerProtocol::Http => Speaks::Http,
+            ListenerProtocol::Raw => return Err(Fault::unsupported("raw listeners are not built yet")),
             ListenerProtocol::Tls => {
                 let default = match &body.default_certificate {
-                    None => self.tls.self_made().map(Handshake::Serve).map_err(Fault::invalid)?,
+                    None => Some(self.tls.self_made().map_err(Fault::invalid)?),
                     // A default certificate that is not live is not replaced by another one.
-                    Some(name) => self.serve(std::slice::from_ref(name), state, batch)?.unwrap_or(Handshake::Refuse),
+                    Some(name) => candidates(std::slice::from_ref(name), state),
                 };
-                let unknown = match body.unknown_name {
-                    UnknownName::Default => default.clone(),
-                    UnknownName::Refuse => Handshake::Refuse,
-                };
-                Ok(Speaks::Tls { unknown, default })
+                Speaks::Tls(Box::new(self.tls.termination(body, default).map_err(|e| Fault::invalid(e.to_string()))?))
             }
-        }
-    }
-
-    /// What handshakes get that these certificates serve; nothing if none of them is live.
-    fn serve(
-        &self,
-        names: &[config::CertificateName],
-        state: &State,
-        batch: &mut Batch,
-    ) -> Result<Option<Handshake>, Fault> {
-        if let Some(known) = batch.tls.get(names) {
-            return Ok(Some(Handshake::Serve(Arc::clone(known))));
-        }
-        let live: Vec<_> = names.iter().filter_map(|name| state.certificates.get(name).map(Arc::clone)).collect();
-        if live.is_empty() {
-            return Ok(None);
-        }
-        let server = self.tls.server(live).map_err(|e| Fault::invalid(e.to_string()))?;
-        batch.tls.insert(names.to_vec(), Arc::clone(&server));
-        Ok(Some(Handshake::Serve(server)))
+        };
+        Ok(Listener { speaks, options: Listening::build(&body.options, &state.pools).map_err(Fault::invalid)? })
     }
 
     fn host(&self, body: &HostBody, state: &State, batch: &mut Batch) -> Result<Option<Handshake>, Fault> {
-        match &body.tls {
-            None => Ok(None),
-            Some(HostTls::Terminate { client_auth: Some(_), .. }) => {
-                Err(Fault::unsupported("client certificates are not built yet"))
+        Ok(Some(match &body.tls {
+            None => return Ok(None),
+            Some(HostTls::Terminate { certificates: names, fallback, client_auth }) => {
+                let client_auth = client_auth.as_ref().map(|auth| self.client_auth(auth, batch)).transpose()?;
+                // Where clients prove who they are, no other certificate steps in for one that was named.
+                let falls_back = *fallback == UnknownName::Default && (client_auth.is_none() || names.is_empty());
+                match candidates(names, state) {
+                    None if !falls_back => Handshake::Refuse,
+                    certificates => Handshake::Terminate { certificates, client_auth },
+                }
             }
-            Some(HostTls::Terminate { certificates, fallback, client_auth: None }) => {
-                let served = self.serve(certificates, state, batch)?;
-                Ok(Some(served.unwrap_or(match fallback {
-                    UnknownName::Default => Handshake::Default,
-                    UnknownName::Refuse => Handshake::Refuse,
-                })))
+            Some(HostTls::Stream { .. }) => return Err(Fault::unsupported("TLS to a stream is not built yet")),
+            Some(HostTls::Passthrough { pool, policies }) => {
+                match state.pools.get(&pool.to_name()).cloned().zip(state.policies.all(policies)) {
+                    Some((pool, policies)) => Handshake::Passthrough(Arc::new(Passthrough { pool, policies })),
+                    None => Handshake::Refuse,
+                }
             }
-            Some(HostTls::Stream { .. }) => Err(Fault::unsupported("TLS to a stream is not built yet")),
-            Some(HostTls::Passthrough { .. }) => Err(Fault::unsupported("TLS passthrough is not built yet")),
-        }
+        }))
+    }
+
+    fn client_auth(&self, auth: &config::ClientAuth, batch: &mut Batch) -> Result<Arc<ClientAuth>, Fault> {
+        let digest = &auth.authorities;
+        let fault = |code, why: &str| Fault {
+            code,
+            message: format!("the file of authorities {digest} cannot be used: {why}"),
+        };
+        let authorities = match batch.authorities.entry(digest.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(place) => {
+                let pem = self.keys.read(digest).map_err(|why| fault(codes::KEY_MISSING, &why))?;
+                let read = Authorities::read(&pem, self.tls.provider()).map_err(|why| fault(codes::INVALID, why))?;
+                place.insert(Arc::new(read))
+            }
+        };
+        ClientAuth::build(auth, Arc::clone(authorities)).map(Arc::new).map_err(Fault::invalid)
     }
 
     fn pool(&self, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
@@ -185,6 +180,12 @@ impl Builder {
         };
         Ok(Pool { protocol: body.protocol, targets, tls })
     }
+}
+
+/// Those of these certificates that are live; nothing if none is.
+fn candidates(names: &[config::CertificateName], state: &State) -> Option<Arc<Candidates>> {
+    let live: Vec<_> = names.iter().filter_map(|name| state.certificates.get(name).map(Arc::clone)).collect();
+    (!live.is_empty()).then(|| Arc::new(Candidates(live)))
 }
 
 fn fragment(

@@ -18,7 +18,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use router::Hop;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Sleep;
 
 use crate::edge::Authority;
@@ -28,6 +28,7 @@ use crate::listening::Listening;
 use crate::proxy::{Open, Proxy};
 use crate::service;
 use crate::snapshot::{Listener, Snapshot};
+use crate::tls::client_auth::Verdict;
 
 /// How long a client may take for a request head; an idle kept connection is closed after it, too.
 pub const HEAD_LIMIT: Duration = Duration::from_secs(60);
@@ -52,6 +53,10 @@ pub struct Peer {
     pub listener: ListenerName,
     /// Whether it speaks TLS.
     pub tls: bool,
+    /// What came of asking for its certificate, if it was asked.
+    pub verdict: Option<Box<Verdict>>,
+    announced_port: Option<u16>,
+    dismissed: Notify,
     accepted_by: Arc<Listener>,
     requests: AtomicU64,
     findings: Option<Findings>,
@@ -64,11 +69,28 @@ impl Peer {
         &snapshot.listeners.get(&self.listener).unwrap_or(&self.accepted_by).options
     }
 
-    /// Where a request with these headers came from.
-    pub fn origin<'a>(&'a self, listening: &'a Listening, authority: &'a Authority, headers: &HeaderMap) -> Origin<'a> {
-        let (peer, port) = (self.client.ip().to_canonical(), listening.public_port.unwrap_or(self.listener.port));
-        let client = listening.trust.client(Hop { address: peer, https: self.tls, port }, headers);
-        Origin { peer, tls: self.tls, ..Origin::direct(client, authority, listening) }
+    /// The connection that the client of a request made: this one, unless a trusted peer says otherwise.
+    pub fn first_hop(&self, listening: &Listening, headers: &HeaderMap) -> Hop {
+        let port = self.announced_port.or(listening.public_port).unwrap_or(self.listener.port);
+        // A load balancer that ends TLS says so by the port alone.
+        let https = self.tls || self.announced_port == Some(443);
+        listening.trust.client(Hop { address: self.client.ip(), https, port }, headers)
+    }
+
+    /// Where a request of that client came from.
+    pub fn origin<'a>(&'a self, client: Hop, authority: &'a Authority, listening: &'a Listening) -> Origin<'a> {
+        let certificate = self.verdict.as_ref().map(|verdict| &verdict.headers);
+        Origin {
+            peer: self.client.ip().to_canonical(),
+            tls: self.tls,
+            certificate,
+            ..Origin::direct(client, authority, listening)
+        }
+    }
+
+    /// Ends a connection of HTTP/2 in order: requests under way go on, new ones need another (RFC 9113 section 6.8).
+    pub fn dismiss(&self) {
+        self.dismissed.notify_one();
     }
 
     /// The number of the request that begins now, from 0, and what its bytes showed.
@@ -94,6 +116,10 @@ pub struct Arrival {
     pub listener: ListenerName,
     /// That listener as it was then.
     pub accepted_by: Arc<Listener>,
+    /// The port that the client connected to, if the PROXY protocol says it.
+    pub announced_port: Option<u16>,
+    /// What came of asking for its certificate, if it was asked.
+    pub verdict: Option<Box<Verdict>>,
     /// Counts it.
     pub open: Open,
     /// Becomes true when the connection should end in order.
@@ -156,13 +182,23 @@ async fn serve<IO>(proxy: Arc<Proxy>, io: Watched<IO>, arrival: Arrival, version
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let Arrival { client, listener, accepted_by, open, mut stop } = arrival;
+    let Arrival { client, listener, accepted_by, announced_port, verdict, open, mut stop } = arrival;
     let findings = io.scanner.as_ref().map(Scanner::findings);
-    let peer =
-        Arc::new(Peer { client, listener, tls, accepted_by, requests: AtomicU64::new(0), findings, _open: open });
-    let ending = stop.clone();
+    let peer = Arc::new(Peer {
+        client,
+        listener,
+        tls,
+        verdict,
+        announced_port,
+        dismissed: Notify::new(),
+        accepted_by,
+        requests: AtomicU64::new(0),
+        findings,
+        _open: open,
+    });
+    let (asking, ending) = (Arc::clone(&peer), stop.clone());
     let answer = service_fn(move |request| {
-        let (proxy, peer, ending) = (Arc::clone(&proxy), Arc::clone(&peer), ending.clone());
+        let (proxy, peer, ending) = (Arc::clone(&proxy), Arc::clone(&asking), ending.clone());
         async move {
             let mut response = service::handle(proxy, peer, request).await;
             if version == Version::Http1 && *ending.borrow() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
@@ -201,9 +237,10 @@ where
                 .keep_alive_interval(Duration::from_secs(30))
                 .keep_alive_timeout(Duration::from_secs(20));
             let mut connection = pin!(builder.serve_connection(io, answer));
+            let (stopping, dismissed) = (pin!(stopped(&mut stop)), pin!(peer.dismissed.notified()));
             tokio::select! {
                 result = connection.as_mut() => result,
-                () = stopped(&mut stop) => {
+                _ = futures_util::future::select(stopping, dismissed) => {
                     connection.as_mut().graceful_shutdown();
                     connection.await
                 }

@@ -6,7 +6,6 @@
 pub mod admin;
 pub mod body;
 pub mod build;
-pub mod certificate;
 pub mod check;
 pub mod cli;
 pub mod clock;
@@ -25,6 +24,7 @@ mod member_stream;
 pub mod members;
 pub mod metrics;
 pub mod not_live;
+mod pipe;
 // Never in an optimised build: one of the whole workspace has the features of its tests.
 #[cfg(all(feature = "poison", debug_assertions))]
 pub mod poison;
@@ -32,6 +32,7 @@ pub mod policy;
 pub mod pool;
 pub mod process;
 pub mod proxy;
+pub mod proxy_protocol;
 pub mod route;
 pub mod run;
 pub mod service;

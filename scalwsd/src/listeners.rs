@@ -9,13 +9,14 @@ use std::time::Duration;
 use config::{ListenerName, Transport};
 use journal::admin::codes;
 use keeper::KeeperError;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::connection::{self, Arrival};
 use crate::not_live::{Fault, Faults};
 use crate::proxy::Proxy;
+use crate::proxy_protocol;
 use crate::snapshot::{Snapshot, Speaks};
 use crate::tls::handshake;
 
@@ -149,12 +150,14 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                     continue;
                 }
                 let Some(accepted_by) = proxy.snapshot.load().listeners.get(&name).cloned() else { continue };
-                let arrival = Arrival { client, listener: name, accepted_by, open: proxy.opened(), stop: stop.clone() };
-                let proxy = Arc::clone(&proxy);
-                match arrival.accepted_by.speaks {
-                    Speaks::Http => tokio::spawn(connection::serve_plain(proxy, stream, arrival)),
-                    Speaks::Tls { .. } => tokio::spawn(handshake::serve(proxy, stream, arrival)),
-                };
+                let (open, stop) = (proxy.opened(), stop.clone());
+                let arrival =
+                    Arrival { client, listener: name, accepted_by, announced_port: None, verdict: None, open, stop };
+                if arrival.accepted_by.options.proxy_protocol.contains(client.ip()) {
+                    tokio::spawn(serve_announced(Arc::clone(&proxy), stream, arrival));
+                } else {
+                    serve(Arc::clone(&proxy), stream, arrival);
+                }
             }
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
@@ -164,6 +167,33 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }
+        }
+    }
+}
+
+fn serve(proxy: Arc<Proxy>, stream: TcpStream, arrival: Arrival) {
+    match arrival.accepted_by.speaks {
+        Speaks::Http => tokio::spawn(connection::serve_plain(proxy, stream, arrival)),
+        Speaks::Tls(_) => tokio::spawn(handshake::serve(proxy, stream, arrival)),
+    };
+}
+
+/// Serves a connection that must begin with a header of the PROXY protocol.
+async fn serve_announced(proxy: Arc<Proxy>, mut stream: TcpStream, mut arrival: Arrival) {
+    let announced = tokio::select! {
+        announced = proxy_protocol::read(&mut stream) => announced,
+        () = connection::stopped(&mut arrival.stop) => return,
+    };
+    match announced {
+        Ok(Some(proxy_protocol::Announced { client, port })) => {
+            serve(proxy, stream, Arrival { client, announced_port: Some(port), ..arrival })
+        }
+        Ok(None) => serve(proxy, stream, arrival),
+        // Health checks connect and leave.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof || is_connection_error(&error) => {}
+        Err(error) => {
+            let listener = arrival.listener;
+            tracing::warn!(%listener, %error, repeats = true, "a peer's header of the PROXY protocol cannot be read");
         }
     }
 }

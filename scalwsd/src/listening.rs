@@ -1,10 +1,15 @@
 //! The options of a listener, built: whom it believes, what it adds, and what it records.
 
-use config::{AccessLogFormat, ListenerOptions};
-use http::header::{HeaderMap, HeaderValue, STRICT_TRANSPORT_SECURITY};
+use std::sync::Arc;
+
+use config::{AccessLogFormat, ListenerOptions, Traces};
+use http::Response;
+use http::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
 use router::{Networks, Trust};
 
 use crate::headers::Changes;
+use crate::route::Pools;
+use crate::trace::collector::Collector;
 
 /// What holds for everything on a listener.
 #[derive(Debug, Default)]
@@ -25,15 +30,18 @@ pub struct Listening {
     hsts: Option<HeaderValue>,
     /// The form of its access log lines.
     pub access_log: AccessLogFormat,
+    /// Where the spans of traced routes go.
+    pub collector: Option<Arc<Collector>>,
 }
 
 impl Listening {
-    /// Builds the options.
+    /// Builds the options; `pools` has those that are live.
     ///
     /// # Errors
     /// Names what is no header name or value.
-    pub fn build(options: &ListenerOptions) -> Result<Listening, String> {
+    pub fn build(options: &ListenerOptions, pools: &Pools) -> Result<Listening, String> {
         let hsts = options.hsts.as_deref().map(HeaderValue::from_str).transpose();
+        let collector = |traces: &Traces| Arc::new(Collector::new(traces, pools.get(&traces.pool.to_name()).cloned()));
         Ok(Listening {
             proxy_protocol: Networks::new(&options.proxy_protocol),
             trust: Trust::new(options.forwarded.as_ref()),
@@ -44,14 +52,17 @@ impl Listening {
             response_headers: Changes::compile(&options.response_headers)?,
             hsts: hsts.map_err(|_| "hsts: the value cannot be sent")?,
             access_log: options.access_log,
+            collector: options.traces.as_ref().map(collector),
         })
     }
 
     /// Changes the headers of an answer. HSTS is never sent to a client without TLS (RFC 6797 section 7.2).
-    pub fn answer(&self, headers: &mut HeaderMap, https: bool) {
+    pub fn answer<B>(&self, mut response: Response<B>, https: bool) -> Response<B> {
+        let headers = response.headers_mut();
         self.response_headers.apply(headers);
         if let Some(hsts) = self.hsts.as_ref().filter(|_| https) {
             headers.entry(STRICT_TRANSPORT_SECURITY).or_insert_with(|| hsts.clone());
         }
+        response
     }
 }

@@ -56,6 +56,8 @@ pub struct Metrics {
     pub answers_cut: Counter,
     /// Lines of the access log that were lost because its reader was too slow.
     pub log_lines_lost: Counter,
+    /// Spans that were lost because their collector was too slow or took none.
+    pub spans_lost: Counter,
     /// Reloads that were done.
     pub reloads: Counter,
     /// Reloads that were refused as a whole.
@@ -68,7 +70,7 @@ pub struct Metrics {
     pub not_live: Gauge,
     /// Changes of member sets.
     pub member_updates: Counter,
-    /// Connections taken over by WebSocket that are open.
+    /// Open connections of WebSocket and of TLS passthrough.
     pub tunnels_active: Gauge,
     /// Bytes of answers.
     pub bytes_sent: Counter,
@@ -139,12 +141,13 @@ impl Metrics {
             connect_errors: counter(r, "upstream_connect_errors", "Connections to members that could not be made"),
             answers_cut: counter(r, "upstream_answers_cut", "Answers that members began and did not end"),
             log_lines_lost: counter(r, "access_log_lines_lost", "Lines lost because the log's reader was too slow"),
+            spans_lost: counter(r, "spans_lost", "Spans lost because their collector was too slow or took none"),
             reloads: reload_results.get_or_create_owned(&Result { result: "done" }),
             reloads_refused: reload_results.get_or_create_owned(&Result { result: "refused" }),
             resources: gauge(r, "resources", "Resources that are loaded"),
             not_live: gauge(r, "resources_not_live", "Resources that are loaded and not live"),
             member_updates: counter(r, "member_updates", "Changes of member sets"),
-            tunnels_active: gauge(r, "tunnels_active", "Connections taken over by WebSocket that are open"),
+            tunnels_active: gauge(r, "tunnels_active", "Open connections of WebSocket and of TLS passthrough"),
             bytes_sent: counter(r, "response_bytes", "Bytes of the bodies of answers"),
             bytes_received: counter(r, "request_bytes", "Bytes of the bodies of requests"),
             registry,

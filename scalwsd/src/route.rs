@@ -27,6 +27,8 @@ pub struct Route {
     pub action: Action,
     /// Changes to the answer's headers.
     pub response_headers: Changes,
+    /// What is recorded of a request, if not a line in the access log alone.
+    pub recording: Option<Box<config::Recording>>,
 }
 
 /// The redirect from http to https.
@@ -114,7 +116,15 @@ fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<
     };
     let response_headers =
         Changes::compile(&route.response_headers).map_err(|why| format!("responseHeaders: {why}"))?;
-    Ok(Route { to_https, tls_only: route.tls_only, policies: policies.unwrap_or_default(), action, response_headers })
+    let recording = (route.recording != config::Recording::default()).then(|| Box::new(route.recording.clone()));
+    Ok(Route {
+        to_https,
+        tls_only: route.tls_only,
+        policies: policies.unwrap_or_default(),
+        action,
+        response_headers,
+        recording,
+    })
 }
 
 pub(crate) fn status(code: u16) -> Result<StatusCode, String> {

@@ -19,7 +19,7 @@ use crate::policy::{Admission, Admitted, Applicant, Denial, Reason};
 use crate::proxy::Proxy;
 use crate::route::{self, Action, Route, Routes};
 use crate::snapshot::{Host, HostTable, Snapshot};
-use crate::tls::Handshake;
+use crate::tls::{Handshake, client_auth};
 use crate::trace::Trace;
 
 /// A request, taken apart.
@@ -43,25 +43,29 @@ struct Routed<'a> {
 pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Incoming>) -> Response<ResponseBody> {
     // Asked for before the request is taken apart; it does nothing unless the upstream agrees.
     let upgrade = hyper::upgrade::on(&mut request);
-    let (head, body) = request.into_parts();
-    let mut trace = Trace::new(Arc::clone(&proxy), Arc::clone(&peer), &head);
+    let (mut head, body) = request.into_parts();
+    // Everything below looks at this one picture, whatever is loaded meanwhile.
+    let snapshot = proxy.snapshot.load_full();
+    let listening = peer.listening(&snapshot);
+    let client = peer.first_hop(listening, &head.headers);
+    let mut trace = Trace::new(Arc::clone(&proxy), Arc::clone(&peer), &head, client.address, listening.access_log);
     let authority = match edge::check(&head, peer.next_fault(), peer.tls) {
         Ok(authority) => authority,
         Err(reject) => {
             proxy.metrics.rejected.inc();
             trace.because(reject.why);
-            return closing(fixed(trace, reject.status), head.version);
+            return listening.answer(closing(fixed(trace, reject.status), head.version), client.https);
         }
     };
     trace.authority = Some(authority.clone());
-    // Everything below looks at this one picture, whatever is loaded meanwhile.
-    let snapshot = proxy.snapshot.load_full();
-    let origin = peer.origin(peer.listening(&snapshot), &authority, &head.headers);
+    let origin = peer.origin(client, &authority, listening);
     let routed = match find_route(&snapshot, &authority.host, &head, &mut trace) {
         Ok(routed) => routed,
-        Err(status @ StatusCode::MISDIRECTED_REQUEST) => return closing(fixed(trace, status), head.version),
-        Err(status) => return fixed(trace, status),
+        Err(status) => return listening.answer(unrouted(trace, status, head.version), client.https),
     };
+    if let Some(recording) = &routed.route.recording {
+        trace.record(recording, routed.found.fragment.name(), listening.collector.as_ref(), &mut head.headers);
+    }
     let mut admission = Admission::new(&routed.route.policies, &head.headers);
     let mut response = match admit(&routed, &origin, &head, &mut admission, &mut trace).await {
         Ok(()) => act(&routed, &origin, &admission, Exchange { trace, head, body, upgrade }).await,
@@ -70,6 +74,7 @@ pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Inc
         Err(Instead::Denied(denial)) => denial.answer(trace),
     };
     // Every answer of a route comes by here: the backend's, the proxy's own, and 101.
+    response = listening.answer(response, client.https);
     routed.route.response_headers.apply(response.headers_mut());
     admission.decorate(&mut response);
     response
@@ -102,12 +107,25 @@ fn find_host<'a>(snapshot: &'a Snapshot, host: &str, trace: &mut Trace) -> Resul
         return Err(because(trace, "no such host", StatusCode::NOT_FOUND));
     };
     match table.host().map(|host| &**host) {
-        Some(Host::Live(Some(Handshake::Serve(_) | Handshake::Default))) => Ok(table),
+        Some(Host::Live(Some(Handshake::Terminate { client_auth: asked, .. }))) => {
+            let admitted = client_auth::admit(asked.as_deref(), trace.peer.verdict.as_deref());
+            admitted.map(|()| &**table).map_err(|reject| because(trace, reject.why, reject.status))
+        }
         Some(Host::Live(_)) if !trace.peer.tls => Ok(table),
-        // A handshake for this host would have been refused: this connection was made for another one.
+        // A handshake for this host would have been refused or passed through: this connection was made for another one.
         _ if trace.peer.tls => Err(because(trace, "the host takes no handshakes", StatusCode::MISDIRECTED_REQUEST)),
         _ => Err(because(trace, "the host is not live", StatusCode::SERVICE_UNAVAILABLE)),
     }
+}
+
+/// The answer to a request that took no route.
+fn unrouted(trace: Trace, status: StatusCode, version: Version) -> Response<ResponseBody> {
+    if status != StatusCode::MISDIRECTED_REQUEST {
+        return fixed(trace, status);
+    }
+    // Only a new handshake helps, and many clients make none while they have a connection.
+    trace.peer.dismiss();
+    closing(fixed(trace, status), version)
 }
 
 fn because(trace: &mut Trace, why: &str, status: StatusCode) -> StatusCode {

@@ -7,7 +7,7 @@ use config::ListenerName;
 
 use crate::listening::Listening;
 use crate::route::Routes;
-use crate::tls::Handshake;
+use crate::tls::{Handshake, Termination};
 
 /// Beside each host in the router.
 #[derive(Clone, Debug)]
@@ -34,17 +34,12 @@ pub struct Listener {
 }
 
 /// What speaks on a port.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum Speaks {
     /// HTTP without TLS.
     Http,
-    /// TLS with HTTP inside.
-    Tls {
-        /// What a name that no host covers gets.
-        unknown: Handshake,
-        /// What [`Handshake::Default`] stands for on this listener.
-        default: Handshake,
-    },
+    /// TLS, which each host ends or passes through.
+    Tls(Box<Termination>),
 }
 
 /// The whole configuration at one time.

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{CertificateName, Kind, Loaded, ResourceId, TypedName};
-use rustls::ServerConfig;
+use config::{CertificateName, Kind, Loaded, ResourceId, SecretDigest, TypedName};
 use rustls::sign::CertifiedKey;
 
 use crate::build::Builder;
@@ -13,6 +12,7 @@ use crate::not_live::{Fault, Faults};
 use crate::policy::Policies;
 use crate::route::Pools;
 use crate::snapshot::{Host, Listener, Router, Snapshot};
+use crate::tls::authorities::Authorities;
 
 /// A resource that changed.
 #[derive(Clone, Debug)]
@@ -90,8 +90,8 @@ impl Referrers {
 #[derive(Default)]
 pub(crate) struct Batch {
     pub(crate) router: Vec<router::Change<crate::route::Routes, Host>>,
-    /// Hosts with the same certificates share a configuration.
-    pub(crate) tls: BTreeMap<Vec<CertificateName>, Arc<ServerConfig>>,
+    /// Hosts with the same authorities share what is read of them.
+    pub(crate) authorities: BTreeMap<SecretDigest, Arc<Authorities>>,
 }
 
 impl State {

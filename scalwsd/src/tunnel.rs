@@ -1,9 +1,6 @@
 //! WebSocket over HTTP/1.1 (RFC 6455): the handshake is forwarded and checked, then bytes are piped both ways.
 
-use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -15,18 +12,15 @@ use http::{Method, Response, StatusCode, Version};
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::body::ResponseBody;
-use crate::clock;
 use crate::forward::Flight;
 use crate::headers::has_token;
+use crate::pipe::{Piped, pipe};
 use crate::service::fixed;
 
 /// What RFC 6455 section 1.3 appends to the key.
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/// Bytes that are in transit in one direction.
-const BUFFER: usize = 16 * 1024;
 
 /// A client asks for WebSocket.
 #[derive(Debug)]
@@ -94,80 +88,19 @@ pub fn open(
     tokio::spawn(async move {
         let proxy = Arc::clone(flight.trace.proxy());
         proxy.metrics.tunnels_active.inc();
-        let piped = async {
-            let (client, member) = tokio::try_join!(client, member).map_err(io::Error::other)?;
-            pipe(TokioIo::new(client), TokioIo::new(member), idle_ms).await
-        };
-        let (sent, result) = match piped.await {
-            Ok((sent, why)) => (sent, why),
-            Err(error) => (0, Some(error.to_string())),
+        let piped = match tokio::try_join!(client, member) {
+            Ok((client, member)) => pipe(TokioIo::new(client), TokioIo::new(member), idle_ms).await,
+            Err(error) => Piped { why: Some(error.to_string()), ..Piped::default() },
         };
         proxy.metrics.tunnels_active.dec();
-        flight.trace.sent(sent, true);
-        if let Some(why) = result {
+        flight.trace.sent(piped.sent, true);
+        if let Some(why) = piped.why {
             flight.trace.because(why);
         }
         // The connection to the member is used up.
         drop(flight);
     });
     answer
-}
-
-/// Pipes until both sides are done, one breaks, or nothing came for `idle_ms`. Gives the bytes for the client and, if it did
-/// not end by itself, why.
-async fn pipe(
-    client: impl AsyncRead + AsyncWrite,
-    member: impl AsyncRead + AsyncWrite,
-    idle_ms: u64,
-) -> io::Result<(u64, Option<String>)> {
-    let (client_read, client_write) = tokio::io::split(client);
-    let (member_read, member_write) = tokio::io::split(member);
-    let last = AtomicU64::new(clock::now_ms());
-    let (received, sent) = (AtomicU64::new(0), AtomicU64::new(0));
-    let both = async {
-        tokio::try_join!(
-            copy(client_read, member_write, &last, &received),
-            copy(member_read, client_write, &last, &sent)
-        )
-    };
-    let why = tokio::select! {
-        result = both => result.err().map(|e| e.to_string()),
-        () = standstill(&last, idle_ms) => Some(format!("nothing came for {idle_ms} ms")),
-    };
-    Ok((sent.load(Ordering::Relaxed), why))
-}
-
-async fn copy(
-    mut from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
-    last: &AtomicU64,
-    bytes: &AtomicU64,
-) -> io::Result<()> {
-    let mut buffer = vec![0; BUFFER];
-    loop {
-        let read = from.read(&mut buffer).await?;
-        last.store(clock::now_ms(), Ordering::Relaxed);
-        if read == 0 {
-            return to.shutdown().await;
-        }
-        to.write_all(buffer.get(..read).unwrap_or_default()).await?;
-        to.flush().await?;
-        bytes.fetch_add(read as u64, Ordering::Relaxed);
-        last.store(clock::now_ms(), Ordering::Relaxed);
-    }
-}
-
-async fn standstill(last: &AtomicU64, idle_ms: u64) {
-    if idle_ms == 0 {
-        return std::future::pending().await;
-    }
-    loop {
-        let quiet = clock::now_ms().saturating_sub(last.load(Ordering::Relaxed));
-        if quiet >= idle_ms {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(idle_ms - quiet)).await;
-    }
 }
 
 #[cfg(test)]
@@ -215,30 +148,5 @@ mod tests {
         ] {
             assert!(!asked(&[change]), "{change:?}");
         }
-    }
-
-    #[tokio::test]
-    async fn bytes_are_piped_both_ways_until_both_ends_are_done() {
-        let (mut client, near) = tokio::io::duplex(64);
-        let (far, mut member) = tokio::io::duplex(64);
-        let piping = tokio::spawn(pipe(near, far, 0));
-        client.write_all(b"to the member").await.unwrap();
-        client.shutdown().await.unwrap();
-        let mut text = String::new();
-        member.read_to_string(&mut text).await.unwrap();
-        assert_eq!(text, "to the member");
-        member.write_all(b"to the client").await.unwrap();
-        drop(member);
-        text.clear();
-        client.read_to_string(&mut text).await.unwrap();
-        assert_eq!(text, "to the client");
-        assert_eq!(piping.await.unwrap().unwrap(), (13, None));
-    }
-
-    #[tokio::test]
-    async fn a_pipe_that_stands_still_ends() {
-        let ((_client, near), (far, _member)) = (tokio::io::duplex(64), tokio::io::duplex(64));
-        let (sent, why) = pipe(near, far, 20).await.unwrap();
-        assert_eq!((sent, why.as_deref()), (0, Some("nothing came for 20 ms")));
     }
 }

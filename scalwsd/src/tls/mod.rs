@@ -1,41 +1,63 @@
-//! TLS settings that all hosts share, and what a handshake for a name gets.
+//! TLS towards clients: what a handshake for a name gets, and what all handshakes share.
 
+pub mod authorities;
+pub mod certificate;
+pub mod client_auth;
+mod distinguished_name;
 pub mod handshake;
+mod hello;
+pub mod passthrough;
 
 use std::sync::{Arc, OnceLock};
 
-use rustls::ServerConfig;
+use config::{ListenerBody, TlsVersions, UnknownName};
 use rustls::crypto::CryptoProvider;
 use rustls::server::{NoServerSessionStorage, ProducesTickets};
-use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
+use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
 
-use crate::certificate::{self, Candidates};
+use certificate::Candidates;
+use client_auth::ClientAuth;
+use passthrough::Passthrough;
 
-/// What all TLS configurations share.
-///
-/// Tickets are the same for all hosts, because no host asks for client certificates yet: when one does, it needs a
-/// ticketer of its own, or a session of another host could be resumed on it.
+/// What all listeners share.
 #[derive(Debug)]
 pub struct Tls {
     provider: Arc<CryptoProvider>,
+    /// For all hosts that ask for no client certificate. The others neither give nor take tickets.
     ticketer: Arc<dyn ProducesTickets>,
-    self_made: OnceLock<Result<Arc<ServerConfig>, String>>,
+    self_made: OnceLock<Result<Arc<Candidates>, String>>,
 }
 
 /// What a host's handshakes get.
 #[derive(Clone, Debug)]
 pub enum Handshake {
-    /// A certificate of its own; HTTP follows.
-    Serve(Arc<ServerConfig>),
-    /// The listener's default certificate; HTTP follows.
-    Default,
+    /// TLS ends here; HTTP follows.
+    Terminate {
+        /// Its own certificates; without, the listener's default.
+        certificates: Option<Arc<Candidates>>,
+        /// Client certificates, if they are asked for.
+        client_auth: Option<Arc<ClientAuth>>,
+    },
+    /// A member makes the handshake.
+    Passthrough(Arc<Passthrough>),
     /// Nothing (alert `unrecognized_name`).
     Refuse,
 }
 
+/// The listener's part of a handshake. It is joined with the host's for each connection, so no host holds a stale copy.
+#[derive(Debug)]
+pub struct Termination {
+    versions: ConfigBuilder<ServerConfig, WantsVerifier>,
+    /// All but the certificates, for hosts that ask for no client certificate.
+    template: ServerConfig,
+    default: Option<Arc<Candidates>>,
+    /// What a name that no host covers gets.
+    unknown: Handshake,
+}
+
 impl Tls {
-    /// Settings with ring, TLS 1.2 and 1.3.
+    /// Settings with ring.
     ///
     /// # Errors
     /// When there is no randomness for the keys of session tickets.
@@ -50,34 +72,62 @@ impl Tls {
         &self.provider
     }
 
-    /// A configuration that serves the first certificate the client can use.
+    /// How a listener ends TLS. Without a `default`, names that have no certificate are refused.
     ///
     /// # Errors
     /// When the provider lacks the protocol versions; it does not.
-    pub fn server(&self, certificates: Vec<Arc<CertifiedKey>>) -> Result<Arc<ServerConfig>, rustls::Error> {
-        let mut server = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
-            .with_protocol_versions(&[&TLS13, &TLS12])?
-            .with_no_client_auth()
-            .with_cert_resolver(Arc::new(Candidates(certificates)));
-        server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        // Sessions are kept by clients, in tickets: a store for each of many hosts would take much memory.
-        server.session_storage = Arc::new(NoServerSessionStorage {});
-        server.ticketer = Arc::clone(&self.ticketer);
-        server.send_tls13_tickets = 2;
+    pub fn termination(
+        &self,
+        body: &ListenerBody,
+        default: Option<Arc<Candidates>>,
+    ) -> Result<Termination, rustls::Error> {
+        let builder = ServerConfig::builder_with_provider(Arc::clone(&self.provider));
+        let versions = match body.options.tls_versions {
+            TlsVersions::Both => builder.with_protocol_versions(&[&TLS13, &TLS12]),
+            TlsVersions::Tls12 => builder.with_protocol_versions(&[&TLS12]),
+            TlsVersions::Tls13 => builder.with_protocol_versions(&[&TLS13]),
+        }?;
+        let mut template = versions.clone().with_no_client_auth().with_cert_resolver(Arc::new(Candidates(Vec::new())));
+        if !body.options.http1_only {
+            template.alpn_protocols.push(b"h2".to_vec());
+        }
+        template.alpn_protocols.push(b"http/1.1".to_vec());
+        // Sessions are kept by clients, in tickets, and take no memory here.
+        template.session_storage = Arc::new(NoServerSessionStorage {});
+        template.ticketer = Arc::clone(&self.ticketer);
+        template.send_tls13_tickets = 2;
         // Early data could be replayed (RFC 8446 section 8).
-        server.max_early_data_size = 0;
-        Ok(Arc::new(server))
+        template.max_early_data_size = 0;
+        let unknown = match body.unknown_name {
+            UnknownName::Default => Handshake::Terminate { certificates: None, client_auth: None },
+            UnknownName::Refuse => Handshake::Refuse,
+        };
+        Ok(Termination { versions, template, default, unknown })
     }
 
-    /// The configuration with the certificate that this process made for itself.
+    /// The certificate that this process made for itself.
     ///
     /// # Errors
     /// When there is no randomness.
-    pub fn self_made(&self) -> Result<Arc<ServerConfig>, String> {
-        let make = || {
-            let certificate = certificate::self_made(&self.provider)?;
-            self.server(vec![certificate]).map_err(|e| e.to_string())
+    pub fn self_made(&self) -> Result<Arc<Candidates>, String> {
+        self.self_made.get_or_init(|| Ok(Arc::new(Candidates(vec![certificate::self_made(&self.provider)?])))).clone()
+    }
+}
+
+impl Termination {
+    /// The configuration of one handshake; nothing if there is no certificate for it.
+    fn server(&self, own: Option<&Arc<Candidates>>, client_auth: Option<&Arc<ClientAuth>>) -> Option<ServerConfig> {
+        let certificates = Arc::clone(own.or(self.default.as_ref())?);
+        let Some(client_auth) = client_auth.cloned() else {
+            let mut server = self.template.clone();
+            server.cert_resolver = certificates;
+            return Some(server);
         };
-        self.self_made.get_or_init(make).clone()
+        let mut server = self.versions.clone().with_client_cert_verifier(client_auth).with_cert_resolver(certificates);
+        server.alpn_protocols.clone_from(&self.template.alpn_protocols);
+        // No store and no ticketer: nothing is resumed, so every connection proves its key anew.
+        server.session_storage = Arc::clone(&self.template.session_storage);
+        server.send_tls13_tickets = 0;
+        Some(server)
     }
 }

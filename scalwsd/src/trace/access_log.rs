@@ -1,14 +1,19 @@
-//! The access log: one JSON object a line, written by a thread of its own so that no request waits for a disk.
+//! The access log: one line a request, written by a thread of its own so that no request waits for a disk.
 
 use std::fs::OpenOptions;
 use std::io::{self, BufWriter, Write};
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use serde::Serialize;
+use config::AccessLogFormat;
+use serde::{Serialize, Serializer};
 
+use super::nginx_line::NginxLine;
+use crate::clock::rfc3339;
 use crate::metrics::Metrics;
 
 /// How many lines may wait for the writer.
@@ -39,16 +44,19 @@ impl FromStr for Destination {
     }
 }
 
-/// One request, as it is logged. Every text is a JSON string, so no text can end a line or start a field.
+/// One request, or one connection that was passed through. Every form escapes its texts, so no text can end a line or start a field.
 #[derive(Debug, Default, Serialize)]
 pub struct Line<'a> {
     /// When it came (RFC 3339).
-    pub time: String,
-    /// The client's address and port.
-    pub client: String,
+    pub time: Time,
+    /// The client.
+    pub client: Option<Client>,
+    /// The trusted proxy that named the client.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer: Option<Client>,
     /// The port it came to.
     pub port: u16,
-    /// `HTTP/1.1` or `HTTP/2.0`.
+    /// `HTTP/1.0`, `HTTP/1.1`, `HTTP/2.0`, or `TLS` for passthrough.
     pub protocol: &'a str,
     /// Whether it came over TLS.
     pub tls: bool,
@@ -87,6 +95,57 @@ pub struct Line<'a> {
     /// The client's program, cut to 1,024 characters.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub agent: &'a str,
+    /// The page that led to it; only in the form of ingress-nginx.
+    #[serde(skip)]
+    pub referer: &'a str,
+    /// Bytes of its head, as HTTP/1.1 writes it; only in the form of ingress-nginx.
+    #[serde(skip)]
+    pub head_bytes: u64,
+}
+
+/// A time of day, which each form writes in its own way.
+#[derive(Clone, Copy, Debug)]
+pub struct Time(pub SystemTime);
+
+impl Default for Time {
+    fn default() -> Time {
+        Time(UNIX_EPOCH)
+    }
+}
+
+impl Serialize for Time {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&rfc3339(self.0))
+    }
+}
+
+/// Who asked.
+#[derive(Clone, Copy, Debug)]
+pub struct Client {
+    /// Its address.
+    pub address: IpAddr,
+    /// Its port; not known of one that a header names.
+    pub port: Option<u16>,
+}
+
+impl From<SocketAddr> for Client {
+    fn from(socket: SocketAddr) -> Client {
+        Client { address: socket.ip().to_canonical(), port: Some(socket.port()) }
+    }
+}
+
+impl Serialize for Client {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.port {
+            Some(port) => serializer.collect_str(&SocketAddr::new(self.address, port)),
+            None => serializer.collect_str(&self.address),
+        }
+    }
+}
+
+/// A duration in milliseconds, to the microsecond.
+pub fn milliseconds(duration: Duration) -> f64 {
+    (duration.as_secs_f64() * 1e6).round() / 1e3
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands references")]
@@ -136,9 +195,14 @@ impl AccessLog {
     }
 
     /// Logs a line. When the writer cannot keep up, the line is lost and counted.
-    pub fn log(&self, line: &Line<'_>) {
+    pub fn log(&self, line: &Line<'_>, format: AccessLogFormat) {
         let Some(queue) = &self.queue else { return };
-        let Ok(mut bytes) = serde_json::to_vec(line) else { return };
+        let written = match format {
+            AccessLogFormat::Json => serde_json::to_vec(line).ok(),
+            AccessLogFormat::IngressNginx => Some(NginxLine(line).to_string().into_bytes()),
+            AccessLogFormat::Off => None,
+        };
+        let Some(mut bytes) = written else { return };
         bytes.push(b'\n');
         match queue.try_send(bytes) {
             Ok(()) => {}
@@ -174,8 +238,11 @@ mod tests {
         let path = dir.path().join("log");
         let log = AccessLog::open(&Destination::File(path.clone()), Arc::default()).unwrap();
         let evil = "x\"}\n{\"status\":200,\u{2028}\u{7f}\r\0";
-        log.log(&Line { target: evil, host: evil, agent: evil, method: evil, why: Some(evil), ..Line::default() });
-        log.log(&Line { status: 404, ..Line::default() });
+        log.log(
+            &Line { target: evil, host: evil, agent: evil, method: evil, why: Some(evil), ..Line::default() },
+            AccessLogFormat::Json,
+        );
+        log.log(&Line { status: 404, ..Line::default() }, AccessLogFormat::Json);
         let limit = std::time::Instant::now() + std::time::Duration::from_secs(10);
         let text = loop {
             let text = std::fs::read_to_string(&path).unwrap();

@@ -1,23 +1,28 @@
-//! What is remembered of a request until it is over: then it is counted and logged, whatever ended it.
+//! What is remembered of a request until it is over: then it is counted and recorded, whatever ended it.
 
 pub mod access_log;
+pub mod collector;
+mod nginx_line;
+mod span;
 
-use std::net::SocketAddr;
+use std::borrow::Cow;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
-use config::Name;
-use http::header::USER_AGENT;
+use config::{AccessLogFormat, Name, Recording};
+use http::header::{HeaderMap, REFERER, USER_AGENT};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri, Version};
 
 use crate::body::Progress;
-use crate::clock::rfc3339;
 use crate::connection::Peer;
 use crate::edge::Authority;
 use crate::policy::Slot;
 use crate::proxy::Proxy;
-use crate::trace::access_log::{Line, cut};
+use access_log::{Client, Line, Time, cut, milliseconds};
+use collector::Collector;
+use span::Span;
 
 /// The status in the log for a client that left before its answer (nginx's number).
 const CLIENT_LEFT: u16 = 499;
@@ -36,6 +41,10 @@ pub struct Trace {
     method: Method,
     target: Uri,
     agent: Option<HeaderValue>,
+    client: IpAddr,
+    format: AccessLogFormat,
+    for_nginx: Option<Box<ForNginx>>,
+    span: Option<Box<Span>>,
     /// What it is addressed to.
     pub authority: Option<Authority>,
     /// The id that the upstream sees.
@@ -54,11 +63,28 @@ pub struct Trace {
     complete: bool,
 }
 
+/// What only the line of ingress-nginx says of a request.
+#[derive(Debug)]
+struct ForNginx {
+    referer: Option<HeaderValue>,
+    head_bytes: u64,
+}
+
+impl ForNginx {
+    fn of(head: &Parts) -> Box<ForNginx> {
+        let target = head.uri.path_and_query().map_or(0, |target| target.as_str().len());
+        let lines = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len());
+        let bytes = head.method.as_str().len() + target + "  HTTP/1.1\r\n\r\n".len() + lines.sum::<usize>();
+        Box::new(ForNginx { referer: head.headers.get(REFERER).cloned(), head_bytes: bytes as u64 })
+    }
+}
+
 impl Trace {
     /// A request that begins.
-    pub fn new(proxy: Arc<Proxy>, peer: Arc<Peer>, head: &Parts) -> Trace {
+    pub fn new(proxy: Arc<Proxy>, peer: Arc<Peer>, head: &Parts, client: IpAddr, format: AccessLogFormat) -> Trace {
         proxy.metrics.requests_active.inc();
-        let agent = if proxy.log.is_on() { head.headers.get(USER_AGENT).cloned() } else { None };
+        let format = if proxy.log.is_on() { format } else { AccessLogFormat::Off };
+        let agent = if format == AccessLogFormat::Off { None } else { head.headers.get(USER_AGENT).cloned() };
         Trace {
             peer,
             time: SystemTime::now(),
@@ -67,6 +93,10 @@ impl Trace {
             method: head.method.clone(),
             target: head.uri.clone(),
             agent,
+            client,
+            format,
+            for_nginx: (format == AccessLogFormat::IngressNginx).then(|| ForNginx::of(head)),
+            span: None,
             authority: None,
             id: None,
             fragment: None,
@@ -79,6 +109,25 @@ impl Trace {
             bytes: 0,
             complete: true,
             proxy,
+        }
+    }
+
+    /// Records as the route of this fragment says. A span puts its `traceparent` into the request's headers.
+    pub fn record(
+        &mut self,
+        recording: &Recording,
+        fragment: &Name,
+        collector: Option<&Arc<Collector>>,
+        headers: &mut HeaderMap,
+    ) {
+        if recording.unlogged {
+            self.format = AccessLogFormat::Off;
+        }
+        if let Some((wanted, collector)) = recording.span.as_ref().zip(collector) {
+            self.span = Span::begin(wanted, collector, headers).map(Box::new);
+            // Without an access log nobody has kept these.
+            self.fragment = Some(fragment.clone());
+            self.agent = headers.get(USER_AGENT).cloned();
         }
     }
 
@@ -107,6 +156,50 @@ impl Trace {
         self.bytes = bytes;
         self.complete = complete;
     }
+
+    /// Writes the line and the span of a request that is over.
+    fn write(&self, duration: Duration, received: u64) {
+        let (id, agent) = (text(self.id.as_ref()), text(self.agent.as_ref()));
+        let referer = text(self.for_nginx.as_ref().and_then(|more| more.referer.as_ref()));
+        let peer = Client::from(self.peer.client);
+        let direct = peer.address == self.client;
+        let target = match self.target.path_and_query() {
+            Some(path) if self.version == Version::HTTP_2 => path.to_string(),
+            _ => self.target.to_string(),
+        };
+        let line = Line {
+            time: Time(self.time),
+            client: Some(if direct { peer } else { Client { address: self.client, port: None } }),
+            peer: (!direct).then_some(peer),
+            port: self.peer.listener.port,
+            protocol: match self.version {
+                Version::HTTP_2 => "HTTP/2.0",
+                Version::HTTP_10 => "HTTP/1.0",
+                _ => "HTTP/1.1",
+            },
+            tls: self.peer.tls,
+            method: cut(self.method.as_str()),
+            host: self.authority.as_ref().map_or("", |a| cut(&a.written)),
+            target: cut(&target),
+            status: self.status.map_or(CLIENT_LEFT, |s| s.as_u16()),
+            bytes: self.bytes,
+            request_bytes: received,
+            duration_ms: milliseconds(duration),
+            id: &id,
+            fragment: self.fragment.as_ref().map(ToString::to_string),
+            member: self.member.map(|m| m.to_string()),
+            tries: self.tries,
+            why: self.why.as_deref(),
+            complete: self.complete,
+            agent: cut(&agent),
+            referer: cut(&referer),
+            head_bytes: self.for_nginx.as_ref().map_or(0, |more| more.head_bytes),
+        };
+        self.proxy.log.log(&line, self.format);
+        if let Some(span) = &self.span {
+            span.end(&line, duration, &self.proxy.metrics);
+        }
+    }
 }
 
 impl Drop for Trace {
@@ -121,42 +214,12 @@ impl Drop for Trace {
         if let Some(status) = self.status {
             metrics.answered(status);
         }
-        if !self.proxy.log.is_on() {
-            return;
+        if self.format != AccessLogFormat::Off || self.span.is_some() {
+            self.write(duration, received);
         }
-        let text =
-            |value: &Option<HeaderValue>| value.as_ref().map(|v| String::from_utf8_lossy(v.as_bytes()).into_owned());
-        let (id, agent) = (text(&self.id).unwrap_or_default(), text(&self.agent).unwrap_or_default());
-        let target = match self.target.path_and_query() {
-            Some(path) if self.version == Version::HTTP_2 => path.to_string(),
-            _ => self.target.to_string(),
-        };
-        self.proxy.log.log(&Line {
-            time: rfc3339(self.time),
-            client: self.peer.client.to_string(),
-            port: self.peer.listener.port,
-            protocol: if self.version == Version::HTTP_2 {
-                "HTTP/2.0"
-            } else if self.version == Version::HTTP_10 {
-                "HTTP/1.0"
-            } else {
-                "HTTP/1.1"
-            },
-            tls: self.peer.tls,
-            method: cut(self.method.as_str()),
-            host: self.authority.as_ref().map_or("", |a| cut(&a.written)),
-            target: cut(&target),
-            status: self.status.map_or(CLIENT_LEFT, |s| s.as_u16()),
-            bytes: self.bytes,
-            request_bytes: received,
-            duration_ms: (duration.as_secs_f64() * 1e6).round() / 1e3,
-            id: &id,
-            fragment: self.fragment.as_ref().map(ToString::to_string),
-            member: self.member.map(|m| m.to_string()),
-            tries: self.tries,
-            why: self.why.as_deref(),
-            complete: self.complete,
-            agent: cut(&agent),
-        });
     }
+}
+
+fn text(value: Option<&HeaderValue>) -> Cow<'_, str> {
+    String::from_utf8_lossy(value.map_or(b"", HeaderValue::as_bytes))
 }

@@ -189,6 +189,10 @@ impl Default for Tls {
 impl Tls {
     /// Without a name, none is sent.
     pub(crate) async fn connect(&self, port: u16, name: Option<&str>) -> std::io::Result<TlsStream<TcpStream>> {
+        connect_tls(self.config(), port, name).await
+    }
+
+    pub(crate) fn config(&self) -> ClientConfig {
         let provider = rustls::crypto::ring::default_provider();
         let verifier = Arc::new(Anyone(provider.clone()));
         let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
@@ -198,11 +202,20 @@ impl Tls {
             .with_custom_certificate_verifier(verifier)
             .with_no_client_auth();
         config.alpn_protocols = self.alpn.iter().map(|p| p.as_bytes().to_vec()).collect();
-        config.enable_sni = name.is_some();
-        let name = ServerName::try_from(name.unwrap_or("unnamed.invalid").to_owned()).unwrap();
-        let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
-        within(connector.connect(name, connect(port).await)).await
+        config
     }
+}
+
+/// Clones of one configuration share their sessions.
+pub(crate) async fn connect_tls(
+    mut config: ClientConfig,
+    port: u16,
+    name: Option<&str>,
+) -> std::io::Result<TlsStream<TcpStream>> {
+    config.enable_sni = name.is_some();
+    let name = ServerName::try_from(name.unwrap_or("unnamed.invalid").to_owned()).unwrap();
+    let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
+    within(connector.connect(name, connect(port).await)).await
 }
 
 /// The certificate that was served.

@@ -6,12 +6,16 @@ mod backend;
 mod client;
 mod site;
 
+mod client_auth;
 mod draining;
 mod edge;
 mod forwarding;
+mod listening;
 mod loading;
 mod members;
+mod passthrough;
 mod policy;
+mod recording;
 mod retries;
 mod semantics;
 mod tls;

@@ -185,18 +185,11 @@ async fn redirects_keep_what_they_do_not_change() {
 #[tokio::test]
 async fn kinds_that_are_not_built_yet_fail_closed() {
     let mut site = Site::new().await;
-    let passthrough = HostTls::Passthrough { pool: pool_name("s"), policies: Vec::new() };
-    let edits = [
-        raw(
-            pool_id("s"),
-            None,
-            &format!(r#"{{"members":{{"set":"{}"}},"protocol":"raw"}}"#, crate::site::set_name("s")),
-        ),
-        host(site.https, "p.example", Some(passthrough)),
-    ];
+    let stream = HostTls::Stream { certificates: vec![crate::site::certificate_name("p")], pool: pool_name("s") };
+    let edits = [host(site.https, "p.example", Some(stream))];
     let answer = site.commit(edits).await;
     let codes: Vec<_> = answer.not_live.iter().map(|n| n.code.as_str()).collect();
-    assert_eq!(codes, [codes::UNSUPPORTED, codes::UNSUPPORTED]);
+    assert_eq!(codes, [codes::UNSUPPORTED]);
     Tls::default().connect(site.https, Some("p.example")).await.unwrap_err();
     // A connection that was made for another name does not lead there either.
     let mut tls = Tls::default().connect(site.https, Some("other.example")).await.unwrap();

@@ -177,7 +177,7 @@ async fn a_host_with_client_authentication_is_never_reached_without_it() {
     let strict = HostTls::Terminate { certificates: vec![], fallback: UnknownName::Default, client_auth: Some(auth) };
     serve(&mut site, &backend, "open.example", terminate(&[])).await;
     serve(&mut site, &backend, "strict.example", Some(strict.clone())).await;
-    assert_eq!(site.not_live().await[0].code, codes::UNSUPPORTED);
+    assert_eq!(site.not_live().await[0].code, codes::KEY_MISSING);
     Tls::default().connect(site.https, Some("strict.example")).await.unwrap_err();
     let mut open = Tls::default().connect(site.https, Some("open.example")).await.unwrap();
     assert_eq!(send(&mut open, "GET / HTTP/1.1\r\nHost: open.example\r\n\r\n").await.status, 200);

@@ -1,0 +1,180 @@
+//! Client certificates: the handshake proves the key, the chain is judged after it, and requests get the verdict.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use config::{ClientVerify, Pattern};
+use http::{HeaderValue, StatusCode};
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, SignatureScheme};
+use rustls_pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
+use webpki::RawPublicKeyEntity;
+use x509_parser::parse_x509_certificate;
+
+use super::authorities::Authorities;
+use super::distinguished_name::rfc4514;
+use crate::edge::Reject;
+use crate::headers::CertificateHeaders;
+
+/// What a host asks of clients.
+#[derive(Debug)]
+pub struct ClientAuth {
+    written: config::ClientAuth,
+    authorities: Arc<Authorities>,
+    subject: Option<Pattern>,
+}
+
+/// What came of asking for a certificate on one connection.
+#[derive(Debug)]
+pub struct Verdict {
+    /// What was asked. It names the authorities by digest, so it is equal exactly as long as nothing in it changes.
+    under: config::ClientAuth,
+    reject: Option<Reject>,
+    /// What upstreams are told.
+    pub headers: CertificateHeaders,
+}
+
+/// Whether a connection may bring requests for a host that asks for this now.
+///
+/// # Errors
+/// 421 if its handshake asked for anything else (RFC 9110 section 15.5.20), 400 without a good certificate, 403 for its subject.
+pub fn admit(asked: Option<&ClientAuth>, verdict: Option<&Verdict>) -> Result<(), Reject> {
+    if asked.map(|auth| &auth.written) != verdict.map(|verdict| &verdict.under) {
+        let why = "the connection was made under other rules for client certificates";
+        return Err(Reject { status: StatusCode::MISDIRECTED_REQUEST, why });
+    }
+    verdict.and_then(|verdict| verdict.reject.clone()).map_or(Ok(()), Err)
+}
+
+impl ClientAuth {
+    /// Builds it over the authorities that it names.
+    ///
+    /// # Errors
+    /// When the expression for subjects cannot be built.
+    pub fn build(written: &config::ClientAuth, authorities: Arc<Authorities>) -> Result<ClientAuth, String> {
+        let subject = written.subject.as_deref().map(Pattern::anywhere).transpose()?;
+        Ok(ClientAuth { written: written.clone(), authorities, subject })
+    }
+
+    /// Judges the chain of a client that has proven to hold the key of its first certificate.
+    pub(super) fn judge(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Verdict {
+        let depth = self.written.depth.unwrap_or(1);
+        let checked = chain.first().map(|_| self.authorities.verify(chain, depth, now));
+        let checked = checked.map(|result| result.map_err(|error| reason(&error)));
+        let headers = headers(chain.first(), checked);
+        let verified = headers.subject.as_ref().filter(|_| checked == Some(Ok(())));
+        let fits = |wanted: &Pattern| verified.is_some_and(|subject| wanted.is_match(subject.as_bytes()));
+        let reject = match (checked, self.written.verify) {
+            (None, ClientVerify::Required) => Some((StatusCode::BAD_REQUEST, "no client certificate")),
+            (Some(Err(why)), ClientVerify::Required | ClientVerify::Optional) => Some((StatusCode::BAD_REQUEST, why)),
+            _ if self.subject.as_ref().is_none_or(fits) => None,
+            _ => Some((StatusCode::FORBIDDEN, "no client certificate with the subject that is asked for")),
+        };
+        Verdict { under: self.written.clone(), reject: reject.map(|(status, why)| Reject { status, why }), headers }
+    }
+}
+
+fn reason(error: &webpki::Error) -> &'static str {
+    use webpki::Error;
+    match error {
+        Error::UnknownIssuer => "certificate of an unknown issuer",
+        Error::CertExpired { .. } => "certificate has expired",
+        Error::CertNotValidYet { .. } => "certificate is not yet valid",
+        Error::InvalidCertValidity => "certificate or its authority is not valid now",
+        Error::CertRevoked => "certificate revoked",
+        Error::UnknownRevocationStatus => "certificate of an issuer without a revocation list",
+        Error::CrlExpired { .. } => "certificate revocation list has expired",
+        Error::PathLenConstraintViolated | Error::MaximumPathDepthExceeded => "certificate chain too long",
+        Error::RequiredEkuNotFoundContext(_) | Error::CaUsedAsEndEntity => "certificate is not one for a client",
+        Error::UnsupportedCertVersion => "certificate is not of X.509 version 3",
+        _ => "certificate cannot be verified",
+    }
+}
+
+fn headers(leaf: Option<&CertificateDer<'_>>, checked: Option<Result<(), &str>>) -> CertificateHeaders {
+    let value = |text: String| HeaderValue::try_from(text).ok();
+    let parsed = leaf.and_then(|leaf| parse_x509_certificate(leaf).ok()).map(|(_, parsed)| parsed);
+    CertificateHeaders {
+        verify: match checked {
+            None => HeaderValue::from_static("NONE"),
+            Some(Ok(())) => HeaderValue::from_static("SUCCESS"),
+            Some(Err(why)) => value(format!("FAILED:{why}")).unwrap_or(HeaderValue::from_static("FAILED")),
+        },
+        subject: parsed.as_ref().and_then(|parsed| value(rfc4514(parsed.subject()))),
+        issuer: parsed.as_ref().and_then(|parsed| value(rfc4514(parsed.issuer()))),
+        pem: leaf.and_then(|leaf| value(escaped_pem(leaf))),
+    }
+}
+
+/// PEM (RFC 7468 section 2), percent-encoded.
+fn escaped_pem(der: &[u8]) -> String {
+    let mut out = "-----BEGIN%20CERTIFICATE-----%0A".to_owned();
+    for line in STANDARD.encode(der).as_bytes().chunks(64) {
+        out.extend(percent_encode(line, NON_ALPHANUMERIC));
+        out.push_str("%0A");
+    }
+    out + "-----END%20CERTIFICATE-----%0A"
+}
+
+/// The key of a certificate, also of one that can never be verified: its client is to get an answer that is logged.
+fn public_key(certificate: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'static>, CertificateError> {
+    if let Ok(verifiable) = webpki::EndEntityCert::try_from(certificate) {
+        return Ok(verifiable.subject_public_key_info());
+    }
+    let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    Ok(parsed.public_key().raw.to_vec().into())
+}
+
+/// Takes any chain and checks only that the client holds its key; `judge` does the rest.
+impl ClientCertVerifier for ClientAuth {
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &self.authorities.names
+    }
+
+    fn verify_client_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let key = public_key(certificate)?;
+        let key = RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
+        // In TLS 1.2 a scheme does not name the curve, so it stands for several algorithms.
+        let of_scheme = self.authorities.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let mut algorithms = of_scheme.flat_map(|(_, algorithms)| algorithms.iter());
+        if algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok()) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        Err(CertificateError::BadSignature.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let key = public_key(certificate)?;
+        rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &self.authorities.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.authorities.algorithms.supported_schemes()
+    }
+}
