@@ -243,7 +243,7 @@ mod tests {
             AccessLogFormat::Json,
         );
         log.log(&Line { status: 404, ..Line::default() }, AccessLogFormat::Json);
-        let limit = std::time::Instant::now() + std::time::Duration::from_secs(10);
+        let limit = std::time::Instant::now() + Duration::from_secs(10);
         let text = loop {
             let text = std::fs::read_to_string(&path).unwrap();
             if text.matches('\n').count() >= 2 {

@@ -7,6 +7,7 @@ use journal::admin::codes;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, HandshakeKind};
+use rustls_pki_types::CertificateDer;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -45,6 +46,10 @@ impl Holder {
         made(name, Some(self), |_| {})
     }
 
+    fn der(&self) -> CertificateDer<'static> {
+        self.certificate.der().clone()
+    }
+
     fn pem(&self) -> String {
         self.certificate.pem()
     }
@@ -70,16 +75,15 @@ impl Holder {
 }
 
 /// A client that shows a chain and signs with the key of `holder`.
-fn signing(tls: &Tls, chain: &[&Holder], holder: &Holder) -> ClientConfig {
+fn signing(tls: &Tls, chain: Vec<CertificateDer<'static>>, holder: &Holder) -> ClientConfig {
     let key = rustls::crypto::ring::sign::any_supported_type(&holder.signer.key().serialize_der().try_into().unwrap());
-    let chain = chain.iter().map(|one| one.certificate.der().clone()).collect();
     let mut config = tls.config();
     config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key.unwrap())));
     config
 }
 
 fn showing(tls: &Tls, chain: &[&Holder]) -> ClientConfig {
-    chain.first().map_or_else(|| tls.config(), |leaf| signing(tls, chain, leaf))
+    chain.first().map_or_else(|| tls.config(), |leaf| signing(tls, chain.iter().map(|one| one.der()).collect(), leaf))
 }
 
 fn each_version() -> impl Iterator<Item = Tls> {
@@ -182,13 +186,29 @@ async fn a_certificate_without_its_key_gets_no_connection_even_where_all_are_let
     let (mut site, root) = (Site::new().await, authority("root", None));
     protect(&mut site, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
     for tls in each_version() {
-        let thief = signing(&tls, &[&root.issue("admin")], &root.issue("thief"));
+        let thief = signing(&tls, vec![root.issue("admin").der()], &root.issue("thief"));
         let asking = async {
             let mut stream = connect_tls(thief, site.https, Some("a.example")).await?;
             stream.write_all(b"GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await?;
             stream.read_u8().await
         };
         assert!(within(asking).await.is_err(), "the thief was answered in {:?}", tls.versions);
+    }
+}
+
+#[tokio::test]
+async fn a_certificate_of_version_1_gets_a_connection_and_a_reason() {
+    let (mut site, root) = (Site::new().await, authority("root", None));
+    protect(&mut site, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
+    let user = root.issue("user");
+    let mut der = user.der().to_vec();
+    // The first field is the version, counted from 0 (RFC 5280 section 4.1).
+    let field = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap();
+    der[field + 4] = 0;
+    for tls in each_version() {
+        let mut stream = open(&site, &signing(&tls, vec![der.clone().into()], &user)).await;
+        let told = get(&mut stream, "a.example", "/").await.saw("ssl-client-verify");
+        assert_eq!(told, ["FAILED:certificate is not of X.509 version 3"], "{:?}", tls.versions);
     }
 }
 
@@ -242,6 +262,17 @@ async fn no_name_in_the_handshake_leads_to_a_host_with_other_rules() {
             assert_eq!((reply.status, closed), (wanted, wanted != 200), "{name:?} {host} {target}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_coalesced_request_is_misdirected_and_its_connection_ends() {
+    let (mut site, root) = (Site::new().await, authority("root", None));
+    protect(&mut site, "strict.example", &root.pem(), json!({})).await;
+    site.echo_on_both("*.example", terminate(&[]), vec![("/", to_echo())]).await;
+    let mut h2 = H2::over(open(&site, &Tls { alpn: &["h2"], ..Tls::default() }.config()).await).await;
+    assert_eq!(h2.get("https://b.example/").await.status, 200);
+    assert_eq!(h2.get("https://strict.example/").await.status, 421);
+    until(|| h2.is_closed()).await;
 }
 
 #[tokio::test]
