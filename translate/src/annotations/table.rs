@@ -167,7 +167,8 @@ table! {
     "Client certificates" {
         AUTH_TLS_SECRET = "auth-tls-secret": Reference, Guard,
             meaning: "the Secret with `ca.crt`, and maybe `ca.crl`, for the whole host",
-            difference: "a Secret that cannot be used refuses this Ingress alone; plain http is never let through";
+            difference: "a Secret that cannot be used refuses this Ingress alone; plain http is never let through; \
+                the certificates of clients must be of X.509 version 3";
         AUTH_TLS_VERIFY_CLIENT = "auth-tls-verify-client": Verify, Refuse,
             meaning: "who is let in", default: "on", needs: "auth-tls-secret";
         AUTH_TLS_VERIFY_DEPTH = "auth-tls-verify-depth": Depth, Refuse,
