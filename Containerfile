@@ -1,6 +1,7 @@
 # The images: `docker build --file Containerfile --target controller|proxy|scalwsctl --build-arg SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) .`
 # Both base images are pinned by whoever builds a release (--build-arg BUILD=rust@sha256:... --build-arg BASE=...@sha256:...).
 ARG BUILD=docker.io/library/rust:1.95-bookworm
+# The base must have a bundle of authorities in /etc/ssl/certs: scalwsd verifies backends by it.
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot
 
 FROM ${BUILD} AS build

@@ -103,13 +103,11 @@ impl Resolver {
     pub fn targets(self: &Arc<Self>, host: &str, port: u16) -> Arc<Targets> {
         let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         names.retain(|_, targets| targets.strong_count() > 0);
-        let host = host.trim_matches(['[', ']']);
         let key = (host.to_owned(), port);
         if let Some(known) = names.get(&key).and_then(Weak::upgrade) {
             return known;
         }
-        let targets =
-            Targets::of_name(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") });
+        let targets = Targets::of_name(format!("{host}:{port}"));
         names.insert(key, Arc::downgrade(&targets));
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(keep_up(self.rules.clone(), host.to_owned(), port, Arc::downgrade(&targets)));

@@ -20,6 +20,9 @@ pub enum BodyError {
     /// It has more bytes than its route takes.
     #[error("the body is larger than the route takes")]
     TooLarge,
+    /// It ended before its length.
+    #[error("the body is shorter than its Content-Length")]
+    Short,
 }
 
 /// What polling a body gives.

@@ -212,6 +212,10 @@ impl Rest {
             self.tap.take_if(|tap| !tap.buffer.push(data));
         }
         if data.is_none() || incoming.is_end_stream() {
+            // A stream of HTTP/2 that is reset without an error looks as if it had ended.
+            if incoming.size_hint().lower() > 0 {
+                return Poll::Ready(Some(Err(BodyError::Short)));
+            }
             self.incoming = None;
             if let Some(Tap { buffer, then }) = self.tap.take() {
                 then(buffer.freeze());

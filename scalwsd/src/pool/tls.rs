@@ -13,16 +13,20 @@ use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signat
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
+};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use webpki::KeyUsage;
 
 use crate::keys::Keys;
 use crate::member::ConnectError;
 use crate::member_stream::MemberStream;
 use crate::not_live::Fault;
+use crate::tls::authorities::Authorities;
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
 
@@ -59,14 +63,14 @@ impl MemberTls {
             UpstreamProtocol::H2 => b"h2",
             UpstreamProtocol::Raw => return Err(Fault::unsupported("TLS to members of raw pools is not built yet")),
         };
-        let name = ServerName::try_from(tls.server_name.trim_matches(['[', ']']).to_owned())
+        let name = ServerName::try_from(tls.server_name.clone())
             .map_err(|e| Fault::invalid(format!("tls.serverName: {e}")))?;
         let versions: &[_] = match tls.versions {
             TlsVersions::Both => &[&TLS13, &TLS12],
             TlsVersions::Tls12 => &[&TLS12],
             TlsVersions::Tls13 => &[&TLS13],
         };
-        let verifier = Verifier { trust: Trust::of(tls, keys)?, depth: tls.depth.map_or(usize::MAX, usize::from) };
+        let verifier = Verifier { trust: Trust::of(tls, keys)?, depth: tls.depth.unwrap_or(u8::MAX) };
         let builder = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
             .with_protocol_versions(versions)
             .map_err(|e| Fault::invalid(format!("tls.versions: {e}")))?
@@ -96,9 +100,17 @@ impl MemberTls {
         result.map_err(|error| ConnectError::Tls {
             address,
             name: self.name.to_str().into_owned(),
-            // It may list the names of the member's certificate.
-            why: config::text::tame(&error.to_string(), 300),
+            why: reason(&error),
         })
+    }
+}
+
+/// Why a handshake failed, for the access log.
+fn reason(error: &std::io::Error) -> String {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(Error::InvalidCertificate(CertificateError::Other(why))) => format!("invalid peer certificate: {why}"),
+        // It may list the names of the member's certificate.
+        _ => config::text::tame(&error.to_string(), 300),
     }
 }
 
@@ -107,7 +119,7 @@ enum Trust {
     Anyone,
     System(Option<Arc<WebPkiServerVerifier>>),
     /// With the authorities that a member may show as its own certificate.
-    Given(Arc<WebPkiServerVerifier>, Vec<CertificateDer<'static>>),
+    Given(Box<Authorities>, Vec<CertificateDer<'static>>),
 }
 
 impl Trust {
@@ -123,28 +135,18 @@ impl Trust {
         Trust::given(&pem).map_err(|why| Fault::invalid(format!("tls.authorities: {why}")))
     }
 
-    fn given(pem: &[u8]) -> Result<Trust, String> {
-        // What the parser says could quote the file.
-        let unread = |_| "it is no PEM".to_owned();
-        let authorities: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().map_err(unread)?;
-        let lists: Vec<_> =
-            CertificateRevocationListDer::pem_slice_iter(pem).collect::<Result<_, _>>().map_err(unread)?;
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(authorities.iter().cloned());
-        // Only a chain is held against the lists.
-        let pinned = if lists.is_empty() { authorities } else { Vec::new() };
-        let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&PROVIDER))
-            .with_crls(lists)
-            // An authority without a list has revoked nothing.
-            .allow_unknown_revocation_status();
-        Ok(Trust::Given(chains.build().map_err(|e| e.to_string())?, pinned))
+    fn given(pem: &[u8]) -> Result<Trust, &'static str> {
+        let authorities = Box::new(Authorities::read(pem, &PROVIDER)?);
+        // Only a chain is held against revocation lists.
+        let revokes = CertificateRevocationListDer::pem_slice_iter(pem).next().is_some();
+        Ok(Trust::Given(authorities, CertificateDer::pem_slice_iter(pem).flatten().filter(|_| !revokes).collect()))
     }
 }
 
 #[derive(Debug)]
 struct Verifier {
     trust: Trust,
-    depth: usize,
+    depth: u8,
 }
 
 fn is_valid_at(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
@@ -165,13 +167,18 @@ impl ServerCertVerifier for Verifier {
         match &self.trust {
             Trust::Anyone => Ok(ServerCertVerified::assertion()),
             Trust::System(None) => Err(Error::General("this system has no authorities; set SSL_CERT_FILE".to_owned())),
-            // Self-signed certificates are mostly marked as authorities, and so begin no chain.
-            Trust::Given(_, pinned) if pinned.iter().any(|own| own == leaf) && is_valid_at(leaf, now) => {
+            Trust::Given(authorities, pinned) => {
+                // Self-signed certificates are mostly marked as authorities, and so begin no chain.
+                if !(pinned.iter().any(|own| own == leaf) && is_valid_at(leaf, now)) {
+                    let chain: Vec<_> = std::iter::once(leaf).chain(intermediates).cloned().collect();
+                    let verified = authorities.verify(&chain, KeyUsage::server_auth(), self.depth, now);
+                    verified.map_err(|why| CertificateError::Other(OtherError(Arc::new(why))))?;
+                }
                 verify_server_name(&ParsedCertificate::try_from(leaf)?, name).map(|()| ServerCertVerified::assertion())
             }
-            Trust::System(Some(chains)) | Trust::Given(chains, _) => {
+            Trust::System(Some(chains)) => {
                 // A chain comes in order (RFC 8446 section 4.4.2): one that is too long does not reach its authority.
-                let allowed = intermediates.get(..self.depth).unwrap_or(intermediates);
+                let allowed = intermediates.get(..usize::from(self.depth)).unwrap_or(intermediates);
                 chains.verify_server_cert(leaf, allowed, name, ocsp, now)
             }
         }

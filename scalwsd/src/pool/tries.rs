@@ -76,6 +76,7 @@ impl From<BodyError> for SendError {
     fn from(error: BodyError) -> SendError {
         match error {
             BodyError::TooLarge => SendError::new(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+            BodyError::Short => SendError::new(StatusCode::BAD_REQUEST, error.to_string()),
             BodyError::Late => SendError::new(StatusCode::REQUEST_TIMEOUT, "the client stopped sending its body"),
             BodyError::Http(error) => SendError::new(StatusCode::BAD_REQUEST, format!("the client's body: {error}")),
         }

@@ -64,13 +64,13 @@ impl Authorities {
         Ok(Authorities { anchors, validities, intermediates, revocations, names, algorithms })
     }
 
-    /// Checks a client's chain, leaf first, with at most `depth` certificates between the leaf and an authority.
+    /// Checks a chain, leaf first, with at most `depth` certificates between the leaf and an authority.
     ///
     /// If there is any revocation list, each issuer on the path must have one that is current.
     ///
     /// # Errors
     /// Why there is no such path.
-    pub fn verify(&self, chain: &[CertificateDer<'_>], depth: u8, now: UnixTime) -> Result<(), Error> {
+    pub fn verify(&self, chain: &[CertificateDer<'_>], usage: KeyUsage, depth: u8, now: UnixTime) -> Result<(), Error> {
         let (leaf, sent) = chain.split_first().ok_or(Error::BadDer)?;
         let leaf = EndEntityCert::try_from(leaf)?;
         let between = sent.iter().take(SENT_MAX).chain(&self.intermediates);
@@ -84,7 +84,6 @@ impl Authorities {
             }
             self.is_valid(path.anchor(), now).then_some(()).ok_or(Error::InvalidCertValidity)
         };
-        let usage = KeyUsage::client_auth();
         leaf.verify_for_usage(self.algorithms.all, &self.anchors, &between, now, usage, revocation, Some(&acceptable))?;
         Ok(())
     }

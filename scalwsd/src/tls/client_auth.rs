@@ -62,7 +62,8 @@ impl ClientAuth {
     /// Judges the chain of a client that has proven to hold the key of its first certificate.
     pub(super) fn judge(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Verdict {
         let depth = self.written.depth.unwrap_or(1);
-        let checked = chain.first().map(|_| self.authorities.verify(chain, depth, now));
+        let checked =
+            chain.first().map(|_| self.authorities.verify(chain, webpki::KeyUsage::client_auth(), depth, now));
         let checked = checked.map(|result| result.map_err(|error| reason(&error)));
         let headers = headers(chain.first(), checked);
         let verified = headers.subject.as_ref().filter(|_| checked == Some(Ok(())));

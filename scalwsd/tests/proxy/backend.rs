@@ -157,3 +157,19 @@ pub(crate) fn refusing() -> String {
     let listener = std::net::TcpListener::bind("127.77.77.77:0").unwrap();
     listener.local_addr().unwrap().to_string()
 }
+
+/// A backend that answers the first request of each connection with these bytes, and then ends its side.
+pub(crate) async fn answering(answer: impl Into<Bytes>) -> String {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let answer = answer.into();
+    let script = move |_, mut stream: TcpStream| {
+        let answer = answer.clone();
+        async move {
+            read_head(&mut stream).await;
+            // To close before a body is read would reset the connection.
+            let _gone =
+                (stream.write_all(&answer).await, stream.shutdown().await, stream.read_to_end(&mut Vec::new()).await);
+        }
+    };
+    scripted(script).await.0
+}

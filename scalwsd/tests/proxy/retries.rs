@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use config::Timeouts;
+use config::{Balancing, ForwardAction, Retry, Timeouts};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::backend::{Backend, read_head, refusing, scripted};
+use crate::backend::{Backend, answering, read_head, refusing, scripted};
 use crate::client::{connect, get, send, within};
 use crate::site::Site;
 
@@ -81,7 +81,7 @@ async fn a_new_connection_that_dies_before_an_answer_is_502_at_once() {
     assert_eq!(connections.load(std::sync::atomic::Ordering::SeqCst), 1);
 }
 
-fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut config::ForwardAction) {
+fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut ForwardAction) {
     move |forward| {
         forward.timeouts =
             Timeouts { connect_ms: None, idle_ms: Some(idle_ms), request_ms: Some(request_ms), send_ms: None };
@@ -135,4 +135,46 @@ async fn a_slow_body_that_moves_is_not_late() {
     }
     assert!(began.elapsed() > Duration::from_millis(400));
     assert_eq!(send(&mut stream, "").await.status, 200);
+}
+
+#[tokio::test]
+async fn the_route_says_what_is_repeated_at_another_member_with_the_body_that_is_held() {
+    let (mut site, good) = (Site::new().await, Backend::start("good").await);
+    let busy = answering("HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").await;
+    let (garbled, dead) = (answering("no HTTP\r\n\r\n").await, refusing());
+    for (bad, retry, method, streamed, worst) in [
+        (&garbled, "{}", "PUT", false, 200),
+        (&garbled, "{}", "PUT", true, 502),
+        (&garbled, "{}", "POST", false, 502),
+        (&garbled, r#"{"nonIdempotent": true}"#, "POST", false, 200),
+        (&garbled, r#"{"onError": false}"#, "PUT", false, 502),
+        (&dead, r#"{"onError": false}"#, "PUT", false, 502),
+        (&busy, "{}", "PUT", false, 503),
+        (&busy, r#"{"onStatus": [503]}"#, "PUT", false, 200),
+        (&busy, r#"{"onStatus": [503]}"#, "POST", false, 503),
+    ] {
+        let change = |forward: &mut ForwardAction| {
+            forward.options.retry = serde_json::from_str(retry).unwrap();
+            (forward.options.stream_request, forward.options.balancing) = (streamed, Balancing::RoundRobin);
+        };
+        site.serve("a.example", &[bad, &good.address], change).await;
+        let request = format!("{method} / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 5\r\n\r\nhello");
+        // One of the two begins at the bad member.
+        let replies =
+            [send(&mut connect(site.http).await, &request).await, send(&mut connect(site.http).await, &request).await];
+        assert_eq!(replies[0].status.max(replies[1].status), worst, "{retry} {method}, streamed: {streamed}");
+        assert!(replies.iter().all(|reply| reply.status != 200 || reply.echo()["body"] == "hello"), "{replies:?}");
+    }
+}
+
+#[tokio::test]
+async fn silent_members_get_a_request_once_each_while_there_is_time() {
+    let (a, b) = (Backend::start("a").await, Backend::start("b").await);
+    for (on_timeout, within_ms, retries) in [(true, 0, 1), (false, 0, 0), (true, 1, 0)] {
+        let (mut site, retry) = (Site::new().await, Retry { on_timeout, within_ms, ..Retry::default() });
+        let change = |f: &mut ForwardAction| (f.options.retry, f.timeouts.idle_ms) = (retry, Some(20));
+        site.serve("a.example", &[&a.address, &b.address], change).await;
+        assert_eq!(get(site.http, "a.example", "/hang").await.status, 504);
+        assert_eq!(site.worker.proxy.metrics.retries.get(), retries, "{on_timeout} {within_ms}");
+    }
 }

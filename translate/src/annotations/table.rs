@@ -285,7 +285,7 @@ table! {
             meaning: "sends to the cluster IP of the Service", default: "false", difference: OWN;
         MIRROR_TARGET = "mirror-target": ServiceUrl, Refuse,
             meaning: "gets a copy of each request",
-            difference: "a slow mirror loses copies and holds nothing up; its certificate is verified";
+            difference: "copies are dropped when it is slow or a body is above 4 MiB; its certificate is verified";
         MIRROR_HOST = "mirror-host": Authority, Refuse,
             meaning: "the Host of the copy", needs: "mirror-target";
         MIRROR_REQUEST_BODY = "mirror-request-body": Switch, Refuse,
@@ -347,7 +347,8 @@ table! {
         SESSION_COOKIE_SECURE = "session-cookie-secure": Bool, Default,
             meaning: "it is `Secure` without https too", default: "false", needs: "affinity";
         SESSION_COOKIE_CHANGE_ON_FAILURE = "session-cookie-change-on-failure": Bool, Default,
-            meaning: "a failed try moves the session", default: "false", needs: "affinity";
+            meaning: "a failed try moves the session", default: "false", needs: "affinity",
+            difference: "without it, too, another endpoint answers while that of the session fails";
         "session-cookie-conditional-samesite-none": Harmless, "it is for browsers from before 2020";
         "upstream-hash-by-subset": Ignored, "a key leads to one endpoint";
         "upstream-hash-by-subset-size": Ignored, "a key leads to one endpoint";
