@@ -22,10 +22,10 @@ use crate::snapshot::{Host, HostTable, Snapshot};
 use crate::tls::{Handshake, client_auth};
 use crate::trace::Trace;
 
-/// A request, taken apart.
-struct Exchange {
+/// A request, taken apart. Its head is lent: each future that owned it would have room for it twice.
+struct Exchange<'a> {
     trace: Trace,
-    head: Parts,
+    head: &'a mut Parts,
     body: Incoming,
     upgrade: OnUpgrade,
 }
@@ -68,7 +68,7 @@ pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Inc
     }
     let mut admission = Admission::new(&routed.route.policies, &head.headers);
     let mut response = match admit(&routed, &origin, &head, &mut admission, &mut trace).await {
-        Ok(()) => act(&routed, &origin, &admission, Exchange { trace, head, body, upgrade }).await,
+        Ok(()) => act(&routed, &origin, &admission, Exchange { trace, head: &mut head, body, upgrade }).await,
         Err(Instead::Redirect(status, location)) => redirected(trace, status, location),
         Err(Instead::Preflight) => fixed(trace, StatusCode::NO_CONTENT),
         Err(Instead::Denied(denial)) => denial.answer(trace),
@@ -179,12 +179,12 @@ async fn act(
     routed: &Routed<'_>,
     origin: &Origin<'_>,
     admission: &Admission<'_>,
-    exchange: Exchange,
+    exchange: Exchange<'_>,
 ) -> Response<ResponseBody> {
-    let Exchange { mut trace, mut head, body, upgrade } = exchange;
+    let Exchange { mut trace, head, body, upgrade } = exchange;
     admission.redact(&mut head.headers);
     let Routed { route, found, path, .. } = routed;
-    let facts = origin.facts(&head, path, found.captures.as_ref());
+    let facts = origin.facts(head, path, found.captures.as_ref());
     match &route.action {
         Action::Unavailable => {
             trace.because("a policy of the route is not live");

@@ -63,7 +63,7 @@ impl<'a> Way<'a> {
     pub async fn go(
         self,
         mut trace: Trace,
-        mut head: Parts,
+        head: &mut Parts,
         body: Incoming,
         upgrade: OnUpgrade,
         origin: &Origin<'_>,
@@ -71,10 +71,10 @@ impl<'a> Way<'a> {
         let (mut body, progress) = RequestBody::new(body, &head.headers, self.forward.body_bytes);
         body.withhold_trailers(self.admission.reserved());
         trace.progress = progress;
-        let mut plan = self.plan(&head, origin).await;
+        let mut plan = self.plan(head, origin).await;
         let result = {
             let mut request = Request::new(body);
-            match self.prepare(&mut head, &mut request, origin, &mut plan, &mut trace) {
+            match self.prepare(head, &mut request, origin, &mut plan, &mut trace) {
                 Ok(()) => self.send(&mut request, &plan, &mut trace).await,
                 Err(error) => Err(error),
             }
