@@ -9,6 +9,7 @@
 mod address;
 pub mod annotations;
 mod backend;
+mod canary;
 mod caps;
 mod certificate;
 mod claims;

@@ -128,6 +128,8 @@ reasons! {
     PATH_INVALID = "PathInvalid";
     /// A rewrite sends everything below a path to one and the same path.
     PATH_REPLACED = "PathReplaced";
+    /// A path of a canary gets no requests.
+    CANARY_UNUSED = "CanaryUnused";
     /// A host has more paths in one Ingress than travel in one resource.
     TOO_LARGE = "TooLarge";
     /// The Service does not exist.

@@ -14,7 +14,7 @@ use crate::referents::{self, Files};
 use crate::stages::{Registration, Stages};
 use crate::view::{Key, Unit, View};
 use crate::world::World;
-use crate::{backend, certificate, emit, fleet, gateway, host, output, parse, pool, tls};
+use crate::{backend, canary, certificate, emit, fleet, gateway, host, output, parse, pool, tls};
 
 /// Translates a world. This is what every configuration means; [`crate::Engine`] comes to the same, change by change.
 pub fn translate(world: &World) -> Translation {
@@ -24,10 +24,12 @@ pub fn translate(world: &World) -> Translation {
     parse_all(world, &mut stages);
     claim_all(world, &mut stages);
     name_all(world, &mut stages);
-    let keys: Vec<NamespacedName> = stages.ours().map(|(key, _)| key.clone()).collect();
-    for key in &keys {
+    // Canaries last: they are told what the others have answered.
+    let keys: BTreeSet<_> = stages.ours().map(|(key, parsed)| (!parsed.shadows.is_empty(), key.clone())).collect();
+    for (_, key) in &keys {
         let unit = Unit::Output(key.clone());
         let Some(output) = output::output(&View::new(world, &stages, &unit), key) else { continue };
+        output.answers.iter().for_each(|(canary, answers)| stages.canaries.answer(canary, key, Some(answers)));
         if !output.passed.is_empty() {
             stages.ingresses.or_default(key).output = Some(Arc::new(output.clone()));
         }
@@ -139,7 +141,10 @@ fn parse_all(world: &World, stages: &mut Stages) {
     let keys: Vec<NamespacedName> = stages.ours().map(|(key, _)| key.clone()).collect();
     for key in keys {
         let unit = Unit::Tls(key.clone());
-        let choices = tls::choose(&View::new(world, stages, &unit), &key);
+        let view = View::new(world, stages, &unit);
+        let choices = tls::choose(&view, &key);
+        let bids = stages.parsed(&key).map(|parsed| canary::bids(&view, parsed));
+        stages.canaries.bid(&key, bids.unwrap_or_default());
         stages.ingresses.or_default(&key).tls = choices.map(Arc::new);
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::FleetName;
 use crate::backend::BackendState;
+use crate::canary::Canaries;
 use crate::caps::{Demands, Tenant};
 use crate::certificate::CertificateState;
 use crate::claims::{Claimant, Claims, Contender, HostKey, PathSlot};
@@ -29,6 +30,7 @@ pub(crate) struct Stages {
     pub(crate) backends: Table<NamespacedName, BackendState>,
     pub(crate) certificates: Table<NamespacedName, CertificateState>,
     pub(crate) files: Table<NamespacedName, Arc<Files>>,
+    pub(crate) canaries: Canaries,
     pub(crate) claims: Claims,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
     /// Who asks for a name as a further one of a host.

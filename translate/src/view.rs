@@ -5,6 +5,7 @@ use std::sync::Arc;
 use config::Domain;
 
 use crate::backend::Shape;
+use crate::canary::{Answers, Bid};
 use crate::caps::{self, Tenant};
 use crate::certificate::CertificateState;
 use crate::claims::{HostClaims, HostKey, PathSlot};
@@ -13,7 +14,7 @@ use crate::few::Map;
 use crate::fleet::{self, FleetState};
 use crate::host::{AliasState, Applicant, HostState, alias};
 use crate::objects::{ConfigMap, EndpointSlice, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret, Service};
-use crate::parse::Parsed;
+use crate::parse::{Parsed, Route};
 use crate::referents::{self, Files};
 use crate::stages::Stages;
 use crate::tls::TlsChoices;
@@ -56,7 +57,9 @@ pub(crate) enum Key {
     Tls(NamespacedName),
     /// Who claims a host.
     Claims(HostKey),
-    /// Who claims a path of a host.
+    /// What a canary is answered.
+    Answers(NamespacedName),
+    /// Who claims a path of a host, and which canaries bid for it.
     Path(PathSlot),
     /// Who owns a host.
     Host(HostKey),
@@ -85,7 +88,7 @@ pub(crate) enum Unit {
     Certificate(NamespacedName),
     /// One Secret to its users and authorities.
     Files(NamespacedName),
-    /// One Ingress to the certificates that it brings, and to its referents.
+    /// One Ingress to the certificates that it brings, its referents and its bids.
     Tls(NamespacedName),
     /// One host to its owner. Wildcards come before the hosts that they cover (`false` before `true`).
     Host(bool, HostKey),
@@ -93,6 +96,8 @@ pub(crate) enum Unit {
     Alias(HostKey),
     /// One Ingress to its fragments and its draft.
     Output(NamespacedName),
+    /// The output of a canary once more, when all main Ingresses have answered.
+    Canary(NamespacedName),
 }
 
 impl Key {
@@ -102,6 +107,7 @@ impl Key {
             Key::ProxyFleet(name) | Key::Consent(name) => Some(Unit::Fleet(name.clone())),
             Key::Ingress(key) => Some(Unit::Parse(key.clone())),
             Key::Service(key) | Key::Slices(key) => Some(Unit::Backend(key.clone())),
+            Key::Answers(key) => Some(Unit::Canary(key.clone())),
             Key::Tls(key) => Some(Unit::Output(key.clone())),
             Key::Applicants(key) => Some(Unit::Alias(key.clone())),
             Key::Demands(tenant) => Some(Unit::Caps(tenant.clone())),
@@ -178,6 +184,9 @@ impl Unit {
                     keys.extend(parsed.secrets().map(Key::Certificate));
                     keys.extend(parsed.fleet.clone().map(Key::Fleet));
                     keys.extend(referents::keys(&parsed.annotations));
+                    if !parsed.shadows.is_empty() {
+                        keys.extend(parsed.services().map(Key::Backend));
+                    }
                 }
             }
             Unit::Caps(tenant) => {
@@ -199,7 +208,8 @@ impl Unit {
                 keys.push(Key::Claims(key.clone()));
                 keys.extend(key.parent().map(Key::Host));
             }
-            Unit::Output(key) => {
+            Unit::Output(key) | Unit::Canary(key) => {
+                keys.push(Key::Answers(key.clone()));
                 keys.push(Key::Parsed(key.clone()));
                 keys.push(Key::Tls(key.clone()));
                 if let Some(parsed) = stages.parsed(key) {
@@ -237,7 +247,7 @@ impl<'a> View<'a> {
     fn reads(&self, key: impl FnOnce() -> Key) {
         if let Some((unit, declared)) = &self.declared {
             let key = key();
-            assert!(declared.contains(&key), "{unit:?} read {key:?}, which it does not declare");
+            assert!(declared.binary_search(&key).is_ok(), "{unit:?} read {key:?}, which it does not declare");
         }
     }
 
@@ -363,6 +373,17 @@ impl<'a> View<'a> {
     pub(crate) fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool {
         self.reads(|| Key::Coverage(secret.clone()));
         matches!(self.stages.certificates.get(secret), Some(CertificateState::Usable(usable)) if usable.covers(name))
+    }
+
+    /// The bids of a namespace for a route, the oldest first.
+    pub(crate) fn bids(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&'a Bid> {
+        self.reads(|| Key::Path(route.slot(host.clone())));
+        self.stages.canaries.bids(host, route, namespace)
+    }
+
+    pub(crate) fn answers(&self, canary: &NamespacedName) -> Option<&'a Map<NamespacedName, Answers>> {
+        self.reads(|| Key::Answers(canary.clone()));
+        self.stages.canaries.answers(canary)
     }
 
     pub(crate) fn host(&self, key: &HostKey) -> Option<&'a HostState> {

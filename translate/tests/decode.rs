@@ -138,6 +138,7 @@ fn only_the_values_that_are_read_are_kept_and_the_others_are_checked_all_the_sam
         panic!("a ConfigMap that cannot be read")
     };
     assert_eq!(map.data.keys().collect::<Vec<_>>(), ["ca.crt"]);
+    assert_eq!((map.headers.is_ok(), map.bytes), (false, 400_021), "of a large ConfigMap only the size is kept");
     assert!(object("Secret", json!({"release": "%"})).is_err(), "no base64");
     assert!(object("ConfigMap", json!({"dashboard.json": 7})).is_err(), "no text");
 }

@@ -6,8 +6,9 @@ mod support;
 
 use std::collections::BTreeSet;
 
+use proptest::collection::vec;
 use proptest::prelude::*;
-use support::{change, is_sound, settings};
+use support::{annotated_change, change, is_sound, settings};
 use translate::{Change, Engine, FleetName, Object, Settings, Translation, World, translate};
 
 proptest! {
@@ -15,7 +16,7 @@ proptest! {
 
     #[test]
     fn change_by_change_gives_what_the_whole_world_gives(
-        steps in prop::collection::vec(prop::collection::vec(change(), 1..4), 1..40)
+        steps in prop_oneof![vec(vec(change(), 1..4), 1..40), vec(vec(annotated_change(), 1..4), 1..40)]
     ) {
         let mut engine = Engine::new(settings(true, false));
         let mut world = World::new(settings(true, false));
@@ -34,7 +35,7 @@ proptest! {
 
     #[test]
     fn the_order_of_arrival_does_not_matter(
-        changes in prop::collection::vec(change(), 1..30), seed in any::<u64>()
+        changes in vec(change(), 1..30), seed in any::<u64>()
     ) {
         let mut world = World::new(settings(true, false));
         changes.iter().for_each(|change| world.apply(change));
@@ -52,7 +53,9 @@ proptest! {
     }
 
     #[test]
-    fn the_bytes_of_a_fleet_are_those_of_a_world_with_only_what_it_may_see(changes in prop::collection::vec(change(), 1..80)) {
+    fn the_bytes_of_a_fleet_are_those_of_a_world_with_only_what_it_may_see(
+        changes in prop_oneof![vec(change(), 1..80), vec(annotated_change(), 1..80)]
+    ) {
         let mut world = World::new(settings(true, false));
         changes.iter().for_each(|change| world.apply(change));
         let whole = translate(&world);
@@ -63,7 +66,7 @@ proptest! {
     }
 
     #[test]
-    fn the_bytes_of_a_fleet_depend_on_nothing_of_another_fleet(changes in prop::collection::vec(change(), 1..40)) {
+    fn the_bytes_of_a_fleet_depend_on_nothing_of_another_fleet(changes in vec(change(), 1..40)) {
         let mut world = World::new(settings(true, false));
         changes.iter().filter(|c| !matches!(c, Change::Settings(_))).for_each(|change| world.apply(change));
         let whole = translate(&world);
@@ -105,7 +108,17 @@ fn closure(world: &World, whole: &Translation, fleet: &FleetName) -> World {
         let backends = rules.map(|path| &path.backend).chain(ingress.spec.default_backend.as_deref());
         let services = backends.filter_map(|backend| Some(("Service", backend.service.as_ref()?.name.clone())));
         let secrets = ingress.spec.tls.iter().filter_map(|tls| Some(("Secret", tls.secret_name.clone()?)));
-        named.extend(services.chain(secrets).map(|(kind, name)| (kind, ingress.metadata.namespace().to_owned(), name)));
+        let annotated = ingress.metadata.annotations.iter().filter_map(|(name, value)| {
+            let kinds = [("-secret", "Secret"), ("-headers", "ConfigMap"), ("/default-backend", "Service")];
+            let (_, kind) = kinds.into_iter().find(|(ending, _)| name.ends_with(ending))?;
+            Some((kind, value.rsplit('/').next()?.to_owned()))
+        });
+        named.extend(
+            services
+                .chain(secrets)
+                .chain(annotated)
+                .map(|(kind, name)| (kind, ingress.metadata.namespace().to_owned(), name)),
+        );
     }
     for object in world.iter() {
         let names =
@@ -119,6 +132,7 @@ fn closure(world: &World, whole: &Translation, fleet: &FleetName) -> World {
             Object::ProxyFleet(o) => FleetName::new(o.metadata.namespace(), o.metadata.name()) == *fleet,
             Object::Service(_) => names("Service", object.metadata().name()),
             Object::EndpointSlice(slice) => slice.service().is_some_and(|service| names("Service", &service.name)),
+            Object::ConfigMap(_) => names("ConfigMap", object.metadata().name()),
             Object::Secret(_) => names("Secret", object.metadata().name()),
             _ => false,
         };

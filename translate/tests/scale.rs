@@ -86,6 +86,46 @@ fn a_point_change_costs_the_same_on_a_crowded_host() {
     assert_eq!(many[2].1, 1);
 }
 
+fn annotated(mut ingress: Value, annotations: &Value) -> Change {
+    ingress["metadata"]["annotations"] = support::prefixed(annotations);
+    put(ingress)
+}
+
+#[test]
+fn a_canary_or_a_password_costs_the_same_among_many_and_sends_one_resource() {
+    let canary = |i: usize, weight: u8| {
+        let ingress = ingress(&format!("c{i}"), "all.x.io", &format!("/{i}"), "s0", false);
+        annotated(ingress, &json!({"canary": true, "canary-weight": weight}))
+    };
+    let users = |user: &str| {
+        let data = json!({"auth": format!("{user}:{{SHA}}piGucRdTwGb7+i3S1svNik60+fw=")});
+        put(
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "demo", "name": "u"}, "stringData": data}),
+        )
+    };
+    let [few, many] = [10, 300].map(|n| {
+        let mut engine = engine(n, true);
+        let basic = json!({"auth-type": "basic", "auth-secret": "u"});
+        let guarded = annotated(ingress("z", "all.x.io", "/z", "s0", false), &basic);
+        engine.apply((1..n).map(|i| canary(i, 1)).chain([guarded, users("ann")]).collect());
+        [canary(5, 50), users("bob")].map(|change| (resources(&engine.apply(vec![change])), engine.units_run()))
+    });
+    assert_eq!(few, many);
+    assert_eq!(many.map(|(sent, _)| sent), [1, 1], "the main fragment, and the policy");
+}
+
+#[test]
+fn annotations_times_paths_do_not_multiply_without_bound() {
+    let mut wide = ingress("wide", "h.x.io", "/", "s0", false);
+    let http = with_paths(&(0..50).map(|i| format!("/{i}")).collect::<Vec<_>>())["spec"]["rules"][0]["http"].clone();
+    wide["spec"]["rules"] = (0..200).map(|i| json!({"host": format!("w{i}.x.io"), "http": http})).collect();
+    let redirect = json!({"permanent-redirect": format!("/{}", "a".repeat(2_000))});
+    let delta = engine(1, false).apply(vec![annotated(wide, &redirect)]);
+    let bytes: usize = delta.fleets.values().flat_map(|fleet| &fleet.puts).map(|put| put.bytes.len()).sum();
+    assert!(bytes < 12 << 20, "{bytes} bytes are sent");
+    assert_eq!(delta.drafts.values().flatten().next().unwrap().findings[0].reason, "TooLarge");
+}
+
 #[test]
 fn an_endpoint_change_sends_one_set_and_no_configuration() {
     let mut engine = engine(50, true);

@@ -129,7 +129,7 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# What routes lead to, certificates (tls.crt and tls.key of Secrets), authorities of backends (ca.crt of ConfigMaps), labels of namespaces.
+# What routes lead to, certificates, authorities and users (Secrets), authorities and headers (ConfigMaps), labels of namespaces.
 - apiGroups: [""]
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]

@@ -20,7 +20,7 @@ metadata:
   name: {{ .Release.Namespace }}-{{ include "scalws.name" . }}-controller
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
-# What routes lead to, certificates (tls.crt and tls.key of Secrets), authorities of backends (ca.crt of ConfigMaps), labels of namespaces.
+# What routes lead to, certificates, authorities and users (Secrets), authorities and headers (ConfigMaps), labels of namespaces.
 - apiGroups: [""]
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]

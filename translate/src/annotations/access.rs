@@ -78,6 +78,22 @@ impl Access {
         self.basic.is_some() || self.external.is_some() || self.client_certificates.is_some()
     }
 
+    /// Whether it has every access control of another, and no way around them that the other lacks.
+    pub(crate) fn includes(&self, other: &Access) -> bool {
+        fn has<T: PartialEq>(own: &Option<T>, other: &Option<T>, and_no_more: bool) -> bool {
+            own == other || (other.is_none() && !and_no_more)
+        }
+        let asks = other.allow.is_some() || other.basic.is_some() || other.external.is_some();
+        let any = asks && self.satisfy == Satisfy::Any;
+        !other.keeps_out()
+            || (has(&self.deny, &other.deny, false)
+                && has(&self.client_certificates, &other.client_certificates, false)
+                && has(&self.allow, &other.allow, any)
+                && has(&self.basic, &other.basic, any)
+                && has(&self.external, &other.external, any)
+                && (!any || other.satisfy == Satisfy::Any))
+    }
+
     /// Whether anybody is kept out. An allow list of all addresses, as ACME solvers have it, keeps nobody out.
     pub(crate) fn keeps_out(&self) -> bool {
         let narrow = |allow: &Vec<Network>| allow.iter().filter(|network| network.is_all()).count() < 2;

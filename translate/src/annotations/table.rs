@@ -356,7 +356,7 @@ table! {
     "Canary" {
         CANARY = "canary": Bool, Default,
             meaning: "the Ingress takes some requests of the one with the same host and path", default: "false",
-            difference: "only within a namespace, and only for that path, not for all users of its Service";
+            difference: "only within a namespace, and only for that path, not for all users of its Service; access control that the main lacks refuses it";
         CANARY_BY_HEADER = "canary-by-header": Token, Off,
             meaning: "a header that says always or never", needs: "canary";
         CANARY_BY_HEADER_VALUE = "canary-by-header-value": Text, Off,

@@ -10,7 +10,7 @@ use crate::output::Output;
 use crate::parse::Parsed;
 use crate::stages::IngressStages;
 use crate::view::{Key, Unit, View};
-use crate::{output, parse, tls};
+use crate::{canary, output, parse, tls};
 
 impl Engine {
     pub(super) fn parse(&mut self, unit: &Unit, key: &NamespacedName) {
@@ -51,6 +51,11 @@ impl Engine {
             self.touch(&Key::Tls(key.clone()));
         }
         self.register(key);
+        let canary = self.stages.parsed(key).filter(|parsed| !parsed.shadows.is_empty());
+        let bids = canary.map(|parsed| canary::bids(&View::new(&self.world, &self.stages, unit), parsed));
+        for slot in self.stages.canaries.bid(key, bids.unwrap_or_default()) {
+            self.touch(&Key::Path(slot));
+        }
     }
 
     pub(super) fn output(&mut self, unit: &Unit, key: &NamespacedName) {
@@ -64,6 +69,10 @@ impl Engine {
         let old = std::mem::replace(&mut ingress.output, new.clone());
         self.count(new.as_deref(), true);
         self.count(old.as_deref(), false);
+        for canary in old.iter().chain(&new).flat_map(|output| output.answers.keys()) {
+            self.stages.canaries.answer(canary, key, new.as_ref().and_then(|new| new.answers.get(canary)));
+            self.touch(&Key::Answers(canary.clone()));
+        }
         if let Some(old) = &old
             && let Some(fleet) = &old.fleet
         {

@@ -116,7 +116,7 @@ impl Engine {
                 Unit::Tls(key) => self.tls(&unit, key),
                 Unit::Host(_, key) => self.host(&unit, key),
                 Unit::Alias(key) => self.alias(&unit, key),
-                Unit::Output(key) => self.output(&unit, key),
+                Unit::Output(key) | Unit::Canary(key) => self.output(&unit, key),
             }
             debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
         }

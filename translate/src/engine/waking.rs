@@ -112,7 +112,7 @@ impl Engine {
         let (key, number) = match unit {
             Unit::Parse(key) => (key, 0),
             Unit::Tls(key) => (key, 1),
-            Unit::Output(key) => (key, 2),
+            Unit::Output(key) | Unit::Canary(key) => (key, 2),
             Unit::Fleet(_)
             | Unit::Caps(_)
             | Unit::Alias(_)

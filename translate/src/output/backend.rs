@@ -8,6 +8,7 @@ use crate::backend::Shape;
 use crate::objects::{NamespacedName, PortRef};
 use crate::outcome::{BackendRef, Finding, reasons};
 use crate::parse::Route;
+use crate::view::View;
 
 /// A port of a Service that may be reached.
 #[derive(Clone, Debug, PartialEq)]
@@ -17,12 +18,25 @@ pub(crate) struct Target {
     pub(super) port: u16,
 }
 
+impl Target {
+    /// That of a route, without a word if there is none.
+    pub(crate) fn of(view: &View<'_>, route: &Route) -> Option<Target> {
+        let (service, wanted) = route.service.as_ref()?;
+        let shape = view
+            .backend(service)
+            .filter(|shape| shape.external.as_deref().and_then(address::refused_name).is_none())?;
+        Some(Target { service: service.clone(), shape: Arc::clone(shape), port: shape.find(wanted)?.port })
+    }
+}
+
 impl Work<'_> {
     /// If there is none, that is said.
     pub(super) fn backend(&mut self, route: &Route) -> Option<Target> {
-        let found = self.find(route).map_err(|finding| self.say(finding)).ok();
-        self.lost |= found.is_none();
-        found
+        let found = self.find(route).map_err(|finding| {
+            self.say(Finding { message: format!("{}; {}", finding.message, self.consequence()), ..finding });
+        });
+        self.lost |= found.is_err();
+        found.ok()
     }
 
     /// Who makes the error pages, and whether the Ingress itself names that Service.
@@ -71,7 +85,7 @@ impl Work<'_> {
 
     fn find(&mut self, route: &Route) -> Result<Target, Finding> {
         let Some((name, wanted)) = &route.service else {
-            let message = "a backend that is no Service is not supported; its paths answer 503";
+            let message = "a backend that is no Service is not supported";
             return Err(Finding::warning(
                 reasons::RESOURCE_BACKEND,
                 format!("{}.resource", route.backend_field()),
@@ -80,14 +94,13 @@ impl Work<'_> {
         };
         let field = || format!("{}.service.name", route.backend_field());
         let Some(shape) = self.view.backend(name) else {
-            let message = format!("Service {name} does not exist; its paths answer 503");
+            let message = format!("Service {name} does not exist");
             return Err(Finding::warning(reasons::SERVICE_NOT_FOUND, field(), message));
         };
         let port_field = || format!("{}.service.port", route.backend_field());
         let Some(found) = shape.find(wanted) else {
             let ports: Vec<String> = shape.ports.iter().map(describe).collect();
-            let message =
-                format!("Service {name} has no TCP port {wanted} (it has: {}); its paths answer 503", ports.join(", "));
+            let message = format!("Service {name} has no TCP port {wanted} (it has: {})", ports.join(", "));
             return Err(Finding::warning(reasons::PORT_NOT_FOUND, port_field(), message));
         };
         if found.by_target {
@@ -101,8 +114,7 @@ impl Work<'_> {
         if let Some(external) = &shape.external
             && let Some(why) = address::refused_name(external)
         {
-            let message =
-                format!("Service {name} points to {external:?}, which is refused: {why}; its paths answer 503");
+            let message = format!("Service {name} points to {external:?}, which is refused: {why}");
             return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
         }
         self.endpoints(name, shape, found.port, port_field);

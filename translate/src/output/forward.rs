@@ -5,6 +5,7 @@ use config::{
 };
 
 use super::backend::Target;
+use super::site::Site;
 use super::{Work, shorten};
 use crate::annotations::{Names, Rewrite};
 use crate::claims::PathKind;
@@ -13,24 +14,31 @@ use crate::parse::Route;
 use crate::pool::{self, Way};
 
 impl<'a> Work<'a> {
-    /// None: nobody can answer.
-    pub(super) fn forward(&mut self, route: &Route, rewrite: Option<&Rewrite>) -> Option<ForwardAction> {
+    /// None: nobody can answer. `won` is where the route has its path.
+    pub(super) fn forward(
+        &mut self,
+        route: &Route,
+        rewrite: Option<&Rewrite>,
+        won: Option<Site<'_>>,
+    ) -> Option<ForwardAction> {
         let upstream = &self.parsed.annotations.upstream;
         let target = self.backend(route);
         let names = self.names(route, target.as_ref());
         let host = upstream.host.as_ref().map(|host| host.template(names));
         let error_pages = self.error_pages(route, names);
+        let canary = won.and_then(|site| self.canary(site, route, target.as_ref(), host.as_ref()));
         let share = match &target {
             Some(target) => Share::Pool { name: self.pool(target, host.as_ref()), weight: 1 },
-            None if error_pages.is_some() => Share::Status { status: 503, weight: 1 },
+            None if error_pages.is_some() || canary.is_some() => Share::Status { status: 503, weight: 1 },
             None => return None,
         };
         let mut forward = ForwardAction::to(vec![share]);
         (forward.timeouts, forward.retries) = (upstream.timeouts.clone(), upstream.retries);
         *forward.options = upstream.options.clone();
         forward.options.error_pages = error_pages;
+        forward.options.canary = canary;
         forward.options.mirror = self.mirror(names);
-        self.cookie_path(route, &mut forward.options.balancing);
+        cookie_path(route, &mut forward.options.balancing);
         self.rewrite(route, rewrite, &mut forward);
         if let Some(host) = host {
             match host.literal().filter(|host| text::sent_authority(host).is_ok()) {
@@ -95,17 +103,6 @@ impl<'a> Work<'a> {
         }
     }
 
-    /// A browser sends a cookie back only below its path, and knows no expressions.
-    pub(super) fn cookie_path(&self, route: &Route, balancing: &mut Balancing) {
-        if let Balancing::Cookie(cookie) = balancing
-            && cookie.path.is_empty()
-        {
-            let path = &*route.path;
-            let fits = !path.contains(';') && text::sent_path(path).is_ok() && text::header_value(path).is_ok();
-            cookie.path = if fits && route.expression.is_none() { path } else { "/" }.to_owned();
-        }
-    }
-
     fn mirror(&mut self, names: Names<'_>) -> Option<Box<Mirror>> {
         let upstream = &self.parsed.annotations.upstream;
         let mirror = upstream.mirror.as_ref()?;
@@ -136,6 +133,17 @@ impl<'a> Work<'a> {
             when_empty: is_its_own,
             headers: headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
         }))
+    }
+}
+
+/// A browser sends a cookie back only below its path, and knows no expressions.
+pub(super) fn cookie_path(route: &Route, balancing: &mut Balancing) {
+    if let Balancing::Cookie(cookie) = balancing
+        && cookie.path.is_empty()
+    {
+        let path = &*route.path;
+        let fits = !path.contains(';') && text::sent_path(path).is_ok() && text::header_value(path).is_ok();
+        cookie.path = if fits && route.expression.is_none() { path } else { "/" }.to_owned();
     }
 }
 

@@ -35,7 +35,7 @@ impl Work<'_> {
             let (own, sound) = self.matches(site, route, at);
             let fence = self.mistaken(route, at);
             if withheld.is_none() {
-                let mut action = self.route(route, site.host);
+                let mut action = self.route(site, route, sound && whole && !lost);
                 action.tls_only = needs_certificate(site) && !route.solves_acme();
                 if !sound || !whole {
                     self.lost = true;
@@ -158,6 +158,7 @@ impl Work<'_> {
             Err(error) => (error.to_string(), None),
         };
         self.lost = true;
+        self.answers.iter_mut().for_each(|(_, answers)| answers.retain(|(_, name), _| name != site.name));
         let message = format!(
             "too many or too long paths on this host, so all of them answer 503; use several Ingresses ({})",
             shorten(&why)

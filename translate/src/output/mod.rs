@@ -2,6 +2,7 @@
 
 mod action;
 mod backend;
+mod canary;
 mod conflicts;
 mod forward;
 mod fragment;
@@ -13,9 +14,13 @@ use std::sync::Arc;
 
 use config::{Domain, HostTls, ObjectRef, Resource, ResourceId};
 
+pub(crate) use backend::Target;
+
 use crate::FleetName;
 use crate::annotations::Refusal;
+use crate::canary::Answers;
 use crate::claims::HostKey;
+use crate::few::Map;
 use crate::fleet::Rules;
 use crate::held::Held;
 use crate::objects::NamespacedName;
@@ -37,6 +42,8 @@ pub(crate) struct Output {
     pub(crate) held: Held,
     /// Every Service port that was found, served or not, sorted.
     pub(crate) backends: Box<[BackendRef]>,
+    /// By canary.
+    pub(crate) answers: Map<NamespacedName, Answers>,
     pub(crate) draft: Arc<Draft>,
 }
 
@@ -67,6 +74,8 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
         backends: BTreeSet::new(),
         resources: BTreeSet::new(),
         passed: BTreeMap::new(),
+        answers: Map::default(),
+        room: action::Room::default(),
         lost: false,
         barred: false,
         serves: false,
@@ -76,12 +85,15 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
         && work.rules.is_some()
     {
         for Refusal { annotation, why } in work.refusals() {
-            let message = format!("not served because of the annotation {annotation}: {why}; its paths answer 503");
+            let message = format!("not served because of the annotation {annotation}: {why}; {}", work.consequence());
             let field = format!("metadata.annotations[{annotation}]");
             work.findings.push(Finding::warning(reasons::REJECTED, field, message));
         }
         for (domain, claim) in parsed.domains.iter() {
             work.domain(&HostKey { fleet: fleet.clone(), domain: domain.clone() }, claim);
+        }
+        if parsed.annotations.routing.canary.is_some() && work.refusals().next().is_none() {
+            work.shadows();
         }
         work.findings.extend(parsed.annotations.findings.iter().chain(&work.referents.findings).cloned());
         if work.refusals().next().is_none()
@@ -104,8 +116,10 @@ struct Work<'a> {
     backends: BTreeSet<BackendRef>,
     resources: BTreeSet<ResourceId>,
     passed: BTreeMap<Domain, HostTls>,
+    answers: Map<NamespacedName, Answers>,
+    room: action::Room,
     lost: bool,
-    /// The TLS mode of some host keeps it out.
+    /// The TLS mode of some host, or the main Ingress of a canary, keeps it out.
     barred: bool,
     /// It has routes on some host that does not.
     serves: bool,
@@ -116,6 +130,15 @@ struct Work<'a> {
 impl<'a> Work<'a> {
     fn refusals(&self) -> impl Iterator<Item = &'a Refusal> + use<'a> {
         self.parsed.annotations.refusals.iter().chain(&self.referents.refusals)
+    }
+
+    /// What follows when it, or a route of it, is not served.
+    fn consequence(&self) -> &'static str {
+        if self.parsed.annotations.routing.canary.is_some() {
+            "the canary gets no requests"
+        } else {
+            "its paths answer 503"
+        }
     }
 
     /// Says something about an annotation.
@@ -174,6 +197,7 @@ impl<'a> Work<'a> {
             fragments: self.fragments.into_values().collect(),
             passed: self.passed,
             held: self.held,
+            answers: self.answers,
             backends: self.backends.into_iter().collect(),
             draft: Arc::new(draft),
         }

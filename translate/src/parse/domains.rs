@@ -49,7 +49,9 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
         }
         for (j, path) in rule.http.iter().flat_map(|http| &http.paths).enumerate() {
             let written = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
-            let expression = routing.is_regex(written).then(|| Arc::new(expressions.read(written)));
+            // The main Ingress decides how the path of a canary is read.
+            let is_regex = routing.canary.is_none() && routing.is_regex(written);
+            let expression = is_regex.then(|| Arc::new(expressions.read(written)));
             let (kind, text, fault) = match &expression {
                 Some(one) if one.is_plain && path.path_type == "Exact" => (PathKind::Exact, written.into(), None),
                 Some(_) => (PathKind::Prefix, written.into(), None),
@@ -125,6 +127,14 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
         }
     }
     for (domain, claim) in domains.iter_mut() {
+        // A redirect needs no backend, so people write its rule without paths.
+        if claim.routes.is_empty()
+            && routing.redirect.is_some()
+            && matches!(claim.field, Field::Host(_))
+            && !domain.is_any()
+        {
+            claim.routes.push(Route { kind: PathKind::Default, number, field: claim.field, ..Route::root() });
+        }
         claim.routes.shrink_to_fit();
         // The catch-all never has a certificate of its own: nothing says which names it is for.
         claim.wants_tls = !spec.tls.is_empty() && !domain.is_any();

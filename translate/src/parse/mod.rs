@@ -33,6 +33,8 @@ pub(crate) struct Parsed {
     pub(crate) fleet: Option<FleetName>,
     /// What it claims.
     pub(crate) domains: Map<Domain, DomainClaim>,
+    /// The routes of a canary, which claims nothing.
+    pub(crate) shadows: Box<[(Domain, Route)]>,
     /// The entries of `spec.tls`.
     pub(crate) tls: Vec<TlsEntry>,
     pub(crate) annotations: Arc<Annotations>,
@@ -142,7 +144,8 @@ impl Parsed {
     /// The Services that it may send requests to.
     pub(crate) fn services(&self) -> impl Iterator<Item = NamespacedName> {
         let served = self.fleet.is_some() && self.annotations.refusals.is_empty();
-        let routes = self.domains.values().flat_map(|claim| &claim.routes).filter(move |_| served);
+        let routes = self.domains.values().flat_map(|claim| &claim.routes);
+        let routes = routes.chain(self.shadows.iter().map(|(_, route)| route)).filter(move |_| served);
         let backends = routes.filter_map(|route| Some(route.service.as_ref()?.0.clone()));
         backends.chain(self.annotations.upstream.error_services())
     }
@@ -217,9 +220,11 @@ pub(crate) fn parse(view: &View<'_>, key: &NamespacedName) -> Option<Parsed> {
         None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
     };
     let mut domains = domains::domains(ingress, &annotations.routing, &mut findings);
+    let mut shadows = Vec::new();
     if annotations.routing.canary.is_some() {
-        // The paths of a canary are those of the Ingress that it shadows: claiming them would take them away from it.
-        domains.iter_mut().for_each(|(_, claim)| claim.routes.clear());
+        for (domain, claim) in std::mem::take(&mut domains).iter().filter(|(_, claim)| !claim.weak) {
+            shadows.extend(claim.routes.iter().map(|route| (domain.clone(), route.clone())));
+        }
     }
     let tls = ingress.spec.tls.iter().map(|entry| TlsEntry {
         hosts: hosts(&entry.hosts),
@@ -237,6 +242,7 @@ pub(crate) fn parse(view: &View<'_>, key: &NamespacedName) -> Option<Parsed> {
         created: ingress.metadata.creation_timestamp,
         fleet,
         domains,
+        shadows: shadows.into(),
         tls: tls.collect(),
         annotations,
         findings,

@@ -35,7 +35,8 @@ pub(super) struct Users {
 }
 
 /// What is said of users who can never pass.
-pub(super) const HASHES: &str = "a hash of bcrypt, apr1, md5-crypt, SHA or sha-crypt; make one with `htpasswd -B`";
+pub(super) const HASHES: &str = "a hash of bcrypt (cost up to 14), apr1, md5-crypt, SHA or sha-crypt (up to a million rounds); \
+    make one with `htpasswd -B`";
 
 impl Files {
     pub(crate) fn read(secret: &Secret) -> Arc<Files> {

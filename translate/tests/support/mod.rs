@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on must fail")]
 #![allow(dead_code, reason = "each test file uses its part")]
 
+mod routes;
+
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
@@ -339,6 +341,11 @@ fn delete() -> impl Strategy<Value = ObjectRef> {
         name: name.to_owned(),
     });
     prop_oneof![12 => namespaced, 2 => class, 3 => fleet, 1 => gateway_class]
+}
+
+/// Any change of a world that is mostly annotations, what they name, and canaries.
+pub(crate) fn annotated_change() -> impl Strategy<Value = Change> {
+    prop_oneof![5 => routes::change(), 1 => change()]
 }
 
 /// Any change of a small, crowded world.

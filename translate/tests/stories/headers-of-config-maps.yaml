@@ -1,0 +1,38 @@
+story: ConfigMaps give headers to answers and to the authentication service; one that cannot refuses the Ingress.
+services: {demo/web: [10.0.0.1]}
+fleet: {tenancy: {allowedResponseHeaders: [x-frame-OPTIONS, Server]}}
+ingresses:
+- {name: demo/answer, annotations: {custom-headers: demo/map}, rules: [h.x.io /a Prefix web:80]}
+- {name: demo/auth, annotations: {auth-url: "http://auth.x.io:8080/", auth-proxy-set-headers: map}, rules: [h.x.io /b Prefix web:80]}
+stories:
+  variables count only for the service, and an empty value removes:
+    configMaps: {demo/map: {X-Frame-Options: "$host\n", Server: ""}}
+    expect:
+      actions:
+        h.x.io prefix /a: {responseHeaders: {set: [[x-frame-options, $host]], remove: [server]}}
+        h.x.io prefix /b: {responseHeaders: null}
+      resources:
+        policy/demo/auth/access: {external: {requestHeaders: [[server, []], [x-frame-options, [host]]]}}
+        pool/demo/auth.x.io/8080/dns: {members: {dns: {host: auth.x.io, port: 8080}}, tls: null}
+  a name that is not allowed, a variable that is not known:
+    configMaps: {demo/map: {X-Other: $nothing}}
+    expect:
+      actions: &closed {h.x.io prefix /a: withheld, h.x.io prefix /b: withheld}
+      findings:
+      - Ingress/demo/answer Warning Rejected ... X-Other of ConfigMap demo/map is not allowed
+      - Ingress/demo/auth Warning Rejected ... X-Other of ConfigMap demo/map cannot be used
+  a line break:
+    configMaps: {demo/map: {Server: "a\nb: c"}}
+    expect:
+      actions: *closed
+      findings: [Ingress/demo/answer Warning Rejected ... "Server" has a value, Ingress/demo/auth Warning Rejected ... demo/map]
+  a header that frames the message:
+    configMaps: {demo/map: {Content-Length: "0"}}
+    expect: {findings: [Ingress/demo/answer Warning Rejected ... proxy alone, Ingress/demo/auth Warning Rejected ... proxy alone]}
+  one name twice:
+    configMaps: {demo/map: {Server: a, server: b}}
+    expect: {findings: [Ingress/demo/answer Warning Rejected ... two spellings, Ingress/demo/auth Warning Rejected]}
+  no ConfigMap:
+    expect:
+      actions: *closed
+      findings: [Ingress/demo/answer Warning Rejected ... demo/map does not exist, Ingress/demo/auth Warning Rejected]
