@@ -121,6 +121,14 @@ fn closure(world: &World, whole: &Translation, fleet: &FleetName) -> World {
         );
     }
     for object in world.iter() {
+        if let Object::ProxyFleet(own) = object.as_ref()
+            && ours(object)
+            && let Some(backend) = &own.spec.ingress.default_backend
+        {
+            named.insert(("Service", fleet.namespace.to_string(), backend.service.clone()));
+        }
+    }
+    for object in world.iter() {
         let names =
             |kind, name: &str| named.contains(&(kind, object.metadata().namespace().to_owned(), name.to_owned()));
         let keep = match object.as_ref() {

@@ -8,6 +8,9 @@ use super::routing::Rewrite;
 /// The most pieces of a value; some are added later.
 const PIECES_MAX: usize = config::limits::PIECES_MAX / 2;
 
+/// The most bytes of a Host with its variables. Filled with the longest names, it is still the value of a header.
+const HOST_BYTES_MAX: usize = 300;
+
 /// The variables, for people.
 pub(super) const VARIABLES: &str = "`$1` to `$9`, `$scheme`, `$pass_access_scheme`, `$host`, `$http_host`, `$best_http_host`, \
     `$request_method`, `$request_uri`, `$escaped_request_uri`, `$uri`, `$is_args`, `$args`, `$query_string`, `$remote_addr`, \
@@ -62,7 +65,7 @@ pub(crate) struct HostText(String);
 
 impl HostText {
     fn read(text: &str) -> Read<HostText> {
-        let host = HostText(line(text)?.to_owned());
+        let host = HostText(only(text.len() <= HOST_BYTES_MAX, line(text)?)?.to_owned());
         let sample = host.fill(Names { namespace: "a", ingress: "a", service: "a", port: 1 })?;
         check_authority(&sample).map(|()| host)
     }

@@ -1,5 +1,6 @@
 //! Users and authorities out of a Secret, each as a file that has nothing else of the Secret in it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rustls::RootCertStore;
@@ -60,7 +61,7 @@ fn htpasswd(bytes: &[u8]) -> Result<Users, String> {
         (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
     });
     // The first line of a user counts, also if it locks the user out.
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     users(entries.filter(|(user, _)| seen.insert(*user)), 0)
 }
 
@@ -83,10 +84,7 @@ fn users<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>, mut left_out: 
 
 fn authorities(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile, String> {
     let mut text = String::new();
-    let mut roots = RootCertStore::empty();
-    for (i, der) in blocks("ca.crt", certificates, "CERTIFICATE", &mut text)?.into_iter().enumerate() {
-        roots.add(CertificateDer::from(der)).map_err(|_| format!("certificate {} of ca.crt cannot be read", i + 1))?;
-    }
+    let roots = roots(&blocks("ca.crt", certificates, "CERTIFICATE", &mut text)?)?;
     if let Some(revoked) = revoked {
         let lists =
             blocks("ca.crl", revoked, "X509 CRL", &mut text)?.into_iter().map(CertificateRevocationListDer::from);
@@ -95,6 +93,21 @@ fn authorities(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile
         verifier.map_err(|_| "ca.crl cannot be read; it must be of version 2 (RFC 5280 section 5)")?;
     }
     file(text.into_bytes())
+}
+
+/// By the rules of the proxy: a file that it cannot load would close a whole host, not one Ingress.
+fn roots(certificates: &[Vec<u8>]) -> Result<RootCertStore, String> {
+    let (mut roots, mut read) = (RootCertStore::empty(), Vec::new());
+    for (i, der) in certificates.iter().enumerate() {
+        let parsed = roots.add(CertificateDer::from(&der[..])).ok().and(x509_parser::parse_x509_certificate(der).ok());
+        read.push(parsed.ok_or_else(|| format!("certificate {} of ca.crt cannot be read", i + 1))?.1);
+    }
+    let subjects: BTreeSet<&[u8]> = read.iter().map(|one| one.subject().as_raw()).collect();
+    let mut names = read.iter().map(|one| (one.issuer().as_raw(), one.subject().as_raw()));
+    if names.all(|(issuer, subject)| issuer != subject && subjects.contains(issuer)) {
+        return Err("the certificates of ca.crt issue each other in a circle; add their root".to_owned());
+    }
+    Ok(roots)
 }
 
 /// The blocks of one label, at least one. They are added to the text.

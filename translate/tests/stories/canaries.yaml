@@ -49,6 +49,11 @@ stories:
       - Ingress/demo/b Warning ServiceNotFound ... the canary gets no requests
       - Ingress/demo/c Warning Rejected ... the canary gets no requests
       - Ingress/demo/d Warning Rejected ... access control
+  the same allow list is not the same where the main has a way around it:
+    ingresses:
+    - {name: demo/main, annotations: {allowlist-source-range: 10.0.0.0/8, auth-url: "http://auth.x.io/", satisfy: any}, rules: [h.x.io /a Prefix main:80]}
+    - {name: demo/b, annotations: {canary: true, allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /a Prefix next:80]}
+    expect: {actions: {h.x.io prefix /a: *whole}, findings: [Ingress/demo/b Warning Rejected ... access control]}
   a refused main is not served by its canary:
     ingresses: [*canary, {name: demo/main, annotations: {auth-type: basic, auth-secret: none}, rules: [h.x.io /a Prefix main:80]}]
     expect:
