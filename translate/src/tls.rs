@@ -119,6 +119,12 @@ impl Search<'_> {
                 }
             }
         }
+        if let [first, _, ..] = &found[..] {
+            let message = format!(
+                "several Secrets cover {domain}; a client gets the first that it can use, beginning with {first}"
+            );
+            self.say(Finding::note(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
+        }
         if !found.is_empty() {
             return found;
         }

@@ -34,6 +34,20 @@ proptest! {
     }
 
     #[test]
+    fn so_it_is_where_ingresses_contend_for_what_holds_for_a_whole_host(
+        steps in prop::collection::vec(prop::collection::vec(support::shared_hosts::change(), 1..4), 1..14)
+    ) {
+        let (mut engine, mut world) = (Engine::new(settings(false, false)), World::new(settings(false, false)));
+        let mut follower = Translation::default();
+        for step in std::iter::once(support::shared_hosts::start()).chain(steps) {
+            step.iter().for_each(|change| world.apply(change));
+            follower.apply(&engine.apply(step));
+            prop_assert_eq!(&translate(&world), &follower, "the deltas lead to what the definition gives");
+        }
+        is_sound(&follower);
+    }
+
+    #[test]
     fn the_order_of_arrival_does_not_matter(
         changes in vec(change(), 1..30), seed in any::<u64>()
     ) {

@@ -226,3 +226,27 @@ fn rules_without_host_do_not_multiply_without_bound() {
     assert_eq!(draft.findings[0].reason, "TooLarge");
     assert_eq!(draft.findings[0].field, "spec.tls[0].hosts[10]");
 }
+
+#[test]
+fn host_wide_modes_and_the_caps_of_others_do_not_make_a_point_change_dearer() {
+    let cost = |n| {
+        let mut engine = engine(n, true);
+        let annotated = |name: &str, path: &str| {
+            let mut value = ingress(name, "all.x.io", path, "s0", true);
+            value["metadata"]["annotations"] = json!({
+                "nginx.ingress.kubernetes.io/use-regex": "true", "nginx.ingress.kubernetes.io/server-alias": "too.x.io",
+                "nginx.ingress.kubernetes.io/app-root": "/app", "nginx.ingress.kubernetes.io/allowlist-source-range": "10.0.0.0/8",
+            });
+            put(value)
+        };
+        let tenancy = json!({"crossNamespacePaths": true, "namespaceCaps": {"other": {"hosts": 1}}});
+        engine.apply(vec![annotated("a", "/a.*"), put(support::shared_hosts::fleet(&tenancy))]);
+        [annotated("b", "/b.*"), annotated("b", "/longer.*"), annotated("a", "/c.*")].map(|change| {
+            let delta = engine.apply(vec![change]);
+            (engine.units_run(), resources(&delta))
+        })
+    };
+    let many = cost(300);
+    assert_eq!(cost(10), many);
+    assert_eq!(many[1].1, 2, "a changed path sends its fragment and the copy for the alias");
+}

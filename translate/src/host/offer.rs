@@ -8,6 +8,7 @@ use super::Purpose;
 use crate::claims::PathKind;
 use crate::held::SecretFile;
 use crate::parse::{DomainClaim, Parsed, Route};
+use crate::paths;
 use crate::tls::TlsChoices;
 
 /// What an Ingress brings to a host.
@@ -30,7 +31,7 @@ pub(crate) struct Wishes {
     pub(crate) names: Vec<(Domain, Purpose)>,
     /// Of each expression that is served and more than text: its beginning, and its length as it is written.
     pub(crate) expressions: Vec<(String, usize)>,
-    /// The beginnings of the expressions that cannot be built.
+    /// The beginnings of the expressions that cannot be built, and of guarded paths that only look like one.
     pub(crate) unbuilt: Vec<String>,
     /// What the paths begin with that not everybody may use, in lower case.
     pub(crate) guarded: Vec<String>,
@@ -40,7 +41,7 @@ pub(crate) struct Wishes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     Regex,
-    /// It has an expression that cannot be built.
+    /// See [`Wishes::unbuilt`].
     Unbuilt,
     AppRoot,
     Names,
@@ -79,6 +80,9 @@ fn wishes(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &Domain
         match route.expression.as_deref() {
             Some(one) if one.text.is_err() => wishes.unbuilt.push(one.beginning.clone()),
             Some(one) if !one.is_plain => wishes.expressions.push((one.beginning.clone(), route.path.len())),
+            None if guarded && paths::looks_like_one(route.written()) => {
+                wishes.unbuilt.push(paths::beginning(route.written()))
+            }
             _ => {}
         }
     }

@@ -128,6 +128,10 @@ impl Work<'_> {
 
     fn tell_passthrough(&mut self, site: Site<'_>, passing: &NamespacedName) {
         let root = site.claim.root().filter(|_| *passing == self.parsed.key);
+        if root.is_some() && self.parsed.annotations.access.limits.is_some() {
+            let what = "the limit-* annotations hold for plain http alone, since requests within TLS are not seen; limit in the backend";
+            self.about("ssl-passthrough", Finding::warning, reasons::PASSTHROUGH, what);
+        }
         for route in site.claim.routes.iter().filter(|route| root.is_none_or(|root| root.service != route.service)) {
             let message = format!(
                 "path {:?} has no effect over TLS: ssl-passthrough of Ingress {passing} sends all of host {} to the backend of /; use another host for it",

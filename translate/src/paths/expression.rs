@@ -6,7 +6,7 @@ use config::{LiteralPrefix, Pattern, Rest};
 use super::pcre;
 
 /// The most bytes of a beginning. A shorter one claims more, never less.
-pub(super) const BEGINNING_BYTES_MAX: usize = 256;
+const BEGINNING_BYTES_MAX: usize = 256;
 
 /// What an expression that cannot be built counts as: finding that out may take as long as building the largest.
 const FAILURE_BYTES: usize = 1 << 20;
@@ -32,10 +32,8 @@ impl Expressions {
     pub(crate) fn read(&mut self, written: &str) -> Expression {
         let too_long = written.len() > MATCH_TEXT_BYTES_MAX;
         let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::respell(written) });
-        let LiteralPrefix { text: mut beginning, rest, .. } = LiteralPrefix::of(&text);
-        let is_plain = rest == Rest::Anything && beginning.len() <= BEGINNING_BYTES_MAX && !too_long;
-        beginning.truncate(BEGINNING_BYTES_MAX);
-        beginning.make_ascii_lowercase();
+        let beginning = beginning(&text);
+        let is_plain = beginning.len() < BEGINNING_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
         Expression { text: if is_plain { Ok(text) } else { self.check(text) }, beginning, is_plain }
     }
 
@@ -51,6 +49,11 @@ impl Expressions {
         }
         Ok(text)
     }
+}
+
+/// See [`Expression::beginning`].
+pub(crate) fn beginning(expression: &str) -> String {
+    LiteralPrefix::of(expression).text.chars().take(BEGINNING_BYTES_MAX).map(|c| c.to_ascii_lowercase()).collect()
 }
 
 /// Whether a path was hardly meant as text. `.`, `+`, `$` and parentheses alone stand in ordinary paths too.

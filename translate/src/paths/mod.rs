@@ -4,5 +4,5 @@ mod expression;
 mod order;
 mod pcre;
 
-pub(crate) use expression::{Expression, Expressions, looks_like_one};
+pub(crate) use expression::{Expression, Expressions, beginning, looks_like_one};
 pub(crate) use order::{Placing, exact_root, fence, matches, whole_host};

@@ -1,10 +1,9 @@
 //! The matches of a route, and their places among all of a host.
 
 use config::limits::RANK_NUMBERS_MAX;
-use config::{LiteralPrefix, Match, OrderKey, PathMatch};
+use config::{Match, OrderKey, PathMatch};
 
-use super::expression::BEGINNING_BYTES_MAX;
-use super::{Expression, pcre};
+use super::{Expression, beginning, pcre};
 use crate::claims::{Claimant, PathKind};
 use crate::host::RegexMode;
 use crate::parse::Route;
@@ -72,9 +71,7 @@ pub(crate) fn exact_root(claimant: &Claimant) -> Match {
 
 /// What would stand in for a path if it were an expression.
 pub(crate) fn fence(route: &Route, at: Placing<'_>) -> Match {
-    let mut beginning = LiteralPrefix::of(route.written()).text.to_ascii_lowercase();
-    beginning.truncate(BEGINNING_BYTES_MAX);
-    keyed(stand_in(route, &beginning, at), at.claimant, route.number)
+    keyed(stand_in(route, &beginning(route.written()), at), at.claimant, route.number)
 }
 
 /// The prefix `/`.
@@ -114,11 +111,16 @@ fn exact(text: String, path: &[u8], at: Placing<'_>) -> Vec<Ranked> {
 }
 
 fn of_expression(route: &Route, expression: &Expression, at: Placing<'_>) -> Vec<Ranked> {
-    // A guest gains nothing by making an expression longer.
+    // A guest takes nothing from the owner by making an expression longer.
     let path = if at.guest { expression.beginning.as_bytes() } else { route.path.as_bytes() };
     match (&expression.text, at.mode) {
         (Ok(text), Some(_)) if route.kind == PathKind::Exact => exact(text.clone(), path, at),
-        (Ok(text), Some(_)) => vec![(PathMatch::Regex(text.clone()), rank(path, Among::Prefix, at))],
+        (Ok(text), Some(_)) => {
+            let mut rank = rank(path, Among::Prefix, at);
+            // Among the expressions of guests that begin alike, the longer is still the first.
+            rank.extend(at.guest.then(|| number(route.path.len())));
+            vec![(PathMatch::Regex(text.clone()), rank)]
+        }
         _ => vec![stand_in(route, &expression.beginning, at)],
     }
 }
@@ -129,6 +131,7 @@ fn stand_in(route: &Route, beginning: &str, at: Placing<'_>) -> Ranked {
     // It may end within an escape.
     let text = beginning.split('%').next().unwrap_or(beginning);
     let rank = match at.mode.map(|mode| mode.longest_above(beginning).min(route.path.len())) {
+        // That of a guest: just behind a prefix of this text, which may be the owner's.
         None => vec![Tier::Path as u32, number(text.trim_end_matches('/').len().saturating_sub(1)), 1],
         Some(length) if length >= text.len() && !at.guest => vec![Tier::Path as u32, number(length), u32::MAX],
         Some(_) => rank(text.as_bytes(), Among::StandIn, at),

@@ -6,6 +6,8 @@
 mod routes;
 
 use std::collections::BTreeSet;
+pub(crate) mod shared_hosts;
+
 use std::sync::{Arc, OnceLock};
 
 use base64::Engine as _;

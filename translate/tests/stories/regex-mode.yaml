@@ -1,0 +1,69 @@
+services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2], other/c: [10.0.0.3]}
+stories:
+  The longer text comes first, then the greater; neighbours stay text and are told:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80, h.x.io /a.b Prefix a:80, "h.x.io /@ Prefix a:80", g.x.io /a Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: ['h.x.io /\w{3,40} Exact b:80', h.x.io /b.* Prefix b:80]}
+    expect:
+      hosts:
+        g.x.io: {owner: demo, certificates: [], routes: [prefix /a -> demo/a:80]}
+        h.x.io:
+          owner: demo
+          certificates: []
+          routes:
+          - regex (?i)/\w{3,40} -> demo/b:80
+          - regex (?i)/b.* -> demo/b:80
+          - regex (?i)/a\.b -> demo/a:80
+          - regex (?i)/(?:\@|%40) -> demo/a:80
+          - regex (?i)/ -> demo/a:80
+      findings: ["Ingress/demo/a Note RegexMode: ... demo/b"]
+  Exact and Prefix of one text both stay reachable, and a prefix with a slash keeps the path without:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io /p Prefix a:80, h.x.io /p Exact b:80, h.x.io /dir/ Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: [h.x.io / Prefix b:80]}
+    - {name: demo/late, created: 3, rules: [h.x.io /p/ Prefix b:80]}
+    expect:
+      hosts:
+        h.x.io:
+          owner: demo
+          certificates: []
+          routes:
+          - regex (?i)/dir/ -> demo/a:80
+          - regex (?i)/dir$ -> demo/a:80
+          - regex (?i)/p$ -> demo/b:80
+          - regex (?i)/p -> demo/a:80
+          - regex (?i)/p -> demo/b:80
+          - regex (?i)/p -> demo/b:80
+          - regex (?i)/ -> demo/b:80
+      findings: [Ingress/demo/a Note RegexMode, Ingress/demo/late Note RegexMode, "Ingress/demo/late Warning PathConflict: ... demo/a"]
+  Lookaround refuses the Ingress, whose beginning leaves longer paths alone:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80, h.x.io /app/api Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: ["h.x.io /App/(?!api|x)(.*) Prefix b:80"]}
+    expect:
+      hosts:
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/app/api -> demo/a:80", "regex (?i)/app/ -> withheld", "regex (?i)/ -> demo/a:80"]}
+      findings: [Ingress/demo/a Note RegexMode, "Ingress/demo/b Warning Rejected: ... look-around"]
+  A broken expression does not fall through to a wider one that is longer than its beginning:
+    ingresses:
+    - {name: demo/a, created: 1, annotations: {use-regex: "true"}, rules: [h.x.io /(.*) Prefix a:80, h.x.io /x/y/.* Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {rewrite-target: /$1}, rules: [h.x.io /x/(unclosed Prefix b:80]}
+    expect:
+      hosts:
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/x/y/.* -> demo/a:80", "regex (?i)/x/ -> withheld", "regex (?i)/(.*) -> demo/a:80"]}
+      findings: ["Ingress/demo/b Warning Rejected: ... rewrite-target"]
+  Another namespace changes no mode, and what only looks like an expression is told the way out:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io /a/.* ImplementationSpecific a:80]}
+    - {name: other/c, created: 2, annotations: {use-regex: "true"}, rules: [h.x.io /c.* Prefix c:80]}
+    expect:
+      hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a/.* -> demo/a:80]}}
+      findings: ["Ingress/demo/a Warning PathLiteral: ... use-regex", Ingress/other/c Warning HostConflict]
+  A protected expression that relied on the mode of its neighbour opens no hole:
+    ingresses:
+    - {name: demo/a, created: 1, annotations: {use-regex: "true"}, rules: [h.x.io /(.*) Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /ad/.* Prefix b:80]}
+    expect:
+      hosts:
+        h.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/ad/\.(?:\*|%2A) -> demo/b:80', "regex (?i)/ad/ -> 503", "regex (?i)/(.*) -> demo/a:80"]}
+      findings: [Ingress/demo/b Note RegexMode, "Ingress/demo/b Warning PathLiteral: ... 503"]

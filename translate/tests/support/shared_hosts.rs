@@ -1,0 +1,105 @@
+//! Random worlds of one fleet in which most Ingresses say something about a whole host, under changing tenancy.
+
+use proptest::prelude::*;
+use proptest::sample::select;
+use serde_json::{Map, Value, json};
+use translate::Change;
+
+use super::{NAMESPACES, contents, object, time, tls};
+
+const ANNOTATIONS: [(&str, &str); 17] = [
+    ("use-regex", "true"),
+    ("rewrite-target", "/$1"),
+    ("app-root", "/one"),
+    ("app-root", "/two"),
+    ("server-alias", "h2.x.io,only.x.io"),
+    ("server-alias", "only.x.io,www.h1.x.io"),
+    ("server-alias", "*.x.io,more.x.io"),
+    ("from-to-www-redirect", "true"),
+    ("auth-tls-secret", "t0"),
+    ("auth-tls-secret", "t1"),
+    ("ssl-passthrough", "true"),
+    ("ssl-passthrough", "true"),
+    ("allowlist-source-range", "10.0.0.0/8"),
+    ("server-snippet", "deny all;"),
+    ("custom-headers", "m0"),
+    ("canary", "true"),
+    ("canary-weight", "10"),
+];
+
+/// The default fleet with this tenancy.
+pub(crate) fn fleet(tenancy: &Value) -> Value {
+    json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "scalws", "name": "default"},
+        "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "ingress": {"tenancy": tenancy}},
+    })
+}
+
+fn core(kind: &str, namespace: &str, name: &str, field: &str, value: &Value) -> Value {
+    json!({"apiVersion": "v1", "kind": kind, "metadata": {"namespace": namespace, "name": name}, field: value})
+}
+
+fn service(namespace: &str, name: u8) -> Value {
+    core("Service", namespace, &format!("s{name}"), "spec", &json!({"ports": [{"port": 80}]}))
+}
+
+fn secret(namespace: &str, name: u8, content: usize) -> Value {
+    let (chain, key) = &contents()[content];
+    core(
+        "Secret",
+        namespace,
+        &format!("t{name}"),
+        "stringData",
+        &json!({"tls.crt": chain, "tls.key": key, "ca.crt": chain}),
+    )
+}
+
+fn ingress() -> impl Strategy<Value = Value> {
+    let backend = |n: u8| json!({"service": {"name": format!("s{n}"), "port": {"number": 80}}});
+    let hosts = vec!["h1.x.io", "h1.x.io", "h1.x.io", "h1.x.io", "h2.x.io", "www.h1.x.io", "*.x.io", ""];
+    let paths = vec!["/", "/", "/", "/p", "/p/", "/p/q", "/(.*)", "/p(?!q)", "/.well-known/acme-challenge/t"];
+    let rule = (select(hosts), select(paths), select(vec!["Exact", "Prefix", "Prefix"]), 0..2u8).prop_map(move |(host, path, kind, to)| {
+        json!({"host": host, "http": {"paths": [{"path": path, "pathType": kind, "backend": backend(to)}]}})
+    });
+    let meta = (select(NAMESPACES.to_vec()), 0..4u8, 0..4u8, prop::collection::vec(select(ANNOTATIONS.to_vec()), 0..3));
+    let spec =
+        (prop::collection::vec(rule, 1..3), prop::collection::vec(tls(), 0..2), prop::option::weighted(0.2, 0..2u8));
+    (meta, spec).prop_map(move |((namespace, name, created, said), (rules, tls, default))| {
+        let said: Map<_, _> = said.iter().map(|(name, value)| (format!("nginx.ingress.kubernetes.io/{name}"), json!(value))).collect();
+        json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+            "metadata": {"namespace": namespace, "name": format!("i{name}"), "creationTimestamp": time(created), "annotations": said},
+            "spec": {"ingressClassName": "nginx", "rules": rules, "tls": tls, "defaultBackend": default.map(backend)},
+        })
+    })
+}
+
+/// What Ingresses need to be served.
+pub(crate) fn start() -> Vec<Change> {
+    let objects = ["a", "b"].map(|at| [service(at, 0), service(at, 1), secret(at, 0, 2), secret(at, 1, 0)]);
+    objects.into_iter().flatten().map(|value| Change::Put(object(value))).collect()
+}
+
+/// Any change of such a world.
+pub(crate) fn change() -> impl Strategy<Value = Change> {
+    let caps = vec![
+        json!({}),
+        json!({}),
+        json!({"hosts": 2}),
+        json!({"routes": 3}),
+        json!({"pools": 1}),
+        json!({"configMapBytes": 8}),
+    ];
+    let tenancy = (prop::bool::weighted(0.7), select(caps)).prop_map(|(shared, caps)| {
+        fleet(&json!({"crossNamespacePaths": shared, "caps": caps, "allowedResponseHeaders": ["x-a"]}))
+    });
+    let value = prop_oneof![
+        12 => ingress(),
+        3 => tenancy,
+        1 => (0..2u8).prop_map(|name| service("a", name)),
+        3 => (0..2u8, 0..5usize).prop_map(|(name, content)| secret("a", name, content)),
+        2 => select(vec!["1", "a long value"]).prop_map(|text| core("ConfigMap", "a", "m0", "data", &json!({"x-a": text}))),
+    ];
+    (value.prop_map(object), prop::bool::weighted(0.2))
+        .prop_map(|(object, gone)| if gone { Change::Delete(object.reference()) } else { Change::Put(object) })
+}
