@@ -92,7 +92,7 @@ struct Usage<'a> {
 impl<'a> Usage<'a> {
     /// Adds an Ingress, or tells which cap it would exceed.
     fn add(&mut self, view: &View<'_>, parsed: &'a Parsed, caps: Caps) -> Result<(), String> {
-        let (mut hosts, mut routes) = (BTreeSet::new(), self.routes);
+        let (mut hosts, mut routes) = (BTreeSet::new(), self.routes + parsed.shadows.len());
         for (domain, claim) in parsed.domains.iter().filter(|(_, claim)| !claim.weak) {
             hosts.extend(claim.names.iter().map(|(name, _)| name).chain([domain]));
             routes +=
@@ -126,7 +126,9 @@ impl<'a> Usage<'a> {
 fn pools(parsed: &Parsed) -> BTreeSet<String> {
     let Annotations { access, upstream, .. } = &*parsed.annotations;
     let way = format!("{:?}", (upstream.protocol, &upstream.tls, upstream.unverified, upstream.service_upstream));
-    let backends = parsed.domains.values().flat_map(|claim| &claim.routes).filter_map(|route| route.service.as_ref());
+    let routes = parsed.domains.values().flat_map(|claim| &claim.routes);
+    let backends =
+        routes.chain(parsed.shadows.iter().map(|(_, route)| route)).filter_map(|route| route.service.as_ref());
     let servers = access
         .external
         .iter()

@@ -177,3 +177,20 @@ fn the_first_delta_holds_everything() {
     );
     assert!(engine.apply(Vec::new()).is_empty());
 }
+
+/// Its host stays as it is, so nothing but the Secret can wake the alias. Random worlds seldom come here.
+#[test]
+fn an_alias_loses_a_certificate_that_no_longer_covers_it() {
+    let ingress = serde_json::json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+        "metadata": {"namespace": "a", "name": "i", "annotations": {"nginx.ingress.kubernetes.io/server-alias": "h2.x.io"}},
+        "spec": {"ingressClassName": "nginx", "rules": [{"host": "h1.x.io"}], "tls": [{"secretName": "t0"}]},
+    });
+    let mut engine = Engine::new(Settings::local(80, 443));
+    engine.apply(support::shared_hosts::start());
+    engine.apply(vec![Change::Put(support::object(ingress))]);
+    let delta = engine.apply(vec![Change::Put(support::object(support::shared_hosts::secret("a", 0, 0)))]);
+    let mut puts = delta.fleets.values().flat_map(|fleet| &fleet.puts);
+    assert!(puts.any(|put| put.id.to_string() == "host/tcp/443/h2.x.io"), "the alias is as it was");
+    assert_eq!(engine.translation(), translate(engine.world()));
+}

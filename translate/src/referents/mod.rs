@@ -26,8 +26,6 @@ pub(crate) struct Referents {
     pub(crate) findings: Vec<Finding>,
     /// For its hosts. It is there whenever it can be used, even if something else refuses the Ingress.
     pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
-    /// The ConfigMaps that were found, each once, and their bytes.
-    pub(crate) config_maps: Vec<(NamespacedName, usize)>,
     pub(crate) response_headers: Vec<(String, String)>,
     pub(crate) backend_authorities: Option<SecretFile>,
     pub(crate) backend_certificate: Option<CertificateName>,
@@ -42,7 +40,6 @@ pub(crate) static NONE: Referents = Referents {
     refusals: Vec::new(),
     findings: Vec::new(),
     client_auth: None,
-    config_maps: Vec::new(),
     response_headers: Vec::new(),
     backend_authorities: None,
     backend_certificate: None,
@@ -115,10 +112,8 @@ impl<'a> Search<'a> {
         self.view.files(secret).ok_or_else(|| format!("Secret {secret} does not exist; create it"))
     }
 
-    fn headers(&mut self, name: &NamespacedName) -> Result<&'a Texts, String> {
+    fn headers(&self, name: &NamespacedName) -> Result<&'a Texts, String> {
         let map = self.view.config_map(name).ok_or_else(|| format!("ConfigMap {name} does not exist; create it"))?;
-        self.found.config_maps.push((name.clone(), map.bytes));
-        self.found.config_maps.dedup();
         map.headers.as_ref().map_err(|why| format!("ConfigMap {name} cannot be used: {why}"))
     }
 

@@ -43,7 +43,8 @@ fn service(namespace: &str, name: u8) -> Value {
     core("Service", namespace, &format!("s{name}"), "spec", &json!({"ports": [{"port": 80}]}))
 }
 
-fn secret(namespace: &str, name: u8, content: usize) -> Value {
+/// `t0` or `t1`. Content 0 covers `h1.x.io` alone, content 2 all of `*.x.io`.
+pub(crate) fn secret(namespace: &str, name: u8, content: usize) -> Value {
     let (chain, key) = &contents()[content];
     core(
         "Secret",
