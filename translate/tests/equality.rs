@@ -35,7 +35,7 @@ proptest! {
 
     #[test]
     fn so_it_is_where_ingresses_contend_for_what_holds_for_a_whole_host(
-        steps in prop::collection::vec(prop::collection::vec(support::shared_hosts::change(), 1..4), 1..14)
+        steps in vec(vec(support::shared_hosts::change(), 1..4), 1..14)
     ) {
         let (mut engine, mut world) = (Engine::new(settings(false, false)), World::new(settings(false, false)));
         let mut follower = Translation::default();

@@ -85,8 +85,11 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
         && work.rules.is_some()
     {
         for Refusal { annotation, why } in work.refusals() {
-            let message = format!("not served because of the annotation {annotation}: {why}; {}", work.consequence());
-            let field = format!("metadata.annotations[{annotation}]");
+            let (field, cause) = match annotation.as_str() {
+                "" => ("spec".to_owned(), "its fleet".to_owned()),
+                name => (format!("metadata.annotations[{name}]"), format!("the annotation {name}")),
+            };
+            let message = format!("not served because of {cause}: {why}; {}", work.consequence());
             work.findings.push(Finding::warning(reasons::REJECTED, field, message));
         }
         for (domain, claim) in parsed.domains.iter() {

@@ -13,7 +13,7 @@ stories:
         in.y.io: {owner: demo, certificates: [], routes: [prefix / -> withheld]}
         g.x.io: {owner: other, certificates: [], routes: [prefix / -> other/c:80]}
         h.x.io: {owner: demo, certificates: [], routes: [prefix /admin -> withheld, prefix /f -> demo/a:80, prefix / -> demo/a:80]}
-      findings: ["Ingress/demo/b Warning CapExceeded: ... hosts: 2", Ingress/demo/b Warning Rejected]
+      findings: ["Ingress/demo/b Warning CapExceeded: ... hosts: 2", "Ingress/demo/b Warning Rejected: ... above its cap"]
   Routes count once for each alias, and a namespace may have caps of its own:
     fleet: {tenancy: {caps: {routes: 1}, namespaceCaps: {demo: {routes: 2}}}}
     ingresses:
