@@ -126,9 +126,8 @@ impl<'a> Usage<'a> {
 fn pools(parsed: &Parsed) -> BTreeSet<String> {
     let Annotations { access, upstream, .. } = &*parsed.annotations;
     let way = format!("{:?}", (upstream.protocol, &upstream.tls, upstream.unverified, upstream.service_upstream));
-    let routes = parsed.domains.values().flat_map(|claim| &claim.routes);
-    let backends =
-        routes.chain(parsed.shadows.iter().map(|(_, route)| route)).filter_map(|route| route.service.as_ref());
+    let routes = parsed.routes();
+    let backends = routes.filter_map(|route| route.service.as_ref());
     let servers = access
         .external
         .iter()

@@ -141,11 +141,15 @@ impl Parsed {
         })
     }
 
+    /// Its routes on all hosts, be it a canary or not.
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Route> {
+        self.domains.values().flat_map(|claim| &claim.routes).chain(self.shadows.iter().map(|(_, route)| route))
+    }
+
     /// The Services that it may send requests to.
     pub(crate) fn services(&self) -> impl Iterator<Item = NamespacedName> {
         let served = self.fleet.is_some() && self.annotations.refusals.is_empty();
-        let routes = self.domains.values().flat_map(|claim| &claim.routes);
-        let routes = routes.chain(self.shadows.iter().map(|(_, route)| route)).filter(move |_| served);
+        let routes = self.routes().filter(move |_| served);
         let backends = routes.filter_map(|route| Some(route.service.as_ref()?.0.clone()));
         backends.chain(self.annotations.upstream.error_services())
     }

@@ -125,3 +125,15 @@ fn file(bytes: Vec<u8>) -> Result<SecretFile, String> {
     let fits = bytes.len() <= FILE_BYTES_MAX;
     fits.then_some(SecretFile::new(bytes)).ok_or_else(|| format!("it holds more than {FILE_BYTES_MAX} bytes"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_beside_an_authority_never_leaves_with_it() {
+        let pair = rcgen::generate_simple_self_signed(Vec::new()).unwrap();
+        let both = pair.signing_key.serialize_pem() + &pair.cert.pem();
+        assert_eq!(authorities(both.as_bytes(), None), Ok(SecretFile::new(pair.cert.pem().into_bytes())));
+    }
+}
