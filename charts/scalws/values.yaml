@@ -56,6 +56,9 @@ fleet:
     name: ""
     # Whether Ingresses without a class are of this one.
     default: false
+  # What holds for all Ingresses: spec.ingress of the ProxyFleet (docs/reference/proxy-fleet.md). `scalwsctl migrate --print-values` makes it from
+  # the ConfigMap of ingress-nginx. Its publicPorts are those of the Service unless they are given.
+  ingress: {}
   # How the proxies are reached from outside.
   service:
     type: LoadBalancer

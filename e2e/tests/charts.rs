@@ -90,6 +90,8 @@ fn the_charts_are_what_was_reviewed() -> Result<()> {
         ("fleet.kind=StatefulSet", "fleet.kind"),
         ("fleet.name=controller", "fleet.name"),
         ("fleet.ports.http=0", "fleet.ports.http"),
+        ("fleet.ingress.blockedSource={10.0.0.0/8}", "fleet.ingress.blockedSource"),
+        ("fleet.ingress.redirectCode=200", "fleet.ingress.redirectCode"),
         ("controller.certificateLifetime=1day", "controller.certificateLifetime"),
         ("prometheusRule.enabled=true,prometheusRule.without={Typo}", "prometheusRule.without"),
         ("prometheusRule.enabled=true,controller.enabled=false", "prometheusRule.enabled"),

@@ -9,7 +9,7 @@ use crate::few::Map;
 use crate::objects::{
     AddressType, EndpointConditions, EndpointSlice, IntOrString, NamespacedName, PortRef, ServicePort,
 };
-use crate::outcome::Members;
+use crate::outcome::{Members, reasons};
 use crate::view::View;
 
 /// A Service with its endpoints. Endpoints come and go; what the Ingresses of the Service look at changes rarely.
@@ -76,6 +76,23 @@ impl Shape {
             _ => port,
         }
     }
+}
+
+/// The port of a default backend; the first if none is named. The error is the reason of a finding, and what it says of the Service.
+pub(crate) fn default_port(
+    shape: Option<&Arc<Shape>>,
+    number: Option<u16>,
+) -> Result<(&Arc<Shape>, u16), (&'static str, &'static str)> {
+    let shape = shape.ok_or((reasons::SERVICE_NOT_FOUND, "does not exist"))?;
+    let port = match number {
+        Some(number) => shape.find(&PortRef { name: String::new(), number }).map(|found| found.port),
+        None => shape.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
+    };
+    let port = port.ok_or((reasons::PORT_NOT_FOUND, "has no TCP port for it"))?;
+    if shape.external.as_deref().and_then(address::refused_name).is_some() {
+        return Err((reasons::EXTERNAL_NAME_REFUSED, "points to a name that is refused"));
+    }
+    Ok((shape, port))
 }
 
 /// Reads a Service and its slices.

@@ -26,7 +26,12 @@ pub(crate) fn host_ids(key: &HostKey, listeners: &FleetSettings) -> [ResourceId;
 /// A name on both listeners, if it is served. Over TLS it is reached in any case: without a certificate of its own with the
 /// default one, as clients of ingress-nginx know it.
 pub(crate) fn host(stages: &Stages, key: &HostKey) -> Vec<Resource> {
-    let Some(state) = stages.served(key) else { return Vec::new() };
+    let unmatched = stages.unmatched(&key.fleet);
+    let Some(state) = stages.served(key) else {
+        return unmatched.map(|unmatched| unmatched.unclaimed(key)).unwrap_or_default();
+    };
+    let fallback =
+        unmatched.filter(|_| key.domain.is_any()).map_or(UnknownName::Default, |unmatched| unmatched.handshake);
     let modes = state.modes();
     let (asking, client_auth) = modes.client_auth.as_ref().map(|(source, auth, _)| (source, auth.clone())).unzip();
     let certifying = state.tls.as_ref().and_then(|tls| tls.source.as_ref());
@@ -35,15 +40,15 @@ pub(crate) fn host(stages: &Stages, key: &HostKey) -> Vec<Resource> {
     origin.sort();
     origin.dedup();
     let passing = modes.passthrough.as_ref().and_then(|ingress| stages.ingresses.get(ingress)?.output.as_ref());
-    let tls = passing.and_then(|output| output.passed.get(&key.domain).cloned()).unwrap_or_else(|| {
-        HostTls::Terminate { certificates: state.certificates().to_vec(), fallback: UnknownName::Default, client_auth }
-    });
+    let tls = passing
+        .and_then(|output| output.passed.get(&key.domain).cloned())
+        .unwrap_or_else(|| HostTls::Terminate { certificates: state.certificates().to_vec(), fallback, client_auth });
     let ids = host_ids(key, &state.listeners);
     let resources = ids.into_iter().zip([None, Some(tls)]).map(|(id, tls)| {
         let body = HostBody { owner: state.namespace().to_owned(), tls };
         Envelope::with_body(id, origin.clone(), None, &Body::Host(body))
     });
-    resources.collect()
+    resources.chain(unmatched.and_then(|unmatched| unmatched.fragment(key))).collect()
 }
 
 /// A certificate.

@@ -43,6 +43,7 @@ mod view;
 mod world;
 
 pub use engine::Engine;
+pub use fleet::default_backend_fragment;
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
 pub use outcome::{
     BackendRef, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta, Members, Served, Severity, Translation,

@@ -104,6 +104,8 @@ reasons! {
     NO_CLASS = "NoClass";
     /// The command line says which ports the proxies listen on, not the ProxyFleet.
     LISTENERS_FIXED = "ListenersFixed";
+    /// A setting of a ProxyFleet is unknown, or its value cannot be used.
+    SETTING_INVALID = "SettingInvalid";
     /// Nothing of the object is served.
     REJECTED = "Rejected";
     /// A host belongs to another namespace.

@@ -7,6 +7,7 @@ use config::CertificateName;
 
 use crate::caps::{self, Tenant};
 use crate::certificate::CertificateState;
+use crate::claims::HostKey;
 use crate::held::Held;
 use crate::objects::{NamespacedName, ObjectId};
 use crate::outcome::{Draft, FleetConfig, Members, Translation};
@@ -46,6 +47,7 @@ pub fn translate(world: &World) -> Translation {
         let draft: Arc<Draft> = output.draft;
         translation.drafts.insert(ObjectId::new("Ingress", key.clone()), draft);
     }
+    fleet_outputs(world, &mut stages, &mut translation);
     serve_all(&stages, &mut translation);
     for object in world.gateway_objects() {
         translation.drafts.extend(gateway::draft(object).map(|draft| (object.id(), draft)));
@@ -91,12 +93,9 @@ fn fleets(world: &World, stages: &mut Stages, translation: &mut Translation) {
     for name in world.fleet_names() {
         let unit = Unit::Fleet(name.clone());
         let view = View::new(world, stages, &unit);
-        let draft = fleet::draft(&view, &name);
-        translation.drafts.extend(draft.map(|draft| (ObjectId::new("ProxyFleet", name.key().clone()), draft)));
         let Some(state) = fleet::state(world.settings(), &name, view.proxy_fleet(&name)) else { continue };
-        if let Some(listeners) = state.listeners() {
-            let fleet = translation.fleets.entry(name.clone()).or_default();
-            fleet.resources.extend(listeners.into_iter().map(|r| (r.id.clone(), r)));
+        if state.settings().is_some() {
+            translation.fleets.entry(name.clone()).or_default();
         }
         stages.fleets.insert(name, state);
     }
@@ -180,8 +179,32 @@ fn name_all(world: &World, stages: &mut Stages) {
     }
 }
 
+fn fleet_outputs(world: &World, stages: &mut Stages, translation: &mut Translation) {
+    for name in world.fleet_names() {
+        for key in fleet::referents(&name, stages.fleets.get(&name)) {
+            if let Key::Backend(key) = key {
+                let state = backend::read(&View::new(world, stages, &Unit::Backend(key.clone())), &key);
+                stages.backends.insert(key, state);
+            } else if let Key::Certificate(key) = key {
+                stages.certificates.insert(key.clone(), certificate::read(world.secret(&key)));
+            }
+        }
+        let (output, draft) = fleet::output(&View::new(world, stages, &Unit::FleetOutput(name.clone())), &name);
+        translation.drafts.extend(draft.map(|draft| (ObjectId::new("ProxyFleet", name.key().clone()), draft)));
+        let (Some(output), Some(fleet)) = (output, translation.fleets.get_mut(&name)) else { continue };
+        if let Some(backend) = &output.backend {
+            let service = NamespacedName::new(&backend.namespace, &backend.service);
+            translation.backends.insert(backend.clone(), members(stages, &service, backend.port));
+        }
+        keep(fleet, stages, &output.held);
+        stages.fleet_outputs.insert(name.clone(), output.clone());
+        let resources = output.listeners.into_iter().chain(emit::host(stages, &HostKey::any(&name)));
+        fleet.resources.extend(resources.map(|r| (r.id.clone(), r)));
+    }
+}
+
 fn serve_all(stages: &Stages, translation: &mut Translation) {
-    for key in stages.claims.host_keys().chain(stages.aliases.sorted().into_iter().map(|(key, _)| key)) {
+    for key in stages.names() {
         let (Some(fleet), Some(state)) = (translation.fleets.get_mut(&key.fleet), stages.served(key)) else { continue };
         keep(fleet, stages, &state.held());
         fleet.resources.extend(emit::host(stages, key).into_iter().map(|r| (r.id.clone(), r)));

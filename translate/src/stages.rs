@@ -10,7 +10,7 @@ use crate::caps::{Demands, Tenant};
 use crate::certificate::CertificateState;
 use crate::claims::{Claimant, Claims, Contender, HostKey, PathSlot};
 use crate::few::Set;
-use crate::fleet::FleetState;
+use crate::fleet::{FleetOutput, FleetState, Unmatched};
 use crate::host::{AliasState, Applicant, HostState, Offer};
 use crate::objects::NamespacedName;
 use crate::output::Output;
@@ -25,6 +25,7 @@ use crate::view::Key;
 pub(crate) struct Stages {
     /// Every fleet that is declared.
     pub(crate) fleets: Table<FleetName, FleetState>,
+    pub(crate) fleet_outputs: Table<FleetName, FleetOutput>,
     /// Everything of one Ingress stands in one place, so that a change of it looks for it once.
     pub(crate) ingresses: Table<NamespacedName, IngressStages>,
     pub(crate) backends: Table<NamespacedName, BackendState>,
@@ -92,6 +93,15 @@ impl Stages {
             Some(AliasState::Granted(_, state)) => Some(state),
             _ => self.hosts.get(key).filter(|state| state.first.is_some()),
         }
+    }
+
+    /// Every name that may be served: hosts, and further names of them.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &HostKey> {
+        self.claims.host_keys().chain(self.aliases.sorted().into_iter().map(|(key, _)| key))
+    }
+
+    pub(crate) fn unmatched(&self, fleet: &FleetName) -> Option<&Unmatched> {
+        self.fleet_outputs.get(fleet).map(|output| &output.unmatched)
     }
 
     /// The Ingresses of ours, sorted.

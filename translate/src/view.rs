@@ -76,7 +76,7 @@ pub(crate) enum Key {
 /// A unit of work. Units run in the order of the variants; each reads only what earlier ones made.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Unit {
-    /// One fleet to what it is like, and the draft of its ProxyFleet.
+    /// One fleet to what it is like.
     Fleet(FleetName),
     /// One Ingress to what it asks for.
     Parse(NamespacedName),
@@ -98,6 +98,8 @@ pub(crate) enum Unit {
     Output(NamespacedName),
     /// The output of a canary once more, when all main Ingresses have answered.
     Canary(NamespacedName),
+    /// One fleet to its listeners, its default backend, and the draft of its ProxyFleet.
+    FleetOutput(FleetName),
 }
 
 impl Key {
@@ -162,6 +164,10 @@ impl Unit {
             Unit::Fleet(name) => {
                 keys.push(Key::ProxyFleet(name.clone()));
                 keys.push(Key::Consent(name.clone()));
+            }
+            Unit::FleetOutput(name) => {
+                keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet].map(|key| key(name.clone())));
+                keys.extend(fleet::referents(name, stages.fleets.get(name)));
             }
             Unit::Parse(key) => {
                 keys.push(Key::Ingress(key.clone()));
@@ -393,6 +399,11 @@ impl<'a> View<'a> {
 }
 
 impl HostKey {
+    /// The catch-all of a fleet.
+    pub(crate) fn any(fleet: &FleetName) -> HostKey {
+        HostKey { fleet: fleet.clone(), domain: Domain::any() }
+    }
+
     /// Another name in the same fleet.
     pub(crate) fn with(&self, domain: &Domain) -> HostKey {
         HostKey { fleet: self.fleet.clone(), domain: domain.clone() }

@@ -5,6 +5,8 @@
 mod support;
 
 use config::{Kind, ObjectRef};
+use proptest::collection::vec;
+use proptest::sample::select;
 use serde_json::{Value, json};
 use support::object;
 use translate::{Change, Delta, Engine, FleetDelta, FleetName, Served, Settings, Translation, translate};
@@ -140,7 +142,7 @@ fn another_workload_changes_no_configuration_and_runs_nothing_else() {
         "spec": {"workload": {"kind": "Deployment", "name": "edge"}},
     });
     let delta = engine.apply(vec![put(other.clone())]);
-    assert!(delta.is_empty() && engine.units_run() == 1);
+    assert!(delta.is_empty() && engine.units_run() == 2, "more ran than the two units of the fleet");
     let workload = engine.world().fleets()[&named("first")].clone().unwrap();
     assert_eq!((workload.kind.as_str(), workload.name.as_str()), ("Deployment", "edge"));
     other["spec"]["workload"]["name"] = json!("Edge");
@@ -213,4 +215,96 @@ fn a_fleet_of_the_command_line_takes_the_ports_of_its_object_unless_they_are_fix
             "its workload counts either way"
         );
     }
+}
+
+fn with_settings(port: u16, settings: Value) -> Change {
+    put(json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "proxies", "name": "first"},
+        "spec": {"workload": {"kind": "DaemonSet", "name": "first"}, "ingress": settings, "listeners": [
+            {"name": "a", "port": 8080, "protocol": "HTTP"}, {"name": "b", "port": port, "protocol": "HTTPS"},
+        ]},
+    }))
+}
+
+#[test]
+fn a_redirect_never_names_the_port_of_the_pod() {
+    let delta =
+        apply(&mut world(1, 0), "first", vec![with_settings(8443, json!({"defaults": {"forceSslRedirect": true}}))]);
+    let fragment = delta.puts.iter().find(|resource| resource.id.kind == Kind::Fragment).unwrap();
+    let text = String::from_utf8_lossy(&fragment.bytes);
+    assert!(text.contains(r#""toHttps":{"status":308,"port":443"#), "{text}");
+}
+
+/// Every change that concerns the default backend or the default certificate of the first fleet.
+fn changes_of_defaults() -> Vec<Change> {
+    let of = |kind: &str, mut object: Value| {
+        object["apiVersion"] = json!(if kind == "Ingress" { "networking.k8s.io/v1" } else { "v1" });
+        (object["kind"], object["metadata"]) = (json!(kind), json!({"namespace": "proxies", "name": "own"}));
+        let object = support::object(object);
+        [Change::Delete(object.reference()), Change::Put(object)]
+    };
+    let secret = |(chain, key)| of("Secret", json!({"stringData": {"tls.crt": chain, "tls.key": key}}));
+    let all = json!({"defaultBackend": {"service": "own"}, "tls": {"defaultCertificate": "own"}});
+    let backend = json!({"service": {"name": "own", "port": {"number": 80}}});
+    [
+        [with_settings(443, all.clone()), with_settings(8443, all)],
+        [with_settings(443, json!({"tls": {"rejectHandshake": true}})), gone("first")],
+        [class("first", Some("first")), class("first", Some("second"))],
+        [ingress("moves", "first", "a.example"), ingress("moves", "first", "b.example")],
+        of("Ingress", json!({"spec": {"ingressClassName": "first", "defaultBackend": backend}})),
+        of("Service", json!({"spec": {"ports": [{"port": 80}]}})),
+        of("Service", json!({"spec": {"ports": [{"port": 81}]}})),
+        secret(support::certificate(&["a.example"])),
+        secret(support::certificate(&["b.example"])),
+    ]
+    .concat()
+}
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(48))]
+    #[test]
+    fn what_a_fleet_names_comes_and_goes_in_any_order(steps in vec(vec(select(changes_of_defaults()), 1..4), 1..30)) {
+        let mut engine = world(1, 0);
+        for step in steps {
+            engine.apply(step);
+            let translation = engine.translation();
+            assert_eq!(translation, translate(engine.world()));
+            support::is_sound(&translation);
+            let has_a_key = translation.fleets.get(&named("first")).is_some_and(|fleet| !fleet.secrets.is_empty());
+            let consented = engine.world().fleets_named_by_classes().contains(&named("first"));
+            assert!(consented || !has_a_key, "a fleet that no class names got a key");
+        }
+    }
+}
+
+/// Holds the end of a file, from a mark on, against what the types say; writes it with `UPDATE_DOCS`.
+fn ends_with(file: &str, mark: &str, wanted: &str) {
+    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file);
+    let text = std::fs::read_to_string(&path).unwrap();
+    let (head, tail) = text.split_once(mark).unwrap();
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        return std::fs::write(path, [head, mark, wanted].concat()).unwrap();
+    }
+    assert!(tail == wanted, "{file} is not what the types of the settings say: `cargo xtask docs`");
+}
+
+#[test]
+fn the_reference_and_the_chart_know_every_setting() {
+    // Helm would pass a mistyped setting on, and the API server would drop it with a mere warning.
+    fn strict(schema: &mut Value) {
+        let fields = schema.as_object_mut().unwrap();
+        fields.retain(|keyword, _| !["format", "x-kubernetes-validations"].contains(&keyword.as_str()));
+        for inner in ["items", "additionalProperties"] {
+            fields.get_mut(inner).into_iter().for_each(strict);
+        }
+        if let Some(Value::Object(properties)) = fields.get_mut("properties") {
+            properties.values_mut().for_each(strict);
+            fields.insert("additionalProperties".to_owned(), json!(false));
+        }
+    }
+    let mut schema = translate::objects::settings_schema();
+    strict(&mut schema);
+    let definitions = format!("{:#}", json!({"ingress": schema})).replace('\n', "\n  ");
+    ends_with("charts/scalws/values.schema.json", "\"definitions\": ", &format!("{definitions}\n}}\n"));
+    ends_with("docs/reference/proxy-fleet.md", "`cargo xtask docs`.\n\n", &translate::objects::settings_markdown());
 }

@@ -85,6 +85,10 @@ pub(crate) fn run() -> Result<()> {
     let mut metrics = cargo(["test", "--quiet", "--workspace", "--test", "timeline", "page::"]);
     metrics.env("UPDATE_DOCS", "1");
     command::succeed(metrics)?;
+    // And one of `translate` with the settings of a fleet: their table, and their part of the chart's schema.
+    let mut settings = cargo(["test", "--quiet", "--workspace", "--test", "fleets", "know_every_setting"]);
+    settings.env("UPDATE_DOCS", "1");
+    command::succeed(settings)?;
     for (page, text) in pages()? {
         let path = repository::root().join(&page);
         if std::fs::read_to_string(&path).is_ok_and(|now| now == text) {

@@ -11,6 +11,11 @@ controller:
 fleet:
   name: edge
   ports: {http: 8080, https: 8443}
+  ingress:
+    publicPorts: {https: 30443}
+    defaults: {proxyBodySize: 67108864, sslRedirect: false}
+    forwarded: {trustedProxies: [10.0.0.0/24]}
+    tenancy: {crossNamespacePaths: true}
   autoscaling: {enabled: true}
   service: {annotations: {example.com/scheme: internal}}
   tolerations: [{key: dedicated, operator: Exists}]

@@ -782,6 +782,18 @@ spec:
   listeners:
   - {name: http, port: 8080, protocol: HTTP}
   - {name: https, port: 8443, protocol: HTTPS}
+  ingress:
+    defaults:
+      proxyBodySize: 67108864
+      sslRedirect: false
+    forwarded:
+      trustedProxies:
+      - 10.0.0.0/24
+    publicPorts:
+      http: 80
+      https: 30443
+    tenancy:
+      crossNamespacePaths: true
 ---
 # Source: scalws/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

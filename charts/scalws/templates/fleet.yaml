@@ -16,6 +16,8 @@ spec:
   listeners:
   - {name: http, port: {{ .Values.fleet.ports.http }}, protocol: HTTP}
   - {name: https, port: {{ .Values.fleet.ports.https }}, protocol: HTTPS}
+  {{- /* Redirects lead to the port of the Service, not to that of the pod. */}}
+  ingress: {{- mergeOverwrite (dict "publicPorts" (deepCopy .Values.fleet.service.ports)) (.Values.fleet.ingress | default dict) | toYaml | nindent 4 }}
 ---
 # The class consents to the fleet by naming it. A fleet that no class names receives nothing.
 apiVersion: networking.k8s.io/v1

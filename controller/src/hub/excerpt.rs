@@ -68,7 +68,7 @@ impl Hub {
                 let fragment = FragmentName { source: user.reference(), domain: domain.clone() };
                 roots.insert(ResourceId { kind: Kind::Fragment, name: fragment.to_name() });
             }
-            roots.insert(host(domain));
+            roots.extend([host(domain), translate::default_backend_fragment(name, domain)]);
         }
         roots
     }

@@ -11,7 +11,7 @@ use crate::parse::Parsed;
 use crate::stages::Registration;
 use crate::tls::TlsChoices;
 use crate::view::{Key, Unit, View};
-use crate::{emit, host};
+use crate::{emit, fleet, host};
 
 impl Engine {
     /// Brings the indexes of claims up to date with one Ingress.
@@ -105,7 +105,9 @@ impl Engine {
         }
         if let Some(old) = old {
             self.needs.hold(&key.fleet, &old.held(), false);
-            for id in emit::host_ids(key, &old.listeners) {
+            let route = self.stages.unmatched(&key.fleet).and_then(|unmatched| unmatched.route.as_ref());
+            let last = route.map(|_| fleet::default_backend_fragment(&key.fleet, &key.domain));
+            for id in emit::host_ids(key, &old.listeners).into_iter().chain(last) {
                 self.ledger.resource(&key.fleet, &id, None);
             }
         }

@@ -1,6 +1,7 @@
 //! The engine: changes in, differences out, at the cost of the change.
 
 mod caps;
+mod fleets;
 mod hosts;
 mod ingress;
 mod referents;
@@ -9,16 +10,14 @@ mod waking;
 use std::collections::BTreeSet;
 
 use crate::few::Set;
-use crate::fleet::FleetState;
+use crate::gateway;
 use crate::ledger::Ledger;
 use crate::needs::Needs;
-use crate::objects::ObjectId;
 use crate::outcome::{Delta, Translation};
 use crate::stages::Stages;
 use crate::table::Table;
-use crate::view::{Key, Unit, View};
-use crate::world::{Change, FleetName, Settings, World};
-use crate::{fleet, gateway};
+use crate::view::{Key, Unit};
+use crate::world::{Change, Settings, World};
 
 /// Keeps a world and its translation, and tells what each change makes different.
 ///
@@ -117,38 +116,10 @@ impl Engine {
                 Unit::Host(_, key) => self.host(&unit, key),
                 Unit::Alias(key) => self.alias(&unit, key),
                 Unit::Output(key) | Unit::Canary(key) => self.output(&unit, key),
+                Unit::FleetOutput(name) => self.fleet_output(&unit, name),
             }
             debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
         }
         self.needs.settle(&self.stages, &mut self.ledger);
-    }
-
-    fn fleet(&mut self, unit: &Unit, name: &FleetName) {
-        let view = View::new(&self.world, &self.stages, unit);
-        let draft = fleet::draft(&view, name);
-        let new = fleet::state(self.world.settings(), name, view.proxy_fleet(name));
-        self.ledger.draft(&ObjectId::new("ProxyFleet", name.key().clone()), draft);
-        let old = match &new {
-            Some(new) => self.stages.fleets.insert(name.clone(), new.clone()),
-            None => self.stages.fleets.remove(name),
-        };
-        if old == new {
-            return;
-        }
-        let listeners = |state: &Option<FleetState>| state.as_ref().and_then(FleetState::listeners);
-        match listeners(&new) {
-            None => self.ledger.end_fleet(name),
-            Some(new) => {
-                self.ledger.fleet(name);
-                for listener in listeners(&old).into_iter().flatten() {
-                    self.ledger.resource(name, &listener.id, None);
-                }
-                for listener in new {
-                    let id = listener.id.clone();
-                    self.ledger.resource(name, &id, Some(listener));
-                }
-            }
-        }
-        self.touch(&Key::Fleet(name.clone()));
     }
 }

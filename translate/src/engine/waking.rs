@@ -114,6 +114,7 @@ impl Engine {
             Unit::Tls(key) => (key, 1),
             Unit::Output(key) | Unit::Canary(key) => (key, 2),
             Unit::Fleet(_)
+            | Unit::FleetOutput(_)
             | Unit::Caps(_)
             | Unit::Alias(_)
             | Unit::Host(..)

@@ -12,7 +12,7 @@ use crate::objects::{AccessLog, ForwardedSettings, Hsts, IngressSettings, TlsVer
 use crate::world::FleetSettings;
 
 /// The listener without TLS and the one with. They are open even while nothing is served.
-pub(crate) fn listeners(
+pub(super) fn listeners(
     ports: &FleetSettings,
     rules: &Rules,
     default_certificate: Option<CertificateName>,
@@ -22,7 +22,7 @@ pub(crate) fn listeners(
     let options = options(&rules.settings, traces);
     let plain = ListenerBody { options: options.clone(), ..ListenerBody::of(ListenerProtocol::Http) };
     let secure = ListenerBody {
-        unknown_name: if tls.reject_handshake { UnknownName::Refuse } else { UnknownName::Default },
+        unknown_name: unknown_name(&rules.settings),
         default_certificate,
         options: ListenerOptions { tls_versions: versions(&tls.versions), http1_only: !tls.http2, ..options },
         ..ListenerBody::of(ListenerProtocol::Tls)
@@ -34,6 +34,10 @@ pub(crate) fn listeners(
             Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))
         },
     )
+}
+
+pub(super) fn unknown_name(settings: &IngressSettings) -> UnknownName {
+    if settings.tls.reject_handshake { UnknownName::Refuse } else { UnknownName::Default }
 }
 
 /// What both have. That includes HSTS: a trusted proxy in front may have ended TLS.

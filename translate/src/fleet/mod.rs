@@ -1,9 +1,17 @@
 //! The stage before all others: what a fleet is like, and what is said about the ProxyFleet that declares it.
 
 mod listeners;
+mod output;
+mod unmatched;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+use config::ResourceId;
+
+pub(crate) use output::{FleetOutput, output, referents};
+pub(crate) use unmatched::Unmatched;
+pub use unmatched::default_backend_fragment;
 
 use crate::annotations::{self, Annotations, External, Refusal};
 use crate::class;
@@ -95,10 +103,6 @@ impl Rules {
 }
 
 impl FleetState {
-    pub(crate) fn listeners(&self) -> Option<[config::Resource; 2]> {
-        Some(listeners::listeners(self.settings()?, self.rules()?, None, None))
-    }
-
     pub(crate) fn rules(&self) -> Option<&Rules> {
         match self {
             FleetState::Usable(_, rules) => Some(rules),
@@ -154,13 +158,19 @@ pub(crate) fn state(world: &Settings, name: &FleetName, object: Option<&ProxyFle
 }
 
 /// What is to be said about a ProxyFleet; nothing about fleets that only the command line declares.
-pub(crate) fn draft(view: &View<'_>, name: &FleetName) -> Option<Arc<Draft>> {
+/// `findings` are those about its settings.
+fn draft(
+    view: &View<'_>,
+    name: &FleetName,
+    mut findings: Vec<Finding>,
+    resources: BTreeSet<ResourceId>,
+) -> Option<Arc<Draft>> {
     let object = view.proxy_fleet(name)?;
     let consented = view.is_named_by_a_class(name);
-    let mut findings = Vec::new();
+    let served = if findings.is_empty() { Served::Full } else { Served::Partly };
     let declared = settings(object);
-    let state = state(view.settings(), name, Some(object));
-    match (&declared, state.as_ref().and_then(FleetState::settings)) {
+    let usable = view.fleet(name);
+    match (&declared, usable) {
         // Whoever runs the proxies here has opened their ports already.
         (Ok(declared), Some(fixed)) if declared != fixed => findings.push(Finding::note(
             reasons::LISTENERS_FIXED,
@@ -173,7 +183,6 @@ pub(crate) fn draft(view: &View<'_>, name: &FleetName) -> Option<Arc<Draft>> {
         (Err(finding), _) => findings.push(finding.clone()),
         _ => {}
     }
-    let usable = state.as_ref().and_then(FleetState::settings);
     if usable.is_some() && !consented {
         findings.push(Finding::note(
             reasons::NO_CLASS,
@@ -197,15 +206,12 @@ pub(crate) fn draft(view: &View<'_>, name: &FleetName) -> Option<Arc<Draft>> {
     } else {
         condition("Consented", false, reasons::NO_CLASS, "no class names the fleet; it serves nothing".to_owned())
     };
-    let resources = state.iter().filter_map(FleetState::listeners).flatten();
-    let mut resources: Vec<_> = resources.map(|listener| (name.clone(), listener.id)).collect();
-    resources.sort();
     Some(Arc::new(Draft {
         findings,
         conditions: vec![accepted, named],
-        served: if usable.is_some() { Served::Full } else { Served::Refused },
+        served: if usable.is_some() { served } else { Served::Refused },
         fleets: usable.iter().map(|_| name.clone()).collect(),
-        resources,
+        resources: resources.into_iter().map(|id| (name.clone(), id)).collect(),
         uncertified: Box::default(),
     }))
 }

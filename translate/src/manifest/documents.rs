@@ -79,6 +79,18 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
     documents
 }
 
+/// The objects of a file as they are written, of whatever kind. A document that does not parse is one error among them.
+pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
+    let read = |(line, chunk)| match yaml::values(chunk) {
+        Ok(values) => values.into_iter().map(Ok).collect(),
+        Err(error) => vec![Err(place_in_file(error, line))],
+    };
+    match std::str::from_utf8(bytes) {
+        Ok(text) => chunks(text).into_iter().filter(|(_, chunk)| !is_blank(chunk)).flat_map(read).collect(),
+        Err(error) => vec![Err(ManifestError::NotUtf8 { offset: error.valid_up_to() })],
+    }
+}
+
 /// What one document holds.
 fn outcomes(chunk: &str, line: usize) -> Vec<Outcome> {
     #[cfg(test)]

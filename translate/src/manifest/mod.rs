@@ -9,7 +9,7 @@ mod path;
 mod rules;
 mod yaml;
 
-pub use documents::{Document, FAULT, Outcome, documents};
+pub use documents::{Document, FAULT, Outcome, documents, values};
 pub use folder::{Content, FileFinding, Folder, UNREADABLE};
 pub use path::FilePath;
 pub use rules::{Entry, Unreadable, entry, fits, is_hidden, is_manifest, leads_inside, shown};

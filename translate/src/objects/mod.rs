@@ -12,6 +12,7 @@ mod proxy_fleet;
 mod secret;
 mod service;
 mod settings_check;
+mod settings_reference;
 mod settings_schema;
 
 use std::fmt;
@@ -41,6 +42,7 @@ pub use service::{
     LoadBalancerStatus, Service, ServicePort, ServiceSpec, ServiceStatus, TargetRef,
 };
 pub use settings_check::{BadSetting, remove_bad_settings};
+pub use settings_reference::settings_markdown;
 
 /// One object of the cluster.
 #[derive(Clone, Debug, PartialEq)]

@@ -10,15 +10,17 @@ use super::definition::settings_schema;
 use super::settings_schema::RULES;
 use crate::outcome::FINDINGS_MAX;
 
-/// Settings whose default may let in whom the fleet's owner meant to keep out. Without the last three every client has the
-/// address of the load balancer, which allow lists often hold.
-const GUARDS: [&str; 9] = [
+/// Settings whose default may let in whom the fleet's owner meant to keep out, and their names in ingress-nginx. Without the
+/// last three every client has the address of the load balancer, which allow lists often hold.
+const GUARDS: [&str; 11] = [
     "annotationsPrefix",
     "blockedSources",
+    "blockCidrs",
     "allowlistSourceRange",
     "whitelistSourceRange",
     "denylistSourceRange",
     "globalAuth",
+    "globalAuthUrl",
     "forwarded",
     "trustedProxies",
     "proxyProtocol",

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::Work;
 use crate::address;
-use crate::backend::Shape;
-use crate::objects::{NamespacedName, PortRef};
+use crate::backend::{Shape, default_port};
+use crate::objects::NamespacedName;
 use crate::outcome::{BackendRef, Finding, reasons};
 use crate::parse::Route;
 use crate::view::View;
@@ -55,24 +55,17 @@ impl Work<'_> {
 
     /// A port of a Service with error pages; the first if none is named.
     fn pages(&mut self, annotation: &str, name: &NamespacedName, number: Option<u16>) -> Option<Target> {
-        let shape = self.view.backend(name);
-        let port = shape.and_then(|shape| match number {
-            Some(number) => shape.find(&PortRef { name: String::new(), number }).map(|found| found.port),
-            None => shape.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
+        let found = default_port(self.view.backend(name), number).map_err(|(reason, why)| {
+            self.about(
+                annotation,
+                Finding::warning,
+                reason,
+                &format!("Service {name} {why}, so it makes no error pages"),
+            );
         });
-        let (reason, why) = match (shape, port) {
-            (None, _) => (reasons::SERVICE_NOT_FOUND, "does not exist"),
-            (_, None) => (reasons::PORT_NOT_FOUND, "has no TCP port for it"),
-            (Some(shape), _) if shape.external.as_deref().and_then(address::refused_name).is_some() => {
-                (reasons::EXTERNAL_NAME_REFUSED, "points to a name that is refused")
-            }
-            (Some(shape), Some(port)) => {
-                self.refers_to(name, port);
-                return Some(Target { service: name.clone(), shape: Arc::clone(shape), port });
-            }
-        };
-        self.about(annotation, Finding::warning, reason, &format!("Service {name} {why}, so it makes no error pages"));
-        None
+        let (shape, port) = found.ok()?;
+        self.refers_to(name, port);
+        Some(Target { service: name.clone(), shape: Arc::clone(shape), port })
     }
 
     fn refers_to(&mut self, name: &NamespacedName, port: u16) {

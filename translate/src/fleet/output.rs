@@ -1,0 +1,128 @@
+//! Last stage of a fleet: what its settings come to with the Secret and the Service that they name.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use config::{Action, CertificateName, ForwardAction, Resource, RouteAction, Share, Traces};
+
+use super::listeners::{listeners, unknown_name};
+use super::{FleetState, Rules, Unmatched, draft};
+use crate::annotations::Server;
+use crate::certificate::CertificateState;
+use crate::held::Held;
+use crate::objects::NamespacedName;
+use crate::outcome::{BackendRef, Draft, Finding, reasons};
+use crate::view::{Key, View};
+use crate::world::FleetName;
+use crate::{policy, pool};
+
+/// What a fleet has without any Ingress.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct FleetOutput {
+    pub(crate) listeners: [Resource; 2],
+    pub(crate) unmatched: Unmatched,
+    pub(crate) held: Held,
+    pub(crate) backend: Option<BackendRef>,
+}
+
+/// The Secret and the Service that [`output`] reads.
+pub(crate) fn referents(name: &FleetName, state: Option<&FleetState>) -> Vec<Key> {
+    let Some(rules) = state.and_then(FleetState::rules) else { return Vec::new() };
+    let service = rules.default_backend.iter().map(|(service, _)| Key::Backend(service.clone()));
+    service.chain(secret(name, rules).map(Key::Certificate)).collect()
+}
+
+fn secret(name: &FleetName, rules: &Rules) -> Option<NamespacedName> {
+    rules.settings.tls.default_certificate.as_ref().map(|secret| NamespacedName::new(&name.namespace, secret))
+}
+
+/// What a fleet has, if it is one, and what is said about its ProxyFleet, if it has one.
+pub(crate) fn output(view: &View<'_>, name: &FleetName) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
+    let Some(FleetState::Usable(ports, rules)) = view.fleet_state(name) else {
+        return (None, draft(view, name, Vec::new(), BTreeSet::new()));
+    };
+    let mut work = Work { view, name, rules, held: Held::default(), backend: None, findings: Vec::new() };
+    work.bad_settings();
+    // The right to make a ProxyFleet is no right to a key: a class must consent.
+    let (certificate, route) =
+        if view.is_named_by_a_class(name) { (work.certificate(), work.route()) } else { (None, None) };
+    let listeners = listeners(ports, rules, certificate, work.traces());
+    let Work { held, backend, findings, .. } = work;
+    let unmatched = Unmatched { ports: *ports, handshake: unknown_name(&rules.settings), route };
+    let ids = listeners.iter().map(|listener| listener.id.clone()).chain(held.ids()).chain(unmatched.ids(name));
+    let draft = draft(view, name, findings, ids.collect());
+    (Some(FleetOutput { listeners, unmatched, held, backend }), draft)
+}
+
+struct Work<'a> {
+    view: &'a View<'a>,
+    name: &'a FleetName,
+    rules: &'a Rules,
+    held: Held,
+    backend: Option<BackendRef>,
+    findings: Vec<Finding>,
+}
+
+impl Work<'_> {
+    fn bad_settings(&mut self) {
+        self.findings.extend(self.rules.bad.iter().map(|bad| {
+            let effect = if bad.guards {
+                "it controls access, so every Ingress of the fleet answers 503"
+            } else {
+                "it is left out"
+            };
+            Finding::warning(reasons::SETTING_INVALID, &bad.field, format!("{}; {effect}", bad.why))
+        }));
+    }
+
+    /// A listener names only a certificate that is there, so that no handshake fails for a Secret.
+    fn certificate(&mut self) -> Option<CertificateName> {
+        let secret = secret(self.name, self.rules)?;
+        let (reason, why) = match self.view.certificate(&secret) {
+            CertificateState::Missing => (reasons::SECRET_MISSING, "does not exist".to_owned()),
+            CertificateState::Invalid(why) => (reasons::CERTIFICATE_INVALID, format!("cannot be used: {why}")),
+            CertificateState::Usable(_) => {
+                let name = CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() };
+                self.held.certificate(name.clone());
+                return Some(name);
+            }
+        };
+        let message = format!("Secret {secret} {why}; meanwhile each proxy shows a certificate that it signed itself");
+        self.findings.push(Finding::warning(reason, "spec.ingress.tls.defaultCertificate", message));
+        None
+    }
+
+    /// To the default backend, under the access control of the fleet.
+    fn route(&mut self) -> Option<RouteAction> {
+        let (service, number) = self.rules.default_backend.as_ref().filter(|_| self.rules.closed.is_none())?;
+        let found = crate::backend::default_port(self.view.backend(service), *number).map_err(|(reason, why)| {
+            let message = format!("Service {service} {why}; what no rule matches gets 404");
+            self.findings.push(Finding::warning(reason, "spec.ingress.defaultBackend", message));
+        });
+        let (shape, port) = found.ok()?;
+        let name = pool::of_service(&mut self.held, service, shape, port, &pool::Way::default());
+        self.backend = Some(BackendRef { namespace: name.namespace.clone(), service: name.service.clone(), port });
+        let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
+        for policy in policy::of_route(self.rules, &self.rules.plain.access, &crate::referents::NONE, false) {
+            self.held.extend(&policy.held);
+            route.policies.push(policy.name.clone());
+        }
+        Some(route)
+    }
+
+    fn traces(&mut self) -> Option<Traces> {
+        let tracing = &self.rules.settings.tracing;
+        let host = tracing.host.clone()?;
+        if let Err(why) = config::text::server_name(&host) {
+            let message = format!("{why}; no span is made");
+            self.findings.push(Finding::warning(reasons::SETTING_INVALID, "spec.ingress.tracing.host", message));
+            return None;
+        }
+        let server = Server { https: false, host, port: tracing.port };
+        Some(Traces {
+            pool: pool::of_server(&mut self.held, &self.name.namespace, &server, false),
+            service_name: tracing.service_name.clone(),
+            sampled_per_million: tracing.sampled_per_million,
+        })
+    }
+}

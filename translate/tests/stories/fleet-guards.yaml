@@ -1,0 +1,22 @@
+story: A setting that was to keep somebody out and cannot be used closes every Ingress; the listeners stay.
+services: {demo/web: [10.0.0.1], scalws/pages: [10.0.0.3]}
+ingresses:
+- {name: demo/a, rules: [h.x.io /a Prefix web:80]}
+- {name: demo/b, annotations: {ssl-redirect: false}, rules: [h.x.io /b Prefix web:80]}
+expect:
+  hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> withheld, prefix /b -> withheld]}}
+  resources: {listener/tcp/80: {protocol: http}, listener/tcp/443: {protocol: tls}}
+  findings:
+  - Ingress/demo/a Warning Rejected ... of ProxyFleet scalws/default controls access
+  - Ingress/demo/b Warning Rejected ... of ProxyFleet scalws/default controls access
+  - ProxyFleet/scalws/default Warning SettingInvalid ... every Ingress of the fleet answers 503
+stories:
+  one bad entry of a list: {fleet: {blockedSources: [10.0.0.0/8, 10.0.0.0/33], defaultBackend: {service: pages}}}
+  a text for a list: {fleet: {defaults: {allowlistSourceRange: 10.0.0.0/8}}}
+  a mistyped name: {fleet: {blockedSource: [10.0.0.0/8]}}
+  the name that it had in ingress-nginx: {fleet: {block-cidrs: 10.0.0.0/8}}
+  a list in the wrong place: {fleet: {default: {denylistSourceRange: [10.0.0.0/8]}}}
+  authentication without a service: {fleet: {globalAuth: {method: GET}}}
+  authentication with a variable that there is not: {fleet: {globalAuth: {url: "http://auth.example.net/$nosuch"}}}
+  a prefix under which no annotation would be read: {fleet: {annotationsPrefix: example.com/}}
+  a load balancer that would count as the client: {fleet: {forwarded: {trustedProxies: [lb]}}}

@@ -1,0 +1,78 @@
+story: What the settings of a fleet come to, and what a bad one leads to.
+services: {demo/web: [10.0.0.1], scalws/pages: [10.0.0.3]}
+ingresses: [{name: demo/a, rules: [h.x.io /a Prefix web:80]}]
+stories:
+  by default there is HSTS, and nobody is believed:
+    expect:
+      resources:
+        listener/tcp/443: {options: {hsts: max-age=31536000; includeSubDomains, forwarded: null, proxyProtocol: null}}
+  every setting reaches the listeners:
+    certificates: {scalws/all: ["*.x.io"]}
+    fleet:
+      publicPorts: {http: 30080, https: 30443}
+      tls: {defaultCertificate: all, rejectHandshake: true, versions: [TLSv1.3], http2: false}
+      hsts: {maxAge: 60, includeSubdomains: false, preload: true}
+      forwarded: {trustedProxies: [10.1.2.3/8], header: CF-Connecting-IP, addressOnly: true, append: true}
+      proxyProtocol: [192.0.2.1]
+      headers: {allowUnderscores: true, request: {X-A: one, x-a: two}, response: {X-B: b}, hide: [Server]}
+      accessLog: IngressNginx
+      tracing: {host: otel.example.net, sampledPerMillion: 5}
+    expect:
+      resources:
+        listener/tcp/80: {defaultCertificate: null, options: {publicPort: 30080, proxyProtocol: [192.0.2.1/32]}}
+        listener/tcp/443:
+          defaultCertificate: scalws/all
+          unknownName: refuse
+          options:
+            publicPort: 30443
+            tlsVersions: tls13
+            http1Only: true
+            hsts: max-age=60; preload
+            forwarded: {trusted: [10.0.0.0/8], header: cf-connecting-ip, addressOnly: true, append: true}
+            underscoresInHeaders: true
+            requestHeaders: {set: [[x-a, two]]}
+            responseHeaders: {remove: [server], set: [[x-b, b]]}
+            accessLog: ingressNginx
+            traces: {pool: scalws/otel.example.net/4318/dns, serviceName: scalws, sampledPerMillion: 5}
+  what the fleet names and is not there breaks no handshake and no route:
+    certificates: {demo/all: ["*.x.io"]}
+    fleet: {tls: {defaultCertificate: all}, defaultBackend: {service: web}}
+    expect:
+      resources: {listener/tcp/443: {protocol: tls, defaultCertificate: null}}
+      hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> demo/web:80]}}
+      findings:
+      - ProxyFleet/scalws/default Warning SecretMissing ... scalws/all
+      - ProxyFleet/scalws/default Warning ServiceNotFound ... scalws/web
+  the default backend has unknown hosts and paths, under the lists of the fleet:
+    fleet: {defaultBackend: {service: pages}, blockedSources: [192.0.2.0/24]}
+    expect:
+      hosts:
+        "*": {owner: scalws, certificates: [], routes: [prefix / -> scalws/pages:80]}
+        h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> demo/web:80, prefix / -> scalws/pages:80]}
+      actions: {"* prefix /": {policies: [scalws/default/fleet-blocked]}}
+  a catch-all of an Ingress comes before it, and does not undo the refusal of handshakes:
+    fleet: {defaultBackend: {service: pages}, tls: {rejectHandshake: true}}
+    ingresses: [{name: demo/a, default: "web:80"}]
+    expect:
+      hosts: {"*": {owner: demo, certificates: [], routes: [prefix / -> demo/web:80, prefix / -> scalws/pages:80]}}
+      resources: {host/tcp/443/*: {tls: {terminate: {fallback: refuse}}}}
+  a bad setting is left out, and all else holds:
+    fleet:
+      redirectCode: 200
+      defaults: {proxyBodySize: 8m, forceSslRedirect: true}
+      hsts: {maxage: 5, enabled: false}
+      headers: {request: {Host: a}, response: {X-A: "a\nb", X-B: b}}
+      tls: {versions: [TLSv1.1]}
+      ofANewerVersion: 1
+    expect:
+      served: {Ingress/demo/a: Full, ProxyFleet/scalws/default: Partly}
+      actions: {h.x.io prefix /a: {toHttps: {status: 308}}}
+      resources: {listener/tcp/443: {options: {hsts: null, requestHeaders: null, responseHeaders: {set: [[x-b, b]]}}}}
+      findings:
+      - ProxyFleet/scalws/default Warning SettingInvalid ... 200 must be one of [301,302,303,307,308]
+      - ProxyFleet/scalws/default Warning SettingInvalid ... "8m" must be 0 to
+      - ProxyFleet/scalws/default Warning SettingInvalid ... did you mean maxAge?
+      - ProxyFleet/scalws/default Warning SettingInvalid ... the proxy alone writes
+      - ProxyFleet/scalws/default Warning SettingInvalid ... spec.ingress.headers.response.X-A
+      - ProxyFleet/scalws/default Warning SettingInvalid ... "TLSv1.1" must be one of
+      - ProxyFleet/scalws/default Warning SettingInvalid ... spec.ingress.ofANewerVersion
