@@ -51,6 +51,9 @@ pub struct Args {
     /// Let endpoints on loopback addresses have traffic.
     #[arg(long)]
     pub allow_loopback_endpoints: bool,
+    /// In the default fleet, let other namespaces add paths to a host. A ProxyFleet says so in spec.ingress.tenancy.
+    #[arg(long)]
+    pub cross_namespace_paths: bool,
     /// An agent that the default fleet has to have, so that it is missed even if it never comes; may be given several times. For agents
     /// that are no pods.
     #[arg(long, value_name = "NAME")]
@@ -204,6 +207,7 @@ impl Args {
     pub fn settings(&self) -> Settings {
         let mut settings = Settings::local(self.http, self.https);
         settings.allow_loopback_endpoints = self.allow_loopback_endpoints;
+        settings.cross_namespace_paths = self.cross_namespace_paths;
         if !self.supervised {
             let fleet = FleetName::new(&self.replica.fleet.namespace, &self.replica.fleet.name);
             let ports = FleetSettings { http_port: self.http, https_port: self.https };

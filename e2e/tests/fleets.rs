@@ -1,11 +1,11 @@
 //! ProxyFleet at a real API server: its definition is taken, what is wrong is refused in our words, and a controller takes fleets up
-//! and drops them as their objects come and go.
+//! and drops them as their objects come and go. `scalwsctl migrate` reads the same server.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::{ControlPlane, Pod, Settings};
-use e2e::process::until;
+use e2e::process::{scalwsctl, until};
 use serde_json::{Value, json};
 
 /// The rights that are documented.
@@ -56,6 +56,25 @@ spec:
     http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}
 ";
 
+/// What an ingress-nginx leaves behind, and somebody who may read all of it but Secrets.
+const NGINX: &str = "
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: old-controller, namespace: proxies, labels: {app.kubernetes.io/name: ingress-nginx}}
+data: {proxy-body-size: 8g, proxy-next-upstream: 'off', block-cidrs: '10.1.2.3/8,::1', add-headers: proxies/more, hide-headers: Server}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: more, namespace: proxies}, data: {X-Frame-Options: DENY}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: users, namespace: shop}, stringData: {auth: 'me:in-the-clear'}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: reader}
+rules: [{apiGroups: ['', networking.k8s.io], resources: [ingresses, ingressclasses, services, configmaps], verbs: [get, list]}]
+";
+/// More Ingresses than one page of `scalwsctl migrate` has.
+const MANY: usize = 251;
+
 fn listener(name: &str, port: u32, protocol: &str) -> Value {
     json!({ "name": name, "port": port, "protocol": protocol })
 }
@@ -68,6 +87,12 @@ fn fleet(name: &str, workload: Value, listeners: Option<Value>) -> Value {
     json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "name": name, "namespace": "proxies" }, "spec": spec,
     })
+}
+
+fn with_settings(name: &str, settings: Value) -> Value {
+    let mut fleet = fleet(name, workload(), None);
+    fleet["spec"]["ingress"] = settings;
+    fleet
 }
 
 fn workload() -> Value {
@@ -83,6 +108,7 @@ fn wrong() -> Vec<(Value, &'static str)> {
     let (http, https) = (listener("http", 80, "HTTP"), listener("https", 443, "HTTPS"));
     let of = |listeners: Value| fleet("wrong", workload(), Some(listeners));
     let one_of_each = "there must be one listener with protocol HTTP and one with protocol HTTPS, and no other";
+    let with = |settings| with_settings("wrong", settings);
     let long = "a".repeat(64);
     vec![
         (of(json!([http])), one_of_each),
@@ -97,6 +123,20 @@ fn wrong() -> Vec<(Value, &'static str)> {
         (fleet("wrong", json!({ "kind": "DaemonSet", "name": long }), None), "must be a DNS label"),
         (fleet("wrong", json!({ "kind": "Pod", "name": "edge" }), None), "spec.workload.kind"),
         (fleet("wrong", json!({ "kind": "DaemonSet" }), None), "spec.workload.name"),
+        (with(json!({ "blockedSources": ["10.0.0.0/33"] })), "must be a network"),
+        (with(json!({ "blockedSource": ["10.0.0.0/8"] })), "unknown field"),
+        (with(json!({ "redirectCode": 200 })), "spec.ingress.redirectCode"),
+        (with(json!({ "publicPorts": { "https": 70_000 } })), "spec.ingress.publicPorts.https"),
+        (with(json!({ "defaults": { "proxyBodySize": "8m" } })), "spec.ingress.defaults.proxyBodySize"),
+        (with(json!({ "globalAuth": { "method": "GET" } })), "spec.ingress.globalAuth.url"),
+        (with(json!({ "tls": { "versions": ["TLSv1.1"] } })), "spec.ingress.tls.versions"),
+        (with(json!({ "headers": { "request": { "Host": "a" } } })), "the proxy alone writes"),
+        (with(json!({ "headers": { "hide": ["Content-Length"] } })), "the proxy alone writes"),
+        (with(json!({ "headers": { "response": { "X-A": "a\nb" } } })), "spec.ingress.headers.response"),
+        (
+            with(json!({ "tenancy": { "namespaceCaps": { "a": { "hosts": -1 } } } })),
+            "spec.ingress.tenancy.namespaceCaps",
+        ),
     ]
 }
 
@@ -117,6 +157,12 @@ fn words(line: Option<&str>) -> Vec<String> {
 /// What is wrong is refused in our words; what is right is shown with its columns.
 fn the_definition_holds(plane: &ControlPlane) -> Result<()> {
     for (object, why) in wrong() {
+        if let Some(mut settings) = object["spec"].get("ingress").cloned() {
+            ensure!(
+                !translate::objects::remove_bad_settings(&mut settings).is_empty(),
+                "{object} is taken in a folder"
+            );
+        }
         match plane.kubectl_reading(&object.to_string(), &["create", "--filename", "-"]) {
             Ok(_) => anyhow::bail!("{object} was taken"),
             Err(error) => {
@@ -150,6 +196,53 @@ fn served(pod: &Pod, object: &str) -> Result<Value> {
     let status = pod.view("/v1/status")?;
     let objects = status["objects"].as_array().context("no objects")?;
     Ok(objects.iter().find(|known| known["ref"] == object).map_or(Value::Null, |known| known["served"].clone()))
+}
+
+fn of_nginx(number: usize) -> Value {
+    let guarded =
+        json!({ "nginx.ingress.kubernetes.io/auth-type": "basic", "nginx.ingress.kubernetes.io/auth-secret": "users" });
+    let path = json!({ "path": "/", "pathType": "Prefix", "backend": { "service": { "name": "web", "port": { "number": 80 } } } });
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+        "metadata": { "name": format!("old-{number}"), "namespace": "shop", "annotations": (number == 0).then_some(guarded) },
+        "spec": { "ingressClassName": "nginx", "rules": [{ "host": format!("h{number}.test"), "http": { "paths": [path] } }] },
+    })
+}
+
+/// `scalwsctl migrate` reads every page, with and without the right to Secrets, and the API server takes the settings that it prints.
+fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
+    let ingresses = json!({ "apiVersion": "v1", "kind": "List", "items": Vec::from_iter((0..MANY).map(of_nginx)) });
+    for objects in [NGINX, &ingresses.to_string()] {
+        plane.kubectl_reading(objects, &["create", "--validate=false", "--filename", "-"])?;
+    }
+    plane.kubectl(&["create", "clusterrolebinding", "reader", "--clusterrole=reader", "--user=reader"])?;
+    until(SOON, "the reader has its rights", || Ok(plane.kubectl(&["get", "ingressclasses", "--as=reader"]).is_ok()))?;
+    let mut config: Value =
+        serde_json::from_str(&plane.kubectl(&["config", "view", "--flatten", "--minify", "--output=json"])?)?;
+    config["users"][0]["user"]["as"] = json!("reader");
+    let reader = tempfile::NamedTempFile::new()?;
+    std::fs::write(&reader, config.to_string())?;
+    for (kubeconfig, code, verdict) in [(&*plane.kubeconfig(), 1, "refused"), (reader.path(), 0, "not_checked")] {
+        let ran = scalwsctl(["migrate", "--cluster", "--kubeconfig", &kubeconfig.display().to_string(), "-o", "json"])?;
+        let report: Value = serde_json::from_slice(&ran.stdout).with_context(|| format!("{ran:?}"))?;
+        let (objects, settings) =
+            (report["objects"].as_array().context("no objects")?, &report["values"]["fleet"]["ingress"]);
+        ensure!(
+            objects.len() == MANY && report["left_out"] == json!({ "edge": 1, "other": 1 }),
+            "{} were read",
+            objects.len()
+        );
+        ensure!(
+            ran.status.code() == Some(code) && objects[0]["remarks"][0]["verdict"] == verdict,
+            "{}: {}",
+            ran.status,
+            objects[0]
+        );
+        ensure!(objects[1]["remarks"] == json!([]), "the Service was not seen: {}", objects[1]);
+        ensure!(settings["headers"]["response"]["X-Frame-Options"] == "DENY", "a ConfigMap was not found: {settings}");
+        apply(plane, &with_settings("migrated", settings.clone()))?;
+    }
+    Ok(())
 }
 
 #[test]
@@ -208,5 +301,6 @@ fn a_proxy_fleet_is_checked_by_the_api_server_and_taken_up_and_dropped_by_the_co
     wait(SOON, "the fleet is dropped", &mut || Ok(resources(&pod)?.is_none()))?;
     wait(SOON, "and that is said", &mut || Ok(served(&pod, "Ingress/shop/web")? == "refused"))?;
     ensure!(served(&pod, "Ingress/shop/elsewhere")? == "full", "another fleet goes on");
+    a_migration_is_examined(&plane)?;
     pod.is_unharmed()
 }

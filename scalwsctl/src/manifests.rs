@@ -66,6 +66,17 @@ pub fn content(root: &Path, path: &Path) -> Option<Content> {
     }
 }
 
+/// The objects of one file of a walk as they are written, of whatever kind, and why others cannot be read.
+pub fn values(root: &Path, path: &Path) -> Vec<Result<serde_json::Value, String>> {
+    match bytes(root, path) {
+        Ok(bytes) => {
+            translate::manifest::values(&bytes).into_iter().map(|read| read.map_err(|why| why.to_string())).collect()
+        }
+        Err(Failure::Gone) => Vec::new(),
+        Err(Failure::Unreadable(why)) => vec![Err(why.to_string())],
+    }
+}
+
 enum Failure {
     Gone,
     Unreadable(Unreadable),

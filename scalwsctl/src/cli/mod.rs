@@ -1,6 +1,7 @@
 //! The command line: every command, its options, examples and exit codes.
 
 mod asking;
+mod migrate;
 pub mod reference;
 
 use std::path::PathBuf;
@@ -12,6 +13,7 @@ pub use asking::{
     AgentsArguments, CheckArguments, DumpArguments, Format, Namespaces, StatusArguments, TargetArguments,
     WaitArguments, WhyArguments,
 };
+pub use migrate::MigrateArguments;
 
 /// Everything that can be typed.
 #[derive(Debug, Parser)]
@@ -26,7 +28,7 @@ Start here:
   scalwsctl up examples/shop --echo    serve a folder, without a cluster
 
 Exit codes: 0 done, 1 failed or the answer is no, 2 wrong arguments or it is not clear whom to ask, 3 a held world waits for \
-`scalwsctl confirm`, 4 `why` or `check` cannot tell."
+`scalwsctl confirm`, 4 `why`, `check` or `migrate` cannot tell."
 )]
 pub struct Arguments {
     /// What to do.
@@ -119,6 +121,20 @@ Exit codes: 0 written (missing.txt in it names what could not be had), 1 FILE ca
         after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused, or something in the folder is not read."
     )]
     Lint(LintArguments),
+    /// Say what of an ingress-nginx will work the same here, what will differ, and what will be refused.
+    #[command(after_help = "\
+It reads Ingresses, what they refer to, and the ConfigMap and flags of ingress-nginx, and changes nothing. Secrets and \
+snippets are never printed. The whole way: docs/guides/migrate-from-ingress-nginx.md.
+
+Examples:
+  scalwsctl migrate examples/ingress-nginx
+  scalwsctl migrate --cluster --print-values > values.yaml
+  scalwsctl migrate --cluster --values values.yaml -n shop
+  scalwsctl migrate manifests/ -o json | jq '.objects[] | select(.verdict == \"refused\")'
+
+Exit codes: 0 nothing is refused, 1 an Ingress or a setting is (with --strict: or differs), 2 it is not clear which \
+installation is meant, 4 something could not be read, or no Ingress was found.")]
+    Migrate(MigrateArguments),
     /// Publish a world that is held because it shrank by too much at once.
     #[command(
         after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was held), 1 no controller answers."
@@ -178,6 +194,9 @@ pub struct UpArguments {
     /// Publish an empty DIR even though the proxies still serve something.
     #[arg(long)]
     pub allow_empty: bool,
+    /// Let other namespaces add paths to a host. Its certificates, TLS mode and regex mode stay its owner's.
+    #[arg(long)]
+    pub cross_namespace_paths: bool,
     /// Serve a web page of the status on this port of 127.0.0.1, for every user of this machine to read.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub status_page: Option<u16>,
@@ -204,6 +223,9 @@ pub struct LintArguments {
     /// Loopback endpoints get traffic, as with `up --echo`.
     #[arg(long)]
     pub echo: bool,
+    /// Let other namespaces add paths to a host. Its certificates, TLS mode and regex mode stay its owner's.
+    #[arg(long)]
+    pub cross_namespace_paths: bool,
     /// A table for people, or a document for programs.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,

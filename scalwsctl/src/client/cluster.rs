@@ -89,7 +89,7 @@ async fn configuration(arguments: &TargetArguments) -> Result<(Config, Option<St
 }
 
 impl Cluster {
-    pub(super) async fn open(arguments: &TargetArguments) -> Result<Cluster, ClientError> {
+    pub(crate) async fn open(arguments: &TargetArguments) -> Result<Cluster, ClientError> {
         let unusable = |error: &dyn Error| {
             // Further lines quote the file, which has credentials.
             let why = error.to_string().lines().next().unwrap_or_default().to_owned();

@@ -1,7 +1,7 @@
 //! `scalwsctl lint`: reads a folder and says what would become of each object, without starting anything.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use config::ObjectRef;
@@ -13,7 +13,7 @@ use translate::{Change, Draft, Served, Settings, Severity, World, translate};
 use super::table;
 use super::verdict::{Judged as _, Verdict};
 use super::{DONE, FAILED};
-use crate::cli::Format;
+use crate::cli::LintArguments;
 use crate::manifests;
 use crate::output::{Paint, clean, say, show};
 
@@ -32,7 +32,8 @@ struct Report {
 }
 
 /// Runs the command and gives its exit code.
-pub fn run(folder: &Path, loopback: bool, format: Format) -> u8 {
+pub fn run(arguments: &LintArguments) -> u8 {
+    let folder = &arguments.manifests;
     let mut read = match manifests::read(folder) {
         Ok(read) => read,
         Err(error) => {
@@ -40,8 +41,13 @@ pub fn run(folder: &Path, loopback: bool, format: Format) -> u8 {
             return FAILED;
         }
     };
-    let report = examine(&mut read, loopback);
-    if let Err(error) = show(format, &report, |_, paint| render(&report, read.files(), paint)) {
+    let settings = Settings {
+        allow_loopback_endpoints: arguments.echo,
+        cross_namespace_paths: arguments.cross_namespace_paths,
+        ..Settings::local(PORTS.0, PORTS.1)
+    };
+    let report = examine(&mut read, settings);
+    if let Err(error) = show(arguments.output, &report, |_, paint| render(&report, read.files(), paint)) {
         say(&format!("the report cannot be written: {error}"));
         return FAILED;
     }
@@ -50,13 +56,14 @@ pub fn run(folder: &Path, loopback: bool, format: Format) -> u8 {
 
 impl Report {
     fn is_good(&self) -> bool {
-        self.files.is_empty() && !self.objects.iter().any(|o| o.verdict() == Verdict::Refused)
+        // An API server would refuse a ProxyFleet with such a setting.
+        let has_bad_setting =
+            |o: &ObjectStatus| o.events.iter().any(|event| event.reason == translate::reasons::SETTING_INVALID);
+        self.files.is_empty() && !self.objects.iter().any(|o| o.verdict() == Verdict::Refused || has_bad_setting(o))
     }
 }
 
-fn examine(folder: &mut Folder, loopback: bool) -> Report {
-    let mut settings = Settings::local(PORTS.0, PORTS.1);
-    settings.allow_loopback_endpoints = loopback;
+fn examine(folder: &mut Folder, settings: Settings) -> Report {
     let mut world = World::new(settings);
     for object in folder.objects() {
         world.apply(&Change::Put(Arc::clone(object)));
@@ -158,7 +165,7 @@ mod tests {
         let files = texts.iter().enumerate().map(|(i, text)| (PathBuf::from(format!("{i}.yaml")), content(text)));
         let mut folder = Folder::default();
         folder.take_in(files.collect(), BTreeMap::new());
-        examine(&mut folder, false)
+        examine(&mut folder, Settings::local(PORTS.0, PORTS.1))
     }
 
     #[test]
@@ -195,6 +202,16 @@ mod tests {
         assert!(text.contains("Ingress/a/web  not ours  NotOurs: its class is none of ours"), "{text}");
         assert!(text.contains("\nKINDS THAT ARE NOT READ\n  Ingres: 2.yaml\n"), "{text}");
         assert!(text.contains(" 0 accepted, 1 not ours, "), "{text}");
+    }
+
+    #[test]
+    fn a_mistyped_setting_of_the_fleet_is_an_error() {
+        let fleet = "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {name: default, namespace: scalws}\n\
+            spec: {workload: {kind: Deployment, name: local}, ingress: {limitStatus: 429}}\n";
+        assert!(examine_texts(&[fleet]).is_good());
+        let report = examine_texts(&[&fleet.replace("limitStatus", "limitstatus")]);
+        let text = render(&report, 1, Paint::plain());
+        assert!(!report.is_good() && text.contains("did you mean limitStatus?"), "{text}");
     }
 
     #[test]

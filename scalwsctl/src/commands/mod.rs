@@ -10,6 +10,7 @@ pub mod crds;
 mod dump;
 pub mod join_token;
 pub mod lint;
+mod migrate;
 mod status;
 mod table;
 mod top;
@@ -48,7 +49,8 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Check(arguments) => ask(&arguments.at, FAILED, async |at| check::run(at, arguments.output).await),
         Command::Dump(arguments) => ask(&arguments.at, FAILED, async |at| dump::run(at, arguments).await),
         Command::Confirm(at) => ask(at, FAILED, confirm::run),
-        Command::Lint(arguments) => lint::run(&arguments.manifests, arguments.echo, arguments.output),
+        Command::Lint(arguments) => lint::run(arguments),
+        Command::Migrate(arguments) => migrate::run(arguments),
         Command::Authority(arguments) => authority::run(arguments),
         Command::JoinToken(arguments) => join_token::run(arguments),
         Command::Crds => crds::run(),

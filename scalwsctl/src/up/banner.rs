@@ -202,6 +202,7 @@ mod tests {
             replicas: 2,
             echo: true,
             allow_empty: false,
+            cross_namespace_paths: false,
             status_page: None,
             log: Log::new(LogFormat::Text),
         }

@@ -80,6 +80,7 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
         replicas: arguments.replicas,
         echo: arguments.echo,
         allow_empty: arguments.allow_empty,
+        cross_namespace_paths: arguments.cross_namespace_paths,
         status_page: arguments.status_page,
         log,
     };

@@ -37,6 +37,8 @@ pub struct Plan {
     pub echo: bool,
     /// Whether an empty world may be published.
     pub allow_empty: bool,
+    /// Whether other namespaces may add paths to a host.
+    pub cross_namespace_paths: bool,
     /// The port of the status page, if there is one.
     pub status_page: Option<u16>,
     /// Where log lines go.
@@ -112,6 +114,9 @@ impl Plan {
                 }
                 for replica in 0..self.replicas {
                     command.arg("--expect-agent").arg(Plan::agent_name(replica));
+                }
+                if self.cross_namespace_paths {
+                    command.arg("--cross-namespace-paths");
                 }
                 if self.allow_empty {
                     command.arg("--allow-empty");

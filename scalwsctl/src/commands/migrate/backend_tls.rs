@@ -1,0 +1,52 @@
+//! Which Ingresses lead to a server whose certificate is verified here. ingress-nginx took any, unless it was told otherwise.
+
+use config::{BackendTls, Body, Kind, State};
+use translate::{Draft, Translation};
+
+use super::ingress::NginxIngress;
+use super::report::{Remark, Verdict};
+
+/// What the remarks are about.
+pub(super) const BACKEND_TLS: &str = "backend-tls";
+
+const WAY_OUT: &str = "else requests fail. For a backend set proxy-ssl-name and proxy-ssl-secret; or set proxy-ssl-verify to off and list \
+                       the namespace in tenancy.unverifiedBackends";
+
+/// By the pools that the translation made. A refused Ingress has none, but is concerned once it is mended; so is a canary of one
+/// that speaks TLS (`inherited`).
+pub(super) fn remarks(
+    ingress: &NginxIngress,
+    inherited: bool,
+    draft: &Draft,
+    translation: &Translation,
+) -> Vec<Remark> {
+    let pools = draft.resources.iter().filter(|(_, id)| id.kind == Kind::Pool);
+    let bodies = pools.filter_map(|(fleet, id)| {
+        config::load(id.clone(), &translation.fleets.get(fleet)?.resources.get(id)?.bytes).ok()
+    });
+    let remarks = Vec::from_iter(bodies.filter_map(|loaded| match loaded.state {
+        State::Live(Body::Pool(pool)) => pool.tls.as_ref().map(remark),
+        _ => None,
+    }));
+    let is_https = |name| ingress.value(name).strip_prefix("https://").is_some_and(|host| !host.starts_with('$'));
+    if remarks.is_empty()
+        && (inherited || ingress.has_tls_backends() || is_https("auth-url") || is_https("mirror-target"))
+    {
+        let message = format!("the servers behind it must show certificates that can be verified, {WAY_OUT}");
+        return vec![Remark::new(Verdict::Differs, BACKEND_TLS, message)];
+    }
+    remarks
+}
+
+fn remark(tls: &BackendTls) -> Remark {
+    let name = &tls.server_name;
+    if tls.insecure_skip_verify {
+        return Remark::new(Verdict::Same, BACKEND_TLS, format!("{name} is not verified, which the fleet allows"));
+    }
+    let signer = if tls.authorities.is_some() { "the authority in proxy-ssl-secret" } else { "a public authority" };
+    Remark::new(
+        Verdict::Differs,
+        BACKEND_TLS,
+        format!("the server must show a certificate for {name} from {signer}, {WAY_OUT}"),
+    )
+}

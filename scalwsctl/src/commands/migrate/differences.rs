@@ -1,0 +1,241 @@
+//! Where a fleet differs from ingress-nginx on purpose, and which Ingresses each difference concerns.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use translate::NamespacedName;
+use translate::annotations::{Entry, entry};
+use translate::objects::IngressSettings;
+
+use super::ingress::{Location, NginxIngress};
+use super::report::{Remark, Verdict};
+
+/// A difference that belongs to no annotation. The guide has them all in these words.
+pub(super) struct Difference<Concerns> {
+    pub(super) name: &'static str,
+    pub(super) text: &'static str,
+    concerns: Concerns,
+}
+
+type OfAll = Difference<fn(&IngressSettings) -> bool>;
+type OfOne = Difference<fn(&NginxIngress, &Neighbours<'_>) -> bool>;
+
+/// Those that concern every Ingress.
+pub(super) const OF_ALL: [OfAll; 6] = [
+    OfAll {
+        name: "balancing",
+        text: "a request goes to the less loaded of two endpoints, not to each in turn; defaults.roundRobin brings that back",
+        concerns: |settings| !settings.defaults.round_robin,
+    },
+    OfAll {
+        name: "forwarded-headers",
+        text: "X-Forwarded headers count, and reach a backend, only from forwarded.trustedProxies; X-Forwarded-Host never changes the Host",
+        concerns: |_| true,
+    },
+    OfAll {
+        name: "ambiguous-paths",
+        text: "a path that a backend could read as that of another route (by %2F, //, or ;) gets 400",
+        concerns: |_| true,
+    },
+    OfAll {
+        name: "unmatched-paths",
+        text: "a path that no rule has is answered at once, without the redirect or authentication of the host's oldest Ingress",
+        concerns: |_| true,
+    },
+    OfAll {
+        name: "refusal",
+        text: "there is no webhook: an Ingress that cannot be honoured gets an Event and answers 503, and its older version is not kept",
+        concerns: |_| true,
+    },
+    OfAll {
+        name: "monitoring",
+        text: "metrics have other names, and the proxy's own errors are plain text",
+        concerns: |_| true,
+    },
+];
+
+/// Those that concern some.
+pub(super) const OF_ONE: [OfOne; 8] = [
+    OfOne {
+        name: "shared-host",
+        text: "a host belongs to the namespace of its oldest Ingress; others may add paths only with tenancy.crossNamespacePaths, and never \
+               decide its certificate, client certificates or regex mode",
+        concerns: |ingress, all| all.shares_a_host(ingress),
+    },
+    OfOne {
+        name: "equal-age",
+        text: "of two Ingresses of the same second with one path or two certificates for a host, the first by name wins, not the last; \
+               remove one of the two claims",
+        concerns: |ingress, all| {
+            claims(ingress).iter().any(|(claim, _)| all.rivals.get(claim).is_some_and(|them| them.len() > 1))
+        },
+    },
+    OfOne {
+        name: "trailing-slash",
+        text: "there is no 301 from /foo to /foo/: a Prefix path /foo/ serves /foo itself, and an Exact one does not match it",
+        concerns: |ingress, all| {
+            ingress
+                .locations()
+                .any(|at| at.path.len() > 1 && at.path.ends_with('/') && !all.regex_hosts.contains(at.host))
+        },
+    },
+    OfOne {
+        name: "regex-neighbour",
+        text: "on a host that another Ingress puts into regex mode its paths stay literal text; add use-regex if they are expressions",
+        concerns: |ingress, all| {
+            let is_special = |c| r".+*?()[]{}|^$\".contains(c);
+            ingress.locations().any(|at| {
+                all.regex_hosts.contains(at.host) && !ingress.is_regex(at.path) && at.path.contains(is_special)
+            })
+        },
+    },
+    OfOne {
+        name: "default-backend-beside-rules",
+        text: "spec.defaultBackend beside rules also answers unknown hosts unless another Ingress asks for them, and its own hosts even \
+               if an older Ingress has them; a path / is for one host alone",
+        concerns: |ingress, _| ingress.object.spec.default_backend.is_some() && !ingress.object.spec.rules.is_empty(),
+    },
+    OfOne {
+        name: "tls-host-without-rule",
+        text: "a host that stands only in spec.tls is claimed for the namespace and gets the certificate; ingress-nginx ignored it",
+        concerns: |ingress, all| {
+            ingress
+                .object
+                .spec
+                .tls
+                .iter()
+                .flat_map(|tls| &tls.hosts)
+                .any(|host| !all.namespaces.contains_key(host.as_str()))
+        },
+    },
+    OfOne {
+        name: "shared-service",
+        text: "the canary, hashing, balancing or service-upstream that another Ingress has for the same Service does not hold for this \
+               one; copy what it needs",
+        concerns: |ingress, all| {
+            ingress.locations().filter_map(|at| all.ways.get(&service(ingress, &at)?)).any(|ways| ways.len() > 1)
+        },
+    },
+    OfOne {
+        name: "no-class",
+        text: "an Ingress without a class is served only while the fleet's class is the default one; write spec.ingressClassName",
+        concerns: |NginxIngress { object, .. }, _| {
+            object.spec.ingress_class_name.is_none()
+                && object.metadata.annotations.get("kubernetes.io/ingress.class").is_none()
+        },
+    },
+];
+
+/// Annotations that ingress-nginx applied to all who use a Service.
+const OF_A_SERVICE: [&str; 3] = ["upstream-hash-by", "load-balance", "service-upstream"];
+
+/// A time of creation, a host, and a path with whether it is exact; without a path it is the host's certificate.
+type Claim<'a> = (i64, &'a str, Option<(&'a str, bool)>);
+
+/// What all Ingresses together come to.
+#[derive(Default)]
+pub(super) struct Neighbours<'a> {
+    /// By host.
+    namespaces: BTreeMap<&'a str, BTreeSet<&'a str>>,
+    regex_hosts: BTreeSet<&'a str>,
+    /// The Ingresses that want a path, or the Secrets that are offered.
+    rivals: BTreeMap<Claim<'a>, BTreeSet<NamespacedName>>,
+    /// By Service: the values of [`OF_A_SERVICE`] of the paths that lead to it, and whether they have a canary.
+    ways: BTreeMap<NamespacedName, BTreeSet<([&'a str; 3], bool)>>,
+    /// Hosts and paths whose backends speak TLS.
+    with_tls: BTreeSet<(&'a str, &'a str)>,
+}
+
+impl<'a> Neighbours<'a> {
+    pub(super) fn of(ingresses: &'a [NginxIngress]) -> Neighbours<'a> {
+        let (canaries, mains): (Vec<_>, Vec<_>) = ingresses.iter().partition(|ingress| ingress.uses("canary"));
+        let shadowed: BTreeSet<_> =
+            canaries.into_iter().flat_map(NginxIngress::locations).map(|at| (at.host, at.path)).collect();
+        let mut all = Neighbours::default();
+        for ingress in mains {
+            for host in ingress.hosts() {
+                all.namespaces.entry(host).or_default().insert(&ingress.key().namespace);
+            }
+            for (claim, by) in claims(ingress) {
+                all.rivals.entry(claim).or_default().insert(by);
+            }
+            for at in ingress.locations() {
+                all.regex_hosts.extend(ingress.is_regex(at.path).then_some(at.host));
+                all.with_tls.extend(ingress.has_tls_backends().then_some((at.host, at.path)));
+                if let Some(service) = service(ingress, &at) {
+                    let way = (OF_A_SERVICE.map(|name| ingress.value(name)), shadowed.contains(&(at.host, at.path)));
+                    all.ways.entry(service).or_default().insert(way);
+                }
+            }
+        }
+        all
+    }
+
+    /// Whether another namespace has one of its hosts too.
+    pub(super) fn shares_a_host(&self, ingress: &NginxIngress) -> bool {
+        ingress.hosts().iter().any(|host| self.namespaces.get(host).is_some_and(|them| them.len() > 1))
+    }
+
+    /// Whether it is a canary that is spoken to with TLS, because its main Ingress says so.
+    pub(super) fn inherits_tls(&self, ingress: &NginxIngress) -> bool {
+        ingress.uses("canary") && ingress.locations().any(|at| self.with_tls.contains(&(at.host, at.path)))
+    }
+}
+
+fn service(ingress: &NginxIngress, at: &Location<'_>) -> Option<NamespacedName> {
+    Some(NamespacedName::new(&ingress.key().namespace, &at.rule.backend.service.as_ref()?.name))
+}
+
+fn claims(ingress: &NginxIngress) -> Vec<(Claim<'_>, NamespacedName)> {
+    let (created, key) = (ingress.object.metadata.creation_timestamp, ingress.key());
+    let paths =
+        ingress.locations().map(|at| ((created, at.host, Some((at.path, at.rule.path_type == "Exact"))), key.clone()));
+    let mut claims = Vec::from_iter(paths);
+    for tls in &ingress.object.spec.tls {
+        let secret = NamespacedName::new(&key.namespace, tls.secret_name.as_deref().unwrap_or_default());
+        claims.extend(tls.hosts.iter().map(|host| ((created, host.as_str(), None), secret.clone())));
+    }
+    claims
+}
+
+impl<Concerns> Difference<Concerns> {
+    fn remark(&self) -> Remark {
+        Remark::new(Verdict::Differs, self.name, self.text)
+    }
+}
+
+pub(super) fn of_all(settings: &IngressSettings) -> Vec<Remark> {
+    OF_ALL.iter().filter(|difference| (difference.concerns)(settings)).map(Difference::remark).collect()
+}
+
+pub(super) fn of_one(ingress: &NginxIngress, all: &Neighbours<'_>, settings: &IngressSettings) -> Vec<Remark> {
+    let entries =
+        ingress.annotations.keys().filter_map(|name| entry(name)).filter(|entry| !entry.difference.is_empty());
+    let annotated =
+        entries.filter_map(|entry| Some(Remark::new(weight(entry, ingress, settings)?, entry.name, entry.difference)));
+    OF_ONE
+        .iter()
+        .filter(|difference| (difference.concerns)(ingress, all))
+        .map(Difference::remark)
+        .chain(annotated)
+        .collect()
+}
+
+/// What the difference of an annotation means for this Ingress. None: it cannot concern it. `Same`: only in a case of which
+/// another remark would tell.
+fn weight(entry: &Entry, ingress: &NginxIngress, settings: &IngressSettings) -> Option<Verdict> {
+    let value = ingress.value(entry.name);
+    let only_if = |concerns: bool| concerns.then_some(Verdict::Differs);
+    let same_unless = |differs: bool| only_if(differs).or(Some(Verdict::Same));
+    match entry.name {
+        "enable-global-auth" => (!ingress.uses(entry.name) && settings.global_auth.is_some()).then_some(Verdict::Same),
+        "proxy-ssl-verify" => Some(Verdict::Same),
+        _ if !ingress.uses(entry.name) => None,
+        "backend-protocol" => only_if(ingress.has_tls_backends()),
+        "denylist-source-range" => only_if(ingress.value("satisfy") == "any"),
+        "auth-tls-match-cn" => only_if(ingress.value("auth-tls-verify-client") == "optional_no_ca"),
+        "auth-url" => only_if(!value.starts_with("http://") || value.starts_with("http://$")),
+        "rewrite-target" => same_unless(value.contains('?')),
+        "use-regex" | "cors-allow-origin" | "auth-secret" | "service-upstream" | "canary" => Some(Verdict::Same),
+        _ => Some(Verdict::Differs),
+    }
+}

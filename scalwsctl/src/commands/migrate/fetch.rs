@@ -1,0 +1,116 @@
+//! Gathers the objects from a cluster. It only reads, in pages, and of Secrets only those that an Ingress names.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, Result};
+use futures_util::{StreamExt as _, stream};
+use translate::{NamespacedName, ObjectId};
+
+use super::inventory::Inventory;
+use super::nginx::{NAMES, Nginx, Unclear};
+use super::{settings, stand_ins};
+use crate::cli::{MigrateArguments, TargetArguments};
+use crate::client::ClientError;
+use crate::client::cluster::{Cluster, list, text};
+
+/// Objects in one answer.
+const PAGE: usize = 250;
+/// Requests under way.
+const AT_ONCE: usize = 8;
+
+pub(super) fn inventory(arguments: &MigrateArguments) -> Result<Inventory> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let gathered = runtime.block_on(gather(arguments));
+    // A name server that does not answer is not waited for.
+    runtime.shutdown_background();
+    gathered
+}
+
+async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
+    let (kubeconfig, context) = (arguments.kubeconfig.clone(), arguments.context.clone());
+    let at = TargetArguments { kubeconfig, context, ..TargetArguments::default() };
+    let cluster = Cluster::open(&at).await.map_err(|error| Unclear(error.to_string()))?;
+    let mut fetch = Fetch { cluster, inventory: Inventory::default() };
+    for path in ["/apis/networking.k8s.io/v1/ingresses?", "/apis/networking.k8s.io/v1/ingressclasses?"] {
+        fetch.list(path).await.context("the Ingresses of all namespaces, and their classes, are needed")?;
+    }
+    let selector = escaped(&format!("app.kubernetes.io/name in ({})", NAMES.join(",")));
+    for path in ["/apis/apps/v1/deployments", "/apis/apps/v1/daemonsets", "/api/v1/configmaps"] {
+        fetch.list_if_allowed(&format!("{path}?labelSelector={selector}&")).await?;
+    }
+    fetch.list_if_allowed("/api/v1/configmaps?fieldSelector=metadata.name%3Dingress-nginx-controller&").await?;
+    fetch.list_if_allowed("/api/v1/services?").await?;
+    fetch.list_if_allowed("/apis/discovery.k8s.io/v1/endpointslices?").await?;
+
+    let nginx = Nginx::find(&fetch.inventory, arguments)?;
+    let config_map = |name: NamespacedName| ObjectId::new("ConfigMap", name);
+    fetch.get(nginx.config_map.clone().map(config_map).into_iter().collect()).await?;
+    let mut wanted: BTreeSet<_> =
+        settings::further_config_maps(&fetch.inventory, &nginx).into_iter().map(config_map).collect();
+    let ingresses = nginx.ingresses(&fetch.inventory).taken;
+    wanted.extend(ingresses.iter().flat_map(stand_ins::referents).map(|(id, _)| id));
+    fetch.get(wanted).await?;
+    Ok(fetch.inventory)
+}
+
+struct Fetch {
+    cluster: Cluster,
+    inventory: Inventory,
+}
+
+impl Fetch {
+    /// `query` ends where a parameter may follow.
+    async fn list(&mut self, query: &str) -> Result<(), ClientError> {
+        let mut next = String::new();
+        loop {
+            let page = self.cluster.get(&format!("{query}limit={PAGE}&continue={next}")).await?;
+            for mut item in list(&page["items"]).iter().filter_map(|item| item.as_object().cloned()) {
+                // The items of a list do not say what they are.
+                item.insert("kind".to_owned(), text(&page["kind"]).trim_end_matches("List").into());
+                item.insert("apiVersion".to_owned(), page["apiVersion"].clone());
+                if let Some(metadata) = item.get_mut("metadata").and_then(|metadata| metadata.as_object_mut()) {
+                    metadata.remove("managedFields");
+                }
+                self.inventory.add(item.into());
+            }
+            next = escaped(text(&page["metadata"]["continue"]));
+            if next.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn list_if_allowed(&mut self, query: &str) -> Result<(), ClientError> {
+        match self.list(query).await {
+            Err(ClientError::Forbidden(_)) => Ok(()),
+            listed => listed,
+        }
+    }
+
+    /// Gets Services, Secrets and ConfigMaps by name. One that is forbidden stays unseen.
+    async fn get(&mut self, mut wanted: BTreeSet<ObjectId>) -> Result<(), ClientError> {
+        wanted.retain(|id| self.inventory.is_unseen(id));
+        let cluster = &self.cluster;
+        let asked = wanted.into_iter().map(|id| async move {
+            let (kind, key) = (id.kind().to_ascii_lowercase(), id.key());
+            (cluster.get(&format!("/api/v1/namespaces/{}/{kind}s/{}", key.namespace, key.name)).await, id)
+        });
+        let mut answers = stream::iter(asked).buffer_unordered(AT_ONCE);
+        while let Some((answer, id)) = answers.next().await {
+            match answer {
+                Ok(object) => self.inventory.add(object),
+                Err(ClientError::Absent(_)) => self.inventory.absent.extend([id]),
+                Err(ClientError::Forbidden(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The value of a parameter (RFC 3986 section 2.1).
+fn escaped(text: &str) -> String {
+    text.bytes()
+        .map(|b| if b.is_ascii_alphanumeric() { char::from(b).to_string() } else { format!("%{b:02X}") })
+        .collect()
+}

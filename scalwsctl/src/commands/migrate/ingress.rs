@@ -1,0 +1,72 @@
+//! An Ingress as ingress-nginx saw it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use translate::NamespacedName;
+use translate::objects::{HttpPath, Ingress, ServiceBackend};
+
+use super::keys::switch;
+
+pub(super) struct NginxIngress {
+    pub(super) object: Ingress,
+    /// By name without prefix; none is empty.
+    pub(super) annotations: BTreeMap<String, String>,
+}
+
+/// One path of one host. The host is empty for a rule without one.
+pub(super) struct Location<'a> {
+    pub(super) host: &'a str,
+    pub(super) path: &'a str,
+    pub(super) rule: &'a HttpPath,
+}
+
+impl NginxIngress {
+    pub(super) fn new(object: Ingress, prefix: &str) -> NginxIngress {
+        let given = object.metadata.annotations.iter().filter(|(_, value)| !value.trim().is_empty());
+        let own = given.filter_map(|(name, value)| Some((name.strip_prefix(prefix)?.strip_prefix('/')?, value.trim())));
+        let annotations = own.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        NginxIngress { object, annotations }
+    }
+
+    pub(super) fn key(&self) -> &NamespacedName {
+        &self.object.metadata.key
+    }
+
+    /// The value of an annotation; empty without it.
+    pub(super) fn value(&self, name: &str) -> &str {
+        self.annotations.get(name).map_or("", String::as_str)
+    }
+
+    /// Whether an annotation is there, and not switched off.
+    pub(super) fn uses(&self, name: &str) -> bool {
+        self.annotations.get(name).is_some_and(|value| switch(value) != Some(false))
+    }
+
+    /// Whether its backends speak TLS.
+    pub(super) fn has_tls_backends(&self) -> bool {
+        ["HTTPS", "GRPCS"].iter().any(|protocol| self.value("backend-protocol").eq_ignore_ascii_case(protocol))
+    }
+
+    /// Whether this path of it puts its host into regex mode.
+    pub(super) fn is_regex(&self, path: &str) -> bool {
+        self.uses("use-regex") || (self.uses("rewrite-target") && self.value("rewrite-target") != path)
+    }
+
+    /// The hosts of its rules.
+    pub(super) fn hosts(&self) -> BTreeSet<&str> {
+        self.object.spec.rules.iter().map(|rule| rule.host.as_deref().unwrap_or_default()).collect()
+    }
+
+    pub(super) fn locations(&self) -> impl Iterator<Item = Location<'_>> {
+        self.object.spec.rules.iter().flat_map(|rule| {
+            let host = rule.host.as_deref().unwrap_or_default();
+            let paths = rule.http.iter().flat_map(|http| &http.paths);
+            paths.map(move |rule| Location { host, path: rule.path.as_deref().unwrap_or("/"), rule })
+        })
+    }
+
+    pub(super) fn services(&self) -> impl Iterator<Item = &ServiceBackend> {
+        let backends = self.locations().map(|location| &location.rule.backend);
+        backends.chain(self.object.spec.default_backend.as_deref()).filter_map(|backend| backend.service.as_ref())
+    }
+}

@@ -1,0 +1,90 @@
+//! The objects that were found, as they are written: translation keeps too little of a ConfigMap, and nothing of a Deployment.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use serde_json::Value;
+use translate::manifest::shown;
+use translate::{NamespacedName, ObjectId};
+
+use crate::client::cluster::text;
+use crate::manifests;
+
+const KINDS: [&str; 8] =
+    ["Ingress", "IngressClass", "Service", "EndpointSlice", "Secret", "ConfigMap", "Deployment", "DaemonSet"];
+
+#[derive(Default)]
+pub(super) struct Inventory {
+    objects: BTreeMap<ObjectId, Value>,
+    /// What an API server has said that it does not have. Of all else that is missing nothing is known.
+    pub(super) absent: BTreeSet<ObjectId>,
+    /// What could not be read, and why.
+    pub(super) unread: Vec<String>,
+}
+
+impl Inventory {
+    pub(super) fn of_folder(root: &Path) -> Result<Inventory> {
+        let walk = manifests::walk(root)
+            .with_context(|| format!("the folder of manifests {} cannot be read", root.display()))?;
+        let mut inventory = Inventory::default();
+        inventory.unread.extend(walk.unreadable.iter().map(|(path, why)| format!("{}: {why}", shown(path))));
+        for path in &walk.files {
+            for read in manifests::values(root, path) {
+                if let Err(why) = read.and_then(|object| inventory.add_once(object)) {
+                    inventory.unread.push(format!("{}: {why}", shown(path)));
+                }
+            }
+        }
+        Ok(inventory)
+    }
+
+    fn add_once(&mut self, object: Value) -> Result<(), String> {
+        match id(&object) {
+            Some(id) if self.get(&id).is_some_and(|first| *first != object) => {
+                Err(format!("{id} is there twice, and the first counts; render overlays and charts before"))
+            }
+            _ => {
+                self.add(object);
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) fn add(&mut self, object: Value) {
+        self.objects.extend(id(&object).map(|id| (id, object)));
+    }
+
+    pub(super) fn get(&self, id: &ObjectId) -> Option<&Value> {
+        self.objects.get(id)
+    }
+
+    pub(super) fn all(&self, kind: &'static str) -> impl Iterator<Item = (&NamespacedName, &Value)> {
+        self.objects.iter().filter(move |(id, _)| id.kind() == kind).map(|(id, object)| (id.key(), object))
+    }
+
+    /// Whether it cannot be told what the object holds, or that there is none.
+    pub(super) fn is_unseen(&self, id: &ObjectId) -> bool {
+        self.get(id).is_none() && !self.absent.contains(id)
+    }
+
+    /// The values of a ConfigMap. Numbers and switches without quotes are read as the texts that were meant.
+    pub(super) fn data(&self, name: &NamespacedName) -> Option<BTreeMap<String, String>> {
+        let data = self.get(&ObjectId::new("ConfigMap", name.clone()))?["data"].as_object().into_iter().flatten();
+        let written = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
+        Some(data.filter(|(_, value)| !value.is_null()).map(|(key, value)| (key.clone(), written(value))).collect())
+    }
+}
+
+fn id(object: &Value) -> Option<ObjectId> {
+    let kind = KINDS.into_iter().find(|kind| object["kind"] == *kind)?;
+    let namespace = Some(text(&object["metadata"]["namespace"])).filter(|name| !name.is_empty()).unwrap_or("default");
+    Some(ObjectId::new(kind, NamespacedName::new(namespace, text(&object["metadata"]["name"]))))
+}
+
+/// Reads `namespace/name`, or a name in `namespace`. What it gives can stand in a URL as it is.
+pub(super) fn named(written: &str, namespace: &str) -> Option<NamespacedName> {
+    let (namespace, name) = written.split_once('/').unwrap_or((namespace, written));
+    let checked = |text| crate::cli::reference::name(text).ok();
+    Some(NamespacedName::new(checked(namespace)?, checked(name)?))
+}

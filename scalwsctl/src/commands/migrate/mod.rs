@@ -1,0 +1,66 @@
+//! `scalwsctl migrate`: what becomes of the Ingresses of an ingress-nginx, and of its ConfigMap, when a fleet takes them over.
+//!
+//! `inventory` and `fetch` gather objects, `nginx` finds the installation among them, `settings` carries its ConfigMap over, and
+//! `trial` runs the controller's own translation. `differences` adds what that cannot know: how ingress-nginx behaved.
+
+mod backend_tls;
+mod differences;
+mod fetch;
+mod ingress;
+mod inventory;
+mod keys;
+mod nginx;
+mod render;
+mod report;
+mod settings;
+mod stand_ins;
+#[cfg(test)]
+mod tests;
+mod trial;
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use serde_json::Value;
+
+use super::{UNKNOWN, USAGE};
+use crate::cli::MigrateArguments;
+use crate::output::{answer, clean, say, show};
+use inventory::Inventory;
+use nginx::{Nginx, Unclear};
+
+/// Runs the command and gives its exit code.
+pub(super) fn run(arguments: &MigrateArguments) -> u8 {
+    examine(arguments).unwrap_or_else(|error| {
+        say(&clean(&format!("{error:#}")));
+        if error.is::<Unclear>() { USAGE } else { UNKNOWN }
+    })
+}
+
+fn examine(arguments: &MigrateArguments) -> Result<u8> {
+    let chosen = arguments.values.as_deref().map(chosen_settings).transpose()?;
+    let inventory = match &arguments.manifests {
+        Some(folder) => Inventory::of_folder(folder)?,
+        None => fetch::inventory(arguments)?,
+    };
+    let mut report = trial::run(&inventory, &Nginx::find(&inventory, arguments)?, chosen)?;
+    if let Some(namespace) = &arguments.namespace {
+        report.keep_namespace(namespace);
+    }
+    let values = render::values(&report)?;
+    if arguments.print_values {
+        answer(&format!("{}{}", render::missing_from_values(&report), values.trim_end()));
+        return Ok(report.exit_code_of_settings(arguments.strict));
+    }
+    show(arguments.output, &report, |wide, paint| render::text(&report, &values, wide, paint))?;
+    Ok(report.exit_code(arguments.strict))
+}
+
+/// `fleet.ingress` of a file with values of the chart.
+fn chosen_settings(file: &Path) -> Result<Value> {
+    let read = || -> Result<Value> {
+        let values = translate::manifest::values(&std::fs::read(file)?).into_iter().next().context("it is empty")??;
+        values.pointer("/fleet/ingress").cloned().context("it has no fleet.ingress; --print-values shows the form")
+    };
+    read().with_context(|| format!("--values {} cannot be used", file.display()))
+}

@@ -1,0 +1,159 @@
+//! Finds one installation of ingress-nginx among the objects: its flags, its ConfigMap, its classes and so its Ingresses.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use translate::{DecodeError, NamespacedName, Object};
+
+use super::ingress::NginxIngress;
+use super::inventory::{Inventory, named};
+use crate::cli::MigrateArguments;
+use crate::client::cluster::{list, text};
+
+/// The label `app.kubernetes.io/name` in the charts of the project itself, of RKE2 and of Bitnami.
+pub(super) const NAMES: [&str; 3] = ["ingress-nginx", "rke2-ingress-nginx", "nginx-ingress-controller"];
+
+/// The arguments do not say what is to be looked at.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Unclear(pub(super) String);
+
+/// An installation.
+pub(super) struct Nginx {
+    /// Of its controller, with their dashes; none if its workload was not found.
+    pub(super) flags: BTreeMap<String, String>,
+    pub(super) config_map: Option<NamespacedName>,
+    pub(super) classes: BTreeSet<String>,
+}
+
+/// The Ingresses of an inventory, by whose they are.
+#[derive(Default)]
+pub(super) struct Ingresses {
+    pub(super) taken: Vec<NginxIngress>,
+    /// Those that an API server would refuse, and why.
+    pub(super) invalid: Vec<(NamespacedName, String)>,
+    /// How many there are of each other class.
+    pub(super) left_out: BTreeMap<String, usize>,
+}
+
+impl Nginx {
+    /// Never guesses between two: one is often internal, and one fleet for both would publish it.
+    pub(super) fn find(inventory: &Inventory, arguments: &MigrateArguments) -> Result<Nginx, Unclear> {
+        let workloads = inventory.all("Deployment").chain(inventory.all("DaemonSet"));
+        let flags = workloads.filter_map(|(name, workload)| flags(&name.namespace, workload));
+        let mut found: Vec<Nginx> = flags.map(|flags| Nginx::with(flags, inventory)).collect();
+        if found.is_empty() {
+            let maps = inventory.all("ConfigMap").filter(|(name, object)| is_its_config_map(&name.name, object));
+            found.extend(
+                maps.map(|(name, _)| Nginx {
+                    config_map: Some(name.clone()),
+                    ..Nginx::with(BTreeMap::new(), inventory)
+                }),
+            );
+        }
+        found.retain(|nginx| nginx.is_meant(arguments));
+        let told: BTreeSet<String> = found.iter().map(Nginx::how_to_choose).collect();
+        if told.len() > 1 {
+            let told = Vec::from_iter(told).join(", or ");
+            return Err(Unclear(format!(
+                "there are several installations of ingress-nginx, and each becomes a fleet; say which: {told}"
+            )));
+        }
+        let mut nginx = found.pop().unwrap_or_else(|| Nginx::with(BTreeMap::new(), inventory));
+        nginx.config_map = arguments.configmap.clone().or(nginx.config_map);
+        if !arguments.class.is_empty() {
+            nginx.classes = arguments.class.iter().cloned().collect();
+        }
+        Ok(nginx)
+    }
+
+    fn with(flags: BTreeMap<String, String>, inventory: &Inventory) -> Nginx {
+        let flag = |name: &str, usual: &'static str| flags.get(name).map_or(usual, String::as_str);
+        let controller = flag("--controller-class", "k8s.io/ingress-nginx");
+        let classes = inventory.all("IngressClass").filter(|(_, class)| class["spec"]["controller"] == controller);
+        let mut classes: BTreeSet<String> = classes.map(|(name, _)| name.name.to_string()).collect();
+        // A second installation often keeps this flag at `nginx`, which is the class of the first.
+        let by_flag = flag("--ingress-class", "nginx");
+        if classes.is_empty() || inventory.all("IngressClass").all(|(name, _)| *name.name != *by_flag) {
+            classes.insert(by_flag.to_owned());
+        }
+        Nginx { config_map: named(flag("--configmap", ""), ""), classes, flags }
+    }
+
+    fn is_meant(&self, arguments: &MigrateArguments) -> bool {
+        let any_class = arguments.class.is_empty() || self.flags.is_empty();
+        (arguments.configmap.is_none() || arguments.configmap == self.config_map)
+            && (any_class || arguments.class.iter().any(|class| self.classes.contains(class)))
+    }
+
+    fn how_to_choose(&self) -> String {
+        let config_map = self.config_map.iter().map(|name| format!("--configmap {name}"));
+        Vec::from_iter(config_map.chain(self.classes.iter().map(|class| format!("--class {class}")))).join(" ")
+    }
+
+    fn takes_those_without_class(&self, inventory: &Inventory) -> bool {
+        let is_default =
+            |class: &Value| class["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true";
+        self.flags.get("--watch-ingress-without-class").is_some_and(|value| value == "true")
+            || inventory.all("IngressClass").any(|(name, class)| is_default(class) && self.classes.contains(&*name.name))
+            // A folder of an application does not say which class is the default.
+            || inventory.all("IngressClass").next().is_none()
+    }
+
+    pub(super) fn ingresses(&self, inventory: &Inventory) -> Ingresses {
+        let prefix = self.flags.get("--annotations-prefix").map_or("nginx.ingress.kubernetes.io", String::as_str);
+        let without_class = self.takes_those_without_class(inventory);
+        let mut sorted = Ingresses::default();
+        for (name, object) in inventory.all("Ingress") {
+            let annotated = object["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str();
+            let class = object["spec"]["ingressClassName"].as_str().or(annotated);
+            if !class.map_or(without_class, |class| self.classes.contains(class)) {
+                *sorted.left_out.entry(class.unwrap_or("(none)").to_owned()).or_default() += 1;
+                continue;
+            }
+            match Object::from_value(object.clone()) {
+                Ok(Object::Ingress(ingress)) => sorted.taken.push(NginxIngress::new(ingress, prefix)),
+                Err(DecodeError::Invalid { field, why, .. }) => {
+                    sorted.invalid.push((name.clone(), invalid(&field, &why)))
+                }
+                Ok(_) | Err(DecodeError::UnknownKind { .. }) => {}
+            }
+        }
+        sorted
+    }
+}
+
+/// What the decoder says of annotations may quote a snippet.
+fn invalid(field: &str, why: &str) -> String {
+    let why =
+        if field.starts_with("metadata.annotations") { "every value must be a text; put it in quotes" } else { why };
+    format!("{field}: {why}")
+}
+
+fn has_its_label(object: &Value) -> bool {
+    NAMES.contains(&text(&object["metadata"]["labels"]["app.kubernetes.io/name"]))
+}
+
+/// Those for headers and for TCP have the same labels.
+fn is_its_config_map(name: &str, object: &Value) -> bool {
+    let is_another = ["tcp", "udp", "headers", "leader"].iter().any(|word| name.contains(word));
+    name.ends_with("ingress-nginx-controller")
+        || name == "nginx-configuration"
+        || (has_its_label(object) && !is_another)
+}
+
+/// The flags of the controller, if this is its workload.
+fn flags(namespace: &str, workload: &Value) -> Option<BTreeMap<String, String>> {
+    list(&workload["spec"]["template"]["spec"]["containers"]).iter().find_map(|container| {
+        let words = list(&container["command"]).iter().chain(list(&container["args"])).map(text);
+        let mut words = words.skip_while(|word| !word.ends_with("/nginx-ingress-controller")).peekable();
+        words.next()?;
+        let mut flags = BTreeMap::new();
+        while let Some(word) = words.next() {
+            let apart = || (word, words.next_if(|next| !next.starts_with('-')).unwrap_or("true"));
+            let (name, value) = word.split_once('=').unwrap_or_else(apart);
+            flags.insert(name.to_owned(), value.replace("$(POD_NAMESPACE)", namespace));
+        }
+        Some(flags)
+    })
+}

@@ -1,0 +1,92 @@
+//! What was found, as `-o json` shows it, and the exit code that follows from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::commands::{DONE, FAILED, UNKNOWN};
+
+/// The worst comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Verdict {
+    /// Something that was served, or kept out, is not any more until somebody acts.
+    Refused,
+    /// It is served, and a client or a backend may notice a change.
+    Differs,
+    /// Something could not be seen. Only remarks have this verdict.
+    NotChecked,
+    Same,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(super) struct Remark {
+    pub(super) verdict: Verdict,
+    /// An annotation, a key, the name of a difference in the guide, or the reason of an Event.
+    pub(super) about: String,
+    pub(super) message: String,
+}
+
+impl Remark {
+    pub(super) fn new(verdict: Verdict, about: &str, message: impl Into<String>) -> Remark {
+        Remark { verdict, about: about.to_owned(), message: message.into() }
+    }
+}
+
+/// One Ingress.
+#[derive(Debug, Serialize)]
+pub(super) struct Judged {
+    #[serde(rename = "ref")]
+    pub(super) reference: String,
+    pub(super) verdict: Verdict,
+    pub(super) remarks: BTreeSet<Remark>,
+}
+
+impl Judged {
+    pub(super) fn new(name: &translate::NamespacedName, remarks: BTreeSet<Remark>) -> Judged {
+        let worst = remarks.first().map(|remark| remark.verdict).filter(|worst| *worst != Verdict::NotChecked);
+        Judged { reference: format!("Ingress/{name}"), verdict: worst.unwrap_or(Verdict::Same), remarks }
+    }
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Report {
+    pub(super) classes: BTreeSet<String>,
+    pub(super) config_map: Option<String>,
+    /// Values of the chart, with which the Ingresses were translated.
+    pub(super) values: Value,
+    pub(super) settings: BTreeSet<Remark>,
+    /// What differs for all Ingresses.
+    pub(super) everywhere: Vec<Remark>,
+    pub(super) objects: Vec<Judged>,
+    /// How many Ingresses there are of each other class.
+    pub(super) left_out: BTreeMap<String, usize>,
+    pub(super) unread: Vec<String>,
+}
+
+impl Report {
+    pub(super) fn keep_namespace(&mut self, namespace: &str) {
+        self.objects.retain(|object| object.reference.split('/').nth(1) == Some(namespace));
+    }
+
+    pub(super) fn exit_code(&self, strict: bool) -> u8 {
+        match self.exit_code_of_settings(strict) {
+            _ if self.objects.iter().any(|object| fails(object.verdict, strict)) => FAILED,
+            // A mistyped class must not pass in CI.
+            DONE if self.objects.is_empty() => UNKNOWN,
+            code => code,
+        }
+    }
+
+    pub(super) fn exit_code_of_settings(&self, strict: bool) -> u8 {
+        if self.settings.iter().any(|remark| fails(remark.verdict, strict)) {
+            return FAILED;
+        }
+        if self.unread.is_empty() { DONE } else { UNKNOWN }
+    }
+}
+
+fn fails(verdict: Verdict, strict: bool) -> bool {
+    verdict == Verdict::Refused || (strict && verdict == Verdict::Differs)
+}

@@ -1,0 +1,321 @@
+//! Carries the ConfigMap and the flags of ingress-nginx over to `ProxyFleet.spec.ingress`, with a remark on every key.
+
+use std::collections::BTreeMap;
+
+use config::Network;
+use serde_json::{Value, json};
+use translate::objects::remove_bad_settings;
+use translate::{NamespacedName, annotations};
+
+use super::inventory::{Inventory, named};
+use super::keys::{self, CARRIED, Form};
+use super::nginx::Nginx;
+use super::report::Remark;
+use super::report::Verdict::{self, Differs, NotChecked, Refused, Same};
+
+const HEADERS: [(&str, &str); 2] = [("proxy-set-headers", "request"), ("add-headers", "response")];
+const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configmap"];
+
+/// The settings, all of which an API server takes, and the remarks.
+pub(super) fn carry(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>) {
+    let mut work =
+        Work { given: given(inventory, nginx), settings: json!({}), carried: Vec::new(), remarks: Vec::new() };
+    if nginx.config_map.is_none() {
+        work.say(
+            NotChecked,
+            "--configmap",
+            "the ConfigMap of ingress-nginx was not found, so its defaults are assumed",
+        );
+    }
+    if nginx.flags.is_empty() {
+        let why = "the workload of ingress-nginx was not found: default certificate, default backend and TCP services are not known";
+        work.say(NotChecked, "flags", why);
+    }
+    work.plain_keys();
+    work.clients();
+    work.tls_versions();
+    work.forwarding();
+    work.limits();
+    work.access_log();
+    work.sampling();
+    work.own_objects();
+    work.headers(inventory);
+    work.streams(inventory);
+    work.finish()
+}
+
+/// The ConfigMaps that keys and flags name.
+pub(super) fn further_config_maps(inventory: &Inventory, nginx: &Nginx) -> Vec<NamespacedName> {
+    let given = given(inventory, nginx);
+    HEADERS.map(|(key, _)| key).iter().chain(&STREAMS).filter_map(|key| named(given.get(*key)?, "")).collect()
+}
+
+fn given(inventory: &Inventory, nginx: &Nginx) -> BTreeMap<String, String> {
+    let mut given = nginx.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
+    given.extend(nginx.flags.clone());
+    // An empty value is as none, but where the default is a list that is not empty.
+    given.retain(|key, value| !value.is_empty() || key.ends_with("-locations"));
+    given
+}
+
+/// The report is printed into logs of CI.
+fn names_a_credential(text: &str) -> bool {
+    ["auth", "token", "secret", "key", "pass", "cookie", "sig"]
+        .iter()
+        .any(|word| text.to_ascii_lowercase().contains(word))
+}
+
+fn url_has_a_credential(url: &str) -> bool {
+    let mut parameters = url.split(['?', '&']).skip(1).filter_map(|parameter| parameter.split_once('='));
+    url.contains('@') || parameters.any(|(name, value)| names_a_credential(name) && !value.starts_with('$'))
+}
+
+struct Work {
+    /// What has not been looked at yet.
+    given: BTreeMap<String, String>,
+    settings: Value,
+    /// Each key that counted, with the setting that it went into.
+    carried: Vec<(&'static str, &'static str)>,
+    remarks: Vec<Remark>,
+}
+
+impl Work {
+    fn say(&mut self, verdict: Verdict, key: &str, message: impl Into<String>) {
+        self.remarks.push(Remark::new(verdict, key, message));
+    }
+
+    fn take(&mut self, key: &'static str, path: &'static str) -> Option<String> {
+        self.given.remove(key).inspect(|_| self.carried.push((key, path)))
+    }
+
+    fn is_on(&mut self, key: &'static str, path: &'static str) -> bool {
+        self.take(key, path).is_some_and(|value| keys::switch(&value) == Some(true))
+    }
+
+    fn set(&mut self, path: &str, value: impl Into<Value>) {
+        *path.split('.').fold(&mut self.settings, |parent, name| &mut parent[name]) = value.into();
+    }
+
+    fn plain_keys(&mut self) {
+        for &(key, path, form) in CARRIED {
+            let Some(text) = self.take(key, path) else { continue };
+            if key.starts_with("global-auth-") && url_has_a_credential(&text) {
+                self.say(
+                    Refused,
+                    key,
+                    format!("it seems to hold a credential, so it is not printed; write {path} by hand"),
+                );
+                continue;
+            }
+            self.set(path, form.read(&text));
+            // What differs for an annotation differs for its default.
+            let like =
+                annotations::entry(key.trim_start_matches("global-")).filter(|entry| !entry.difference.is_empty());
+            if let Some(entry) = like.filter(|_| keys::switch(&text) != Some(false) && key != "service-upstream") {
+                self.say(Differs, key, format!("now {path}: {}", entry.difference));
+            }
+        }
+    }
+
+    /// ingress-nginx believes everybody unless it is told otherwise. That is never carried over silently.
+    fn clients(&mut self) {
+        const TRUSTED: &str = "forwarded.trustedProxies";
+        let all_headers = self.is_on("use-forwarded-headers", TRUSTED);
+        let address = self.is_on("enable-real-ip", TRUSTED);
+        let proxy_protocol = self.is_on("use-proxy-protocol", "proxyProtocol");
+        let peers = self.take("proxy-real-ip-cidr", if proxy_protocol { "proxyProtocol" } else { TRUSTED });
+        let peers = peers.unwrap_or_else(|| "0.0.0.0/0,::/0".to_owned());
+        let everybody = keys::entries(&peers).any(|peer| peer.parse().is_ok_and(|network: Network| network.is_all()));
+        if proxy_protocol {
+            self.set("proxyProtocol", Form::Texts.read(&peers));
+            let how = if everybody {
+                "whoever reaches a proxy can claim any address; narrow proxyProtocol to your load balancers"
+            } else {
+                "only the peers in proxyProtocol send its header; all others speak without it"
+            };
+            self.say(Differs, "use-proxy-protocol", how);
+        }
+        let key = if all_headers { "use-forwarded-headers" } else { "enable-real-ip" };
+        if proxy_protocol && all_headers {
+            self.say(
+                Differs,
+                key,
+                format!(
+                    "no header is believed; if an HTTP proxy stands before the load balancer, name it in {TRUSTED}"
+                ),
+            );
+        } else if !proxy_protocol && (all_headers || address) {
+            if everybody {
+                let why = "ingress-nginx believed every client (proxy-real-ip-cidr 0.0.0.0/0), so anybody could pass an allow list";
+                self.say(Refused, key, format!("{why}; write the networks of your load balancers into {TRUSTED}"));
+            } else {
+                self.set(TRUSTED, Form::Texts.read(&peers));
+            }
+            if !all_headers {
+                self.set("forwarded.addressOnly", true);
+            }
+        }
+    }
+
+    fn tls_versions(&mut self) {
+        let Some(text) = self.take("ssl-protocols", "tls.versions") else { return };
+        let (spoken, older): (Vec<_>, Vec<_>) =
+            keys::entries(&text).partition(|one| ["TLSv1.2", "TLSv1.3"].contains(one));
+        self.set("tls.versions", spoken);
+        if !older.is_empty() {
+            self.say(Differs, "ssl-protocols", "versions before TLS 1.2 are never spoken (RFC 8996)");
+        }
+    }
+
+    fn forwarding(&mut self) {
+        if let Some(name) = self.take("load-balance", "defaults.roundRobin") {
+            self.set("defaults.roundRobin", name != "ewma");
+        }
+        if let Some(seconds) = self.take("proxy-connect-timeout", "defaults.proxyConnectTimeout") {
+            // Many write the same large number for all three timeouts; nginx does not wait longer either.
+            let seconds = Form::Number.read(&seconds);
+            self.set(
+                "defaults.proxyConnectTimeout",
+                seconds.as_u64().map_or(seconds, |seconds| seconds.min(75).into()),
+            );
+        }
+        if let Some(size) = self.given.remove("proxy-buffer-size") {
+            let fits = Form::Size.read(&size).as_u64().is_some_and(|bytes| bytes <= 64 << 10);
+            let how = "the head of an answer may have 64k; an Ingress that needs more says so with this annotation";
+            self.say(if fits { Same } else { Differs }, "proxy-buffer-size", how);
+        }
+    }
+
+    fn limits(&mut self) {
+        let [rate, concurrent] =
+            ["limit-req-status-code", "limit-conn-status-code"].map(|key| self.take(key, "limitStatus"));
+        let Some(status) = rate.as_ref().or(concurrent.as_ref()) else { return };
+        self.set("limitStatus", Form::Number.read(status));
+        if rate.as_deref().unwrap_or("503") != concurrent.as_deref().unwrap_or("503") {
+            self.say(
+                Differs,
+                "limit-conn-status-code",
+                "limitStatus is one status for limits of rates and of connections",
+            );
+        }
+    }
+
+    fn access_log(&mut self) {
+        let off =
+            ["disable-access-log", "disable-http-access-log"].map(|key| self.is_on(key, "accessLog")).contains(&true);
+        self.take("log-format-escape-json", "accessLog");
+        let own = self.take("log-format-upstream", "accessLog").filter(|_| !off);
+        if own.is_some() {
+            self.say(
+                Differs,
+                "log-format-upstream",
+                "accessLog is Json or IngressNginx, each with fixed fields; adapt what reads the log",
+            );
+        }
+        let format = if own.is_some_and(|format| format.starts_with('{')) { "Json" } else { "IngressNginx" };
+        self.set("accessLog", if off { "None" } else { format });
+    }
+
+    fn sampling(&mut self) {
+        const SAMPLED: &str = "tracing.sampledPerMillion";
+        let ratio = self.take("otel-sampler-ratio", SAMPLED).and_then(|ratio| ratio.parse().ok()).unwrap_or(0.01);
+        match self.take("otel-sampler", SAMPLED).as_deref() {
+            Some("AlwaysOff") => self.set(SAMPLED, 0),
+            Some("TraceIdRatioBased") => self.set(SAMPLED, Form::Number.read(&format!("{:.0}", ratio * 1e6))),
+            _ => {}
+        }
+    }
+
+    fn own_objects(&mut self) {
+        for (flag, path, way) in [
+            ("--default-ssl-certificate", "tls.defaultCertificate", "copy the Secret"),
+            (
+                "--default-backend-service",
+                "defaultBackend.service",
+                "run it there, or make an ExternalName Service there for",
+            ),
+        ] {
+            let Some(name) = self.take(flag, path) else { continue };
+            self.set(path, name.rsplit('/').next());
+            self.say(Differs, flag, format!("{path} is looked for in the namespace of the fleet: {way} {name}"));
+        }
+    }
+
+    fn config_map(&mut self, key: &str, inventory: &Inventory) -> BTreeMap<String, String> {
+        let Some(name) = self.given.remove(key) else { return BTreeMap::new() };
+        named(&name, "").and_then(|name| inventory.data(&name)).unwrap_or_else(|| {
+            self.say(NotChecked, key, format!("ConfigMap {name} was not found, so nothing of it is carried over"));
+            BTreeMap::new()
+        })
+    }
+
+    fn headers(&mut self, inventory: &Inventory) {
+        for (key, side) in HEADERS {
+            for (name, value) in self.config_map(key, inventory) {
+                let fault = if value.contains('$') {
+                    Some("its value has a variable of nginx".to_owned())
+                } else if side == "request" && names_a_credential(&name) {
+                    Some(
+                        "it seems to be a credential, so it is not printed; add it to headers.request by hand"
+                            .to_owned(),
+                    )
+                } else {
+                    remove_bad_settings(&mut json!({ "headers": { side: { &name: value } } })).pop().map(|bad| bad.why)
+                };
+                match fault {
+                    Some(why) => self.say(Differs, key, format!("{name} is not carried over: {why}")),
+                    None => {
+                        self.say(Same, key, format!("{name} is now in headers.{side}"));
+                        self.settings["headers"][side][name] = value.into();
+                    }
+                }
+            }
+        }
+    }
+
+    fn streams(&mut self, inventory: &Inventory) {
+        for flag in STREAMS {
+            for port in self.config_map(flag, inventory).keys() {
+                self.say(
+                    Refused,
+                    flag,
+                    format!("port {port} is not served; give its backend a Service of type LoadBalancer"),
+                );
+            }
+        }
+    }
+
+    fn finish(mut self) -> (Value, Vec<Remark>) {
+        let carried = std::mem::take(&mut self.carried);
+        for bad in remove_bad_settings(&mut self.settings) {
+            let field = bad.field.trim_start_matches("spec.ingress.");
+            let is_in_it = |path: &str| path == field || path.starts_with(&format!("{field}."));
+            let mut keys: Vec<&str> = carried.iter().filter(|(_, path)| is_in_it(path)).map(|(key, _)| *key).collect();
+            keys.extend(keys.is_empty().then_some(field));
+            for key in keys {
+                self.say(
+                    if bad.guards { Refused } else { Differs },
+                    key,
+                    format!("not carried over to {field}: {}", bad.why),
+                );
+            }
+        }
+        for (key, path) in carried {
+            if self.remarks.iter().all(|remark| remark.about != key) {
+                self.say(Same, key, format!("now {path}"));
+            }
+        }
+        for (key, value) in std::mem::take(&mut self.given) {
+            match keys::left(&key, &value) {
+                Some((verdict, why)) => self.say(verdict, &key, why),
+                // The other flags are about running the controller.
+                None if key.starts_with('-') => {}
+                None if annotations::entry(&key).is_some() => {
+                    self.say(Differs, &key, "not carried over: see the annotation of this name")
+                }
+                None => self.say(Differs, &key, "not carried over: there is no such setting"),
+            }
+        }
+        (self.settings, self.remarks)
+    }
+}

@@ -1,0 +1,78 @@
+//! What Ingresses refer to, and faultless stand-ins for what of it cannot be seen. With them the translation judges all the rest.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+use translate::ObjectId;
+use translate::objects::PortRef;
+
+use super::ingress::NginxIngress;
+use super::inventory::named;
+
+/// A hash of the form that an htpasswd file has.
+const HASH: &str = "{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
+
+/// What an Ingress needs of an object.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Need {
+    Port(PortRef),
+    /// For this host.
+    Certificate(String),
+    Authority,
+    UserFile,
+    UserMap,
+    Headers,
+}
+
+/// The objects of its own namespace that an Ingress names. Those of others refuse it, whatever they hold.
+pub(super) fn referents(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
+    let users = if ingress.value("auth-secret-type") == "auth-map" { Need::UserMap } else { Need::UserFile };
+    let mut all = vec![
+        ("Secret", ingress.value("auth-secret"), users),
+        ("Secret", ingress.value("auth-tls-secret"), Need::Authority),
+        ("Secret", ingress.value("proxy-ssl-secret"), Need::Authority),
+        ("ConfigMap", ingress.value("custom-headers"), Need::Headers),
+        ("ConfigMap", ingress.value("auth-proxy-set-headers"), Need::Headers),
+        ("Service", ingress.value("default-backend"), Need::Port(PortRef { name: String::new(), number: 80 })),
+    ];
+    all.extend(ingress.services().map(|service| ("Service", &*service.name, Need::Port(service.port.clone()))));
+    for tls in &ingress.object.spec.tls {
+        let hosts = if tls.hosts.is_empty() { ingress.hosts() } else { tls.hosts.iter().map(String::as_str).collect() };
+        let secret = tls.secret_name.as_deref().unwrap_or_default();
+        all.extend(hosts.into_iter().map(|host| ("Secret", secret, Need::Certificate(host.to_owned()))));
+    }
+    let namespace = &ingress.key().namespace;
+    let own = |name| named(name, namespace).filter(|key| key.namespace == *namespace);
+    all.into_iter().filter_map(|(kind, name, need)| Some((ObjectId::new(kind, own(name)?), need))).collect()
+}
+
+/// An object that meets these needs.
+pub(super) fn stand_in(id: &ObjectId, needs: &BTreeSet<Need>) -> Result<Value> {
+    let metadata = json!({ "namespace": id.key().namespace, "name": id.key().name });
+    let mut object = json!({ "apiVersion": "v1", "kind": id.kind(), "metadata": metadata });
+    let (mut ports, mut hosts) = (Vec::new(), Vec::new());
+    for (need, spare) in needs.iter().zip((1..=u16::MAX).rev()) {
+        match need {
+            Need::Port(PortRef { name, number: 0 }) => ports.push(json!({ "name": name, "port": spare })),
+            Need::Port(PortRef { number, .. }) => ports.push(json!({ "name": number.to_string(), "port": number })),
+            Need::Certificate(host) => hosts.push(host.clone()),
+            Need::Authority => {
+                object["stringData"]["ca.crt"] = rcgen::generate_simple_self_signed([])?.cert.pem().into()
+            }
+            Need::UserFile => object["stringData"]["auth"] = format!("user:{HASH}").into(),
+            Need::UserMap => object["stringData"]["user"] = HASH.into(),
+            Need::Headers => {}
+        }
+    }
+    if !ports.is_empty() {
+        object["spec"] = json!({ "clusterIP": "192.0.2.1", "ports": ports });
+    }
+    if !hosts.is_empty() {
+        hosts.retain(|host| !host.is_empty());
+        let made = rcgen::generate_simple_self_signed(hosts)?;
+        object["stringData"]["tls.crt"] = made.cert.pem().into();
+        object["stringData"]["tls.key"] = made.signing_key.serialize_pem().into();
+    }
+    Ok(object)
+}

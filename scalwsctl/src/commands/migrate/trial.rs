@@ -1,0 +1,174 @@
+//! Gives the Ingresses to a fleet that exists only here, runs the translation of the controller, and judges what comes out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use serde_json::{Value, json};
+use translate::objects::{IngressSettings, PortRef, remove_bad_settings};
+use translate::{
+    BUILTIN_CLASS, Change, Finding, NamespacedName, Object, ObjectId, Settings, Severity, World, reasons, translate,
+};
+
+use super::differences::{self, Neighbours};
+use super::ingress::NginxIngress;
+use super::inventory::Inventory;
+use super::nginx::{Ingresses, Nginx};
+use super::report::{Judged, Remark, Report, Verdict};
+use super::stand_ins::{Need, referents, stand_in};
+use super::{backend_tls, settings};
+
+/// The fleet of [`Settings::local`].
+const FLEET: (&str, &str) = ("scalws", "default");
+/// Warnings that mean: what ingress-nginx served is not served.
+const LOST: &[&str] = &[
+    reasons::REJECTED,
+    reasons::HOST_CONFLICT,
+    reasons::HOST_INVALID,
+    reasons::PATH_INVALID,
+    reasons::TOO_LARGE,
+    reasons::TLS_MODE_CONFLICT,
+    reasons::CAP_EXCEEDED,
+    reasons::EXTERNAL_NAME_REFUSED,
+];
+/// Warnings about what did not work under ingress-nginx either.
+const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_FOUND, reasons::SECRET_MISSING];
+
+/// `chosen` are settings in place of those that the ConfigMap comes to.
+pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -> Result<Report> {
+    let (written, mut of_settings) = fleet_settings(inventory, nginx, chosen);
+    let settings: IngressSettings = serde_json::from_value(written.clone())?;
+    let Ingresses { taken, invalid, left_out } = nginx.ingresses(inventory);
+    let (mut world, assumed) = world(inventory, &taken, &settings)?;
+    let fleet = Object::from_value(json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "namespace": FLEET.0, "name": FLEET.1 },
+        "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "ingress": written },
+    }))?;
+    let fleet_id = fleet.id();
+    world.apply(&Change::Put(fleet.into()));
+    let translation = translate(&world);
+    let of_fleet = translation.drafts.get(&fleet_id).into_iter().flat_map(|draft| &draft.findings);
+    let unusable = of_fleet.filter(|finding| finding.reason == reasons::SETTING_INVALID);
+    of_settings.extend(unusable.map(|finding| Remark::new(Verdict::Refused, &finding.field, &finding.message)));
+
+    let neighbours = Neighbours::of(&taken);
+    let judged = taken.iter().map(|ingress| {
+        let mut remarks = BTreeSet::from_iter(differences::of_one(ingress, &neighbours, &settings));
+        if let Some(draft) = translation.drafts.get(&ObjectId::new("Ingress", ingress.key().clone())) {
+            remarks.extend(
+                draft
+                    .findings
+                    .iter()
+                    .map(|finding| remark(finding, neighbours.shares_a_host(ingress), &settings.annotations_prefix)),
+            );
+            remarks.extend(backend_tls::remarks(ingress, neighbours.inherits_tls(ingress), draft, &translation));
+        }
+        remarks.extend(referents(ingress).iter().filter(|(id, _)| assumed.contains(id)).map(|(id, _)| not_checked(id)));
+        Judged::new(ingress.key(), remarks)
+    });
+    let invalid = invalid
+        .iter()
+        .map(|(name, why)| Judged::new(name, [Remark::new(Verdict::Refused, "ManifestInvalid", why)].into()));
+    let missing = nginx.config_map.iter().filter(|name| inventory.data(name).is_none());
+    let missing =
+        missing.map(|name| format!("ConfigMap {name} is not there or may not be read, so its settings are not known"));
+    Ok(Report {
+        classes: nginx.classes.clone(),
+        config_map: nginx.config_map.as_ref().map(ToString::to_string),
+        values: json!({ "fleet": { "ingress": written } }),
+        settings: of_settings.into_iter().collect(),
+        everywhere: differences::of_all(&settings),
+        objects: judged.chain(invalid).collect(),
+        left_out,
+        unread: inventory.unread.iter().cloned().chain(missing).collect(),
+    })
+}
+
+fn fleet_settings(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -> (Value, Vec<Remark>) {
+    let (carried, mut remarks) = settings::carry(inventory, nginx);
+    let Some(mut chosen) = chosen else { return (carried, remarks) };
+    // Whoever wrote the settings has decided about what cannot be carried over.
+    remarks.retain(|remark| remark.verdict != Verdict::Same);
+    remarks.iter_mut().for_each(|remark| remark.verdict = remark.verdict.max(Verdict::Differs));
+    let bad = remove_bad_settings(&mut chosen);
+    remarks.extend(bad.iter().map(|bad| Remark::new(Verdict::Refused, &bad.field, &bad.why)));
+    departures("fleet.ingress", &carried, &chosen, &mut remarks);
+    (chosen, remarks)
+}
+
+/// Tells of each setting that the ConfigMap comes to and the chosen ones do not have.
+fn departures(path: &str, carried: &Value, chosen: &Value, remarks: &mut Vec<Remark>) {
+    match carried.as_object() {
+        Some(fields) => {
+            fields.iter().for_each(|(name, value)| departures(&format!("{path}.{name}"), value, &chosen[name], remarks))
+        }
+        None if carried == chosen => {}
+        None => {
+            remarks.push(Remark::new(Verdict::Differs, path, format!("ingress-nginx had {carried}; --values does not")))
+        }
+    }
+}
+
+/// The Ingresses with all that they refer to, and which of that are stand-ins.
+fn world(
+    inventory: &Inventory,
+    ingresses: &[NginxIngress],
+    settings: &IngressSettings,
+) -> Result<(World, BTreeSet<ObjectId>)> {
+    // Only a folder for `up --echo` has loopback endpoints: an API server takes none.
+    let mut world = World::new(Settings { allow_loopback_endpoints: true, ..Settings::local(80, 443) });
+    let mut put = |object: Object| world.apply(&Change::Put(object.into()));
+    let mut needs: BTreeMap<ObjectId, BTreeSet<Need>> = BTreeMap::new();
+    for ingress in ingresses {
+        let mut moved = ingress.object.clone();
+        moved.spec.ingress_class_name = Some(BUILTIN_CLASS.to_owned());
+        put(Object::Ingress(moved));
+        referents(ingress).into_iter().for_each(|(id, need)| needs.entry(id).or_default().extend([need]));
+    }
+    if let Some(backend) = &settings.default_backend {
+        let id = ObjectId::new("Service", NamespacedName::new(FLEET.0, &backend.service));
+        needs
+            .entry(id)
+            .or_default()
+            .insert(Need::Port(PortRef { name: String::new(), number: backend.port.unwrap_or(80) }));
+    }
+    let mut assumed = BTreeSet::new();
+    for (id, needs) in needs.into_iter().filter(|(id, _)| !inventory.absent.contains(id)) {
+        // A Secret in a repository is often encrypted, and then as good as not there.
+        if let Some(Ok(object)) =
+            inventory.get(&id).filter(|object| object["sops"].is_null()).cloned().map(Object::from_value)
+        {
+            put(object);
+        } else if let Ok(object) = Object::from_value(stand_in(&id, &needs)?) {
+            put(object);
+            assumed.insert(id);
+        }
+    }
+    let is_of_a_stand_in = |slice: &translate::objects::EndpointSlice| {
+        slice.service().is_some_and(|name| assumed.contains(&ObjectId::new("Service", name)))
+    };
+    let slices = inventory.all("EndpointSlice").filter_map(|(_, slice)| Object::from_value(slice.clone()).ok());
+    slices.filter(|object| matches!(object, Object::EndpointSlice(slice) if !is_of_a_stand_in(slice))).for_each(put);
+    Ok((world, assumed))
+}
+
+fn not_checked(id: &ObjectId) -> Remark {
+    Remark::new(Verdict::NotChecked, id.kind(), format!("{} could not be seen, and is taken to be in order", id.key()))
+}
+
+fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
+    let verdict = match finding.severity {
+        Severity::Note => Verdict::Same,
+        Severity::Warning if BROKEN_BEFORE.contains(&finding.reason) => Verdict::Same,
+        Severity::Warning if LOST.contains(&finding.reason) => Verdict::Refused,
+        // Within a namespace the older Ingress had the path before, too.
+        Severity::Warning if finding.reason == reasons::PATH_CONFLICT && shares_a_host => Verdict::Refused,
+        Severity::Warning => Verdict::Differs,
+    };
+    let Some(annotation) = finding.field.strip_prefix("metadata.annotations[").and_then(|rest| rest.strip_suffix(']'))
+    else {
+        return Remark::new(verdict, finding.reason, &finding.message);
+    };
+    // The message of an Event names the annotation; here that stands before it.
+    let message = finding.message.split_once(&format!("{annotation}: ")).map_or(&*finding.message, |(_, rest)| rest);
+    Remark::new(verdict, annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation), message)
+}
