@@ -1,6 +1,7 @@
 //! The command line: every command, its options, examples and exit codes.
 
 mod asking;
+mod explain;
 mod migrate;
 pub mod reference;
 
@@ -13,6 +14,7 @@ pub use asking::{
     AgentsArguments, CheckArguments, DumpArguments, Format, Namespaces, StatusArguments, TargetArguments,
     WaitArguments, WhyArguments,
 };
+pub use explain::ExplainArguments;
 pub use migrate::MigrateArguments;
 
 /// Everything that can be typed.
@@ -25,10 +27,11 @@ pub use migrate::MigrateArguments;
 Start here:
   scalwsctl check                      is the installation in the cluster well?
   scalwsctl why ingress/web -n shop    is this live, and where not?
+  scalwsctl explain shop.example/cart  what answers this request, and why?
   scalwsctl up examples/shop --echo    serve a folder, without a cluster
 
 Exit codes: 0 done, 1 failed or the answer is no, 2 wrong arguments or it is not clear whom to ask, 3 a held world waits for \
-`scalwsctl confirm`, 4 `why`, `check` or `migrate` cannot tell."
+`scalwsctl confirm`, 4 `why`, `explain`, `check` or `migrate` cannot tell."
 )]
 pub struct Arguments {
     /// What to do.
@@ -74,6 +77,20 @@ Examples:
 Exit codes: 0 all of it is live on every proxy, 1 it is not, or there is no such object, 4 no controller answers, or it \
 may not know the newest version.")]
     Why(WhyArguments),
+    /// Say what answers a request: listener, certificate, host, route, policies and endpoints, each with its object.
+    #[command(after_help = "\
+No request is sent. What only a proxy can know (passwords, client certificates, limits) is told as a condition, and weights \
+as shares. The scheme chooses the listener; with --dir those of the default fleet are on 80 and 443.
+
+Examples:
+  scalwsctl explain https://shop.example.com/cart
+  scalwsctl explain shop.example.com/admin --client-ip 10.0.0.7 -H 'Cookie: canary=always'
+  scalwsctl explain https://shop.example.com/api -X POST --dir manifests/ -o json
+
+Exit codes: 0 it reaches a backend, is redirected or is a preflight, 1 the proxy turns it away (or a share of such \
+requests), 2 wrong arguments, or it is not clear which fleet is meant, 4 no controller answers, a proxy does not have \
+this live, or the objects are in doubt.")]
+    Explain(Box<ExplainArguments>),
     /// List the agents of each fleet, the worst first.
     #[command(after_help = "\
 APPLIED is the generation that an agent runs, LAG how long that took from publication to verdict, BEHIND the age of the \

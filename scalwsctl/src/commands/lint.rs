@@ -63,11 +63,17 @@ impl Report {
     }
 }
 
-fn examine(folder: &mut Folder, settings: Settings) -> Report {
+/// The objects of a folder, with these settings.
+pub(super) fn world(folder: &Folder, settings: Settings) -> World {
     let mut world = World::new(settings);
     for object in folder.objects() {
         world.apply(&Change::Put(Arc::clone(object)));
     }
+    world
+}
+
+fn examine(folder: &mut Folder, settings: Settings) -> Report {
+    let world = world(folder, settings);
     let drafts = translate(&world).drafts;
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
     let strangers = world.iter().map(|object| object.id());
@@ -89,7 +95,7 @@ fn file_status((path, findings): (PathBuf, Vec<FileFinding>)) -> FileStatus {
     FileStatus { path: shown(&path), findings: findings.collect() }
 }
 
-fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
+pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
     let mut events: Vec<Event> = draft
         .findings
         .iter()

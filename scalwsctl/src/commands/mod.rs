@@ -8,6 +8,7 @@ mod columns;
 mod confirm;
 pub mod crds;
 mod dump;
+mod explain;
 pub mod join_token;
 pub mod lint;
 mod migrate;
@@ -44,6 +45,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Status(arguments) => ask(&arguments.at, FAILED, async |at| status::run(at, arguments).await),
         Command::Wait(arguments) => ask(&arguments.at, FAILED, async |at| wait::run(at, arguments).await),
         Command::Why(arguments) => ask(&arguments.at, UNKNOWN, async |at| why::run(at, arguments).await),
+        Command::Explain(arguments) => explain::run(arguments),
         Command::Agents(arguments) => ask(&arguments.at, FAILED, async |at| agents::run(at, arguments).await),
         Command::Top(at) => ask(at, FAILED, top::run),
         Command::Check(arguments) => ask(&arguments.at, FAILED, async |at| check::run(at, arguments.output).await),

@@ -33,6 +33,7 @@ impl Work<'_> {
                 Answer::Second(first.clone())
             } else {
                 let (_, canary) = taken.insert((&bid.canary.key, self.take(bid, route, host)?));
+                self.canaries.insert(reference(&bid.canary.key));
                 let fragment = FragmentName { source: reference(&self.parsed.key), domain: site.name.clone() };
                 let own = [(Kind::Fragment, fragment.to_name()), (Kind::Pool, canary.pool.to_name())];
                 let hosts = emit::host_ids(&site.key.with(site.name), &site.host.listeners);

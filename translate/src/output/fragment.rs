@@ -16,6 +16,9 @@ use crate::paths::{self, Placing};
 const LARGE_BYTES: usize = 256 << 10;
 const LARGE_ROUTES: usize = 1_000;
 
+/// So many canaries are named in the origin of a fragment.
+const CANARIES_NAMED: usize = 16;
+
 /// The longest path that is claimed as it is written instead of one that is too long to travel, in bytes.
 const CLAIMABLE_BYTES: usize = 4 << 10;
 
@@ -137,9 +140,12 @@ impl Work<'_> {
         let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
         let many = matches.len() >= LARGE_ROUTES;
         let claims = Some(claims(site, matches));
+        let mut origin: Vec<_> =
+            std::mem::take(&mut self.canaries).into_iter().take(CANARIES_NAMED).chain([source]).collect();
+        origin.sort();
         let mut resource = match withheld {
-            Some(reason) => Envelope::without_body(id.clone(), vec![source], claims, reason.clone()),
-            None => Envelope::with_body(id.clone(), vec![source], claims, &Body::Fragment(FragmentBody { actions })),
+            Some(reason) => Envelope::without_body(id.clone(), origin, claims, reason.clone()),
+            None => Envelope::with_body(id.clone(), origin, claims, &Body::Fragment(FragmentBody { actions })),
         };
         if many || resource.bytes.len() >= LARGE_BYTES {
             resource = self.within_bounds(resource, site);

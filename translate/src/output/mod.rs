@@ -76,6 +76,7 @@ pub(crate) fn output(view: &View<'_>, key: &NamespacedName) -> Option<Output> {
         passed: BTreeMap::new(),
         answers: Map::default(),
         room: action::Room::default(),
+        canaries: BTreeSet::new(),
         lost: false,
         barred: false,
         serves: false,
@@ -121,6 +122,8 @@ struct Work<'a> {
     passed: BTreeMap<Domain, HostTls>,
     answers: Map<NamespacedName, Answers>,
     room: action::Room,
+    /// The canaries that the fragment under way has taken: it comes from them too.
+    canaries: BTreeSet<ObjectRef>,
     lost: bool,
     /// The TLS mode of some host, or the main Ingress of a canary, keeps it out.
     barred: bool,

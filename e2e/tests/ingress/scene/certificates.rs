@@ -74,6 +74,9 @@ impl Certificates {
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);
         params.serial_number = Some(SerialNumber::from(self.issued().len() as u64 + 1));
+        if name == "expired" {
+            params.not_after = date_time_ymd(2020, 1, 1);
+        }
         if AUTHORITIES.contains(&(name, issuer)) {
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         }

@@ -37,7 +37,7 @@ pub(crate) struct Scene {
     pub(crate) up: Up,
     pub(crate) pods: Arc<Pods>,
     pub(crate) certificates: Arc<Certificates>,
-    runtime: Runtime,
+    pub(crate) runtime: Runtime,
     folder: TempDir,
     _network: Network,
 }
@@ -71,10 +71,16 @@ impl Scene {
 
     /// Replaces all objects at once, and waits until they are live.
     pub(crate) fn serve(&self, objects: &[Value]) -> Result<()> {
+        self.write(objects)?;
+        self.up.wait()
+    }
+
+    /// The same without waiting.
+    pub(crate) fn write(&self, objects: &[Value]) -> Result<()> {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
         fs::write(self.path("manifests/.part"), list.to_string())?;
         fs::rename(self.path("manifests/.part"), self.path("manifests/world.json"))?;
-        self.up.wait()
+        Ok(())
     }
 
     /// Sends a request on a new connection. The pods forget all earlier ones.

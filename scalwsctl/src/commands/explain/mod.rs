@@ -1,0 +1,158 @@
+//! `scalwsctl explain`: gets the resources from a folder or a controller, and says what a proxy does with one request.
+
+mod render;
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use http::{HeaderMap, Method, StatusCode};
+use serde::Serialize;
+use status::{AtAgent, EventType, Excerpts, ObjectStatus, Why};
+use translate::Settings;
+use translate::manifest::shown;
+
+use super::{DONE, FAILED, UNKNOWN, USAGE, ask, lint};
+use crate::cli::ExplainArguments;
+use crate::client::{Controller, Target};
+use crate::explain::{Explanation, Request, Resources, Stage, explain};
+use crate::manifests;
+use crate::output::{clean, say, show};
+
+/// All that is shown.
+#[derive(Debug, Serialize)]
+struct Report {
+    fleet: String,
+    #[serde(flatten)]
+    explanation: Explanation,
+    /// The warnings of the object that has the route, or else of those that have the host.
+    warnings: Vec<Warning>,
+    /// Whether each proxy has it so; none of a folder.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    agents: Option<Vec<AtAgent>>,
+    /// Why the objects may be others than those that were looked at.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    doubt: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Warning {
+    object: String,
+    reason: String,
+    message: String,
+}
+
+pub(super) fn run(arguments: &ExplainArguments) -> u8 {
+    match &arguments.dir {
+        None => ask(&arguments.at, UNKNOWN, async |at| of_controller(at, arguments).await),
+        Some(folder) => of_folder(folder, arguments).unwrap_or_else(|error| {
+            say(&clean(&format!("{error:#}")));
+            UNKNOWN
+        }),
+    }
+}
+
+fn of_folder(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
+    let mut folder =
+        manifests::read(path).with_context(|| format!("the folder of manifests {} cannot be read", path.display()))?;
+    let settings = Settings {
+        allow_loopback_endpoints: arguments.echo,
+        cross_namespace_paths: arguments.cross_namespace_paths,
+        ..Settings::local(80, 443)
+    };
+    let translation = translate::translate(&lint::world(&folder, settings));
+    let fleets = translation.fleets.iter().map(|(name, fleet)| Ok((name.to_string(), Resources::of_fleet(fleet)?)));
+    let Some(mut report) = Report::new(fleets.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
+    let concerned = report.concerned();
+    for (object, draft) in translation.drafts.iter().filter(|(object, _)| concerned.contains(&object.to_string())) {
+        report.warn_of(lint::status_of(&object.reference(), draft));
+    }
+    let unread = folder.take_findings().into_iter().find(|(_, findings)| !findings.is_empty());
+    report.doubt =
+        unread.map(|(file, _)| format!("not all of {} can be used; `scalwsctl lint` says why", shown(&file)));
+    report.show(arguments)
+}
+
+async fn of_controller(target: &Target, arguments: &ExplainArguments) -> Result<u8> {
+    let mut controller = Controller::announced(target.clone());
+    // Path and headers stay here: they may hold credentials.
+    let path = format!("/v1/hosts/{}", host(arguments)?);
+    let Excerpts { fleets, doubt } = controller.patiently(async |at| at.get(&path).await).await?.read()?;
+    let loaded = fleets.iter().map(|excerpt| Ok((excerpt.fleet.clone(), Resources::of_excerpt(excerpt)?)));
+    let Some(mut report) = Report::new(loaded.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
+    report.agents = fleets.into_iter().find(|excerpt| excerpt.fleet == report.fleet).map(|excerpt| excerpt.agents);
+    report.doubt = doubt;
+    for object in report.concerned() {
+        let path = format!("/v1/objects/{object}");
+        let reply = controller.patiently(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
+        // It may have gone since.
+        if reply.status != StatusCode::NOT_FOUND {
+            report.warn_of(reply.success()?.read::<Why>()?.object);
+        }
+    }
+    report.show(arguments)
+}
+
+fn host(arguments: &ExplainArguments) -> Result<String> {
+    Ok(router::authority(arguments.url.host().unwrap_or_default())?.0.into_owned())
+}
+
+fn request(ExplainArguments { url, header, method, client_ip, .. }: &ExplainArguments) -> Result<Request> {
+    let authority = url.authority().map(ToString::to_string).unwrap_or_default();
+    let mut headers = HeaderMap::from_iter(header.iter().cloned());
+    headers.insert(http::header::HOST, authority.parse()?);
+    let target = url.query().map_or(url.path().to_owned(), |query| format!("{}?{query}", url.path()));
+    let tls = url.scheme_str() == Some("https");
+    Ok(Request { peer: *client_ip, tls, method: method.to_string(), authority, target, headers })
+}
+
+impl Report {
+    /// Of the fleet that is meant. None when that is not clear, which is said.
+    fn new(mut fleets: Vec<(String, Resources)>, arguments: &ExplainArguments) -> Result<Option<Report>> {
+        anyhow::ensure!(!fleets.is_empty(), "there is no fleet, so nothing is served");
+        let (host, all) =
+            (host(arguments)?, fleets.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", "));
+        let unclear = if let Some((namespace, name)) = &arguments.fleet {
+            fleets.retain(|(fleet, _)| *fleet == format!("{namespace}/{name}"));
+            format!("there is no fleet {namespace}/{name}")
+        } else {
+            let is_alone = fleets.len() == 1;
+            fleets.retain(|(_, resources)| is_alone || resources.has_host(&host));
+            format!("{} the host {host}", if fleets.is_empty() { "no fleet has" } else { "several fleets have" })
+        };
+        let Ok([(fleet, resources)]) = <[_; 1]>::try_from(fleets) else {
+            say(&clean(&format!("{unclear}; give --fleet with one of: {all}")));
+            return Ok(None);
+        };
+        let explanation = explain(&resources, &request(arguments)?);
+        Ok(Some(Report { fleet, explanation, warnings: Vec::new(), agents: None, doubt: None }))
+    }
+
+    /// The objects whose warnings may say why the answer is what it is.
+    fn concerned(&self) -> Vec<String> {
+        let last = self.explanation.steps.iter().rfind(|step| matches!(step.stage, Stage::Host | Stage::Route));
+        last.map(|step| step.from.clone()).unwrap_or_default()
+    }
+
+    fn warn_of(&mut self, ObjectStatus { reference, events, .. }: ObjectStatus) {
+        let warnings = events.into_iter().filter(|event| event.kind == EventType::Warning);
+        self.warnings.extend(warnings.map(|it| Warning {
+            object: reference.clone(),
+            reason: it.reason,
+            message: it.message,
+        }));
+    }
+
+    /// Gives the exit code.
+    fn show(&self, arguments: &ExplainArguments) -> Result<u8> {
+        let asked = format!("{} {} from {}", arguments.method, arguments.url, arguments.client_ip);
+        show(arguments.output, self, |wide, paint| render::render(self, &asked, wide, paint))?;
+        let is_live = self.agents.as_ref().is_none_or(|all| !all.is_empty() && all.iter().all(|agent| agent.live));
+        Ok(if self.doubt.is_some() || !is_live {
+            UNKNOWN
+        } else if self.explanation.outcomes.iter().any(|branch| branch.outcome.is_error()) {
+            FAILED
+        } else {
+            DONE
+        })
+    }
+}

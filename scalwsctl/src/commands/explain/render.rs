@@ -1,0 +1,131 @@
+//! An explanation for people: the outcome first, then the way to it, then what speaks against believing it.
+
+use status::AtAgent;
+
+use super::Report;
+use crate::commands::columns::{self, cell};
+use crate::explain::{Branch, Condition, Need, Outcome, Stage, Step};
+use crate::output::{Paint, clean};
+
+/// So many of a list are shown, unless it is to be wide.
+const FEW: usize = 4;
+
+pub(super) fn render(report: &Report, asked: &str, wide: bool, paint: Paint) -> String {
+    let explanation = &report.explanation;
+    let mut out = clean(&format!("{asked}, at fleet {}", report.fleet)) + "\n";
+    for Branch { share, outcome } in &explanation.outcomes {
+        let often =
+            if explanation.outcomes.len() > 1 { format!("{}%: ", (share * 1e5).round() / 1e3) } else { String::new() };
+        let tone = if outcome.is_error() { Paint::bad } else { Paint::good };
+        out += &format!("  {often}{}\n", tone(paint, &clean(&sentence(outcome, wide))));
+    }
+    out.extend(explanation.conditions.iter().map(|it| format!("  {}\n", paint.fair(&clean(&condition(it))))));
+    out += &format!("\n{}\n", steps(&explanation.steps, wide, paint));
+    let warnings = report.warnings.iter().map(|it| format!("{} of {}: {}", it.reason, it.object, it.message));
+    out.extend(few(warnings, wide).iter().map(|line| paint.fair(&clean(line)) + "\n"));
+    out.extend(report.agents.as_ref().map(|agents| liveness(agents, wide, paint)));
+    out.extend(report.doubt.as_ref().map(|doubt| format!("{}: {}\n", paint.fair("IN DOUBT"), clean(doubt))));
+    out
+}
+
+fn few(all: impl Iterator<Item = String>, wide: bool) -> Vec<String> {
+    let mut all: Vec<String> = all.collect();
+    if !wide && all.len() > FEW {
+        let rest = all.split_off(FEW).len();
+        all.push(format!("and {rest} more (-o wide)"));
+    }
+    all
+}
+
+fn sentence(outcome: &Outcome, wide: bool) -> String {
+    let listed = |endpoints: &[String]| few(endpoints.iter().cloned(), wide).join(", ");
+    match outcome {
+        Outcome::Forward { pool, endpoints, host, target, instead_of } => {
+            let error =
+                instead_of.as_ref().map(|own| format!("{}; for a page it ", sentence(own, wide))).unwrap_or_default();
+            format!("{error}goes to {pool} ({}) as {target} with Host {host}", listed(endpoints))
+        }
+        Outcome::Stream { pool, endpoints } => format!("is passed through to {pool} ({})", listed(endpoints)),
+        Outcome::Redirect { status, location } => format!("gets {status} to {location}"),
+        Outcome::Answer { status, why } => format!("gets {status}: {why}"),
+        Outcome::Closed { why } => format!("gets no answer: {why}"),
+    }
+}
+
+fn condition(Condition { any_of, otherwise }: &Condition) -> String {
+    let needs = any_of.iter().map(|need| match need {
+        Need::Certificate => "the client's certificate is trusted",
+        Need::NoCertificate => "it shows none",
+        Need::Subject => "the subject of the client's certificate matches",
+        Need::WithinLimits => "the client is within the limits",
+        Need::Password => "user and password are right",
+        Need::Approval => "the authentication service agrees",
+    });
+    let otherwise = match otherwise {
+        Outcome::Answer { status, .. } => format!("gets {status}"),
+        other => sentence(other, false),
+    };
+    format!("if {}; else it {otherwise}", needs.collect::<Vec<_>>().join(" or "))
+}
+
+fn steps(steps: &[Step], wide: bool, paint: Paint) -> String {
+    let mut rows = Vec::new();
+    for alike in steps.chunk_by(|a, b| a.stage == b.stage) {
+        let shown = if wide || alike[0].stage != Stage::Outranked { alike.len() } else { FEW };
+        let stage = format!("{:?}", alike[0].stage).to_lowercase();
+        rows.extend(
+            alike
+                .iter()
+                .take(shown)
+                .map(|step| [&stage, &step.name, &step.from.join(","), &step.detail].map(|text| cell(text))),
+        );
+        if alike.len() > shown {
+            rows.push([&stage, &format!("{} more", alike.len() - shown), "", "(-o wide)"].map(cell));
+        }
+    }
+    columns::render(["STEP", "WHICH", "FROM", "DETAIL"], &rows, paint)
+}
+
+fn liveness(agents: &[AtAgent], wide: bool, paint: Paint) -> String {
+    let others = agents.iter().filter(|agent| !agent.live);
+    let verdict = match (others.clone().count(), agents.len()) {
+        (_, 0) => paint.bad("NOT LIVE: the fleet has no proxy"),
+        (0, all) => paint.good(&format!("live on {all} of {all} proxies")),
+        (without, all) => paint.bad(&format!("NOT LIVE on {without} of {all} proxies, which may answer otherwise")),
+    };
+    let lines = few(others.map(|agent| format!("{}: {}", agent.agent, agent.why)), wide);
+    lines.iter().fold(format!("This is {verdict}\n"), |out, line| out + "  " + &clean(line) + "\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Warning;
+    use super::*;
+    use crate::explain::Explanation;
+
+    #[test]
+    fn no_field_steers_the_terminal_and_a_proxy_that_lacks_it_is_named() {
+        let x = || "a\x1b[2J\r\u{202e}".to_owned();
+        let explanation = Explanation {
+            outcomes: vec![Branch {
+                share: 1.0,
+                outcome: Outcome::Forward { pool: x(), endpoints: vec![x()], host: x(), target: x(), instead_of: None },
+            }],
+            conditions: vec![Condition {
+                any_of: vec![Need::Approval],
+                otherwise: Outcome::Redirect { status: 302, location: x() },
+            }],
+            steps: vec![Step { stage: Stage::Route, name: x(), detail: x(), from: vec![x()] }],
+        };
+        let warnings = vec![Warning { object: x(), reason: x(), message: x() }];
+        let agents = Some(vec![AtAgent { agent: x(), why: x(), ..AtAgent::default() }]);
+        let text = render(
+            &Report { fleet: x(), explanation, warnings, agents, doubt: Some(x()) },
+            &x(),
+            false,
+            Paint::plain(),
+        );
+        assert_eq!(text.matches(&clean(&x())).count(), 16, "{text:?}");
+        assert!(!text.contains('\x1b') && text.contains("NOT LIVE on 1 of 1 proxies"), "{text:?}");
+    }
+}

@@ -1,0 +1,206 @@
+//! Where a request that was let in is sent: shares, canary, mirror and error pages.
+
+use config::{
+    BODY_BYTES_DEFAULT, Balancing, Body, Canary, CanaryHeader, ErrorPages, ForwardAction, Kind, MemberSource,
+    ObjectRef, PoolBody, PoolName, Share, UpstreamProtocol,
+};
+use http::header::CONTENT_LENGTH;
+use router::{CanaryRule, Facts, Leg};
+
+use super::{Branch, Onward, Outcome, Resources, Stage, Walk};
+use crate::output::count;
+
+/// A pool as requests find it.
+pub(super) struct Pool<'a> {
+    /// As people know it.
+    pub(super) name: String,
+    /// None if it is not live.
+    pub(super) endpoints: Vec<String>,
+    origin: &'a [ObjectRef],
+    body: Result<&'a PoolBody, &'a str>,
+}
+
+impl Resources {
+    pub(super) fn pool(&self, name: &PoolName) -> Pool<'_> {
+        let (origin, body) = self.get(Kind::Pool, name);
+        let body = body.and_then(|body| if let Body::Pool(body) = body { Ok(body) } else { Err("it is no pool") });
+        let endpoints = body.map(|body| self.endpoints(&body.members)).unwrap_or_default();
+        // One without an origin is of no Service, but of the server in a URL.
+        let namespace = if origin.is_empty() { String::new() } else { format!("{}/", name.namespace) };
+        Pool { name: format!("{namespace}{}:{}", name.service, name.port), endpoints, origin, body }
+    }
+}
+
+impl Pool<'_> {
+    /// Why it has no endpoints.
+    pub(super) fn lack(&self) -> String {
+        match self.body {
+            Ok(_) => format!("{} has no ready endpoint", self.name),
+            Err(why) => format!("{} is not live: {why}", self.name),
+        }
+    }
+
+    fn detail(&self) -> String {
+        let Ok(body) = self.body else { return "not live".to_owned() };
+        let members = match &body.members {
+            MemberSource::Set(_) => count(self.endpoints.len(), "endpoint"),
+            MemberSource::Dns { .. } => "resolved by the proxy".to_owned(),
+        };
+        let tls = match &body.tls {
+            None => String::new(),
+            Some(tls) if tls.insecure_skip_verify => ", TLS NOT verified".to_owned(),
+            Some(tls) => format!(", TLS verified as {}", tls.server_name),
+        };
+        format!("{members}{}{tls}", if body.protocol == UpstreamProtocol::H2 { ", HTTP/2" } else { "" })
+    }
+
+    fn gets(&self, host: &str, target: &str, instead_of: Option<Outcome>) -> Outcome {
+        let (pool, endpoints) = (self.name.clone(), self.endpoints.clone());
+        Outcome::Forward {
+            pool,
+            endpoints,
+            host: host.to_owned(),
+            target: target.to_owned(),
+            instead_of: instead_of.map(Box::new),
+        }
+    }
+}
+
+impl<'a> Walk<'a> {
+    /// `covered` is how many bytes of the path a prefix covered.
+    pub(super) fn forward(&mut self, action: &ForwardAction, facts: &Facts<'_>, covered: usize) -> Vec<Branch> {
+        let legs = self.legs(action, facts);
+        if let Some(mirror) = &action.options.mirror {
+            self.pool(Stage::Mirror, &mirror.pool, "gets a copy, which nothing waits for");
+        }
+        let pages = action.options.error_pages.as_deref().map(|it| (it, self.pool(Stage::Errors, &it.pool, &duty(it))));
+        let pages = pages.filter(|(_, pool)| !pool.endpoints.is_empty());
+        let (host, target) = match upstream(action, facts, covered) {
+            Ok(sent) => sent,
+            Err(own) => return own.always(),
+        };
+        let outcome = |leg: Onward<Pool<'_>>| {
+            let body = body_fits(action, facts);
+            let is_empty = matches!(leg, Err(Outcome::Answer { status: 503, .. }));
+            if let Some((_, pool)) = pages.as_ref().filter(|(pages, _)| pages.when_empty && is_empty) {
+                return body.err().unwrap_or_else(|| pool.gets(&host, &target, leg.err()));
+            }
+            match (body.and(leg), &pages) {
+                (Ok(pool), _) => pool.gets(&host, &target, None),
+                (Err(own @ Outcome::Answer { status, .. }), Some((pages, pool)))
+                    if pages.statuses.contains(&status) =>
+                {
+                    pool.gets(facts.authority, "/", Some(own))
+                }
+                (Err(own), _) => own,
+            }
+        };
+        legs.into_iter().map(|(share, leg)| Branch { share, outcome: outcome(leg) }).collect()
+    }
+
+    /// Every pool that may get the request, or the answer in its place, each with its share from 0 to 1.
+    fn legs(&mut self, action: &ForwardAction, facts: &Facts<'_>) -> Vec<(f64, Onward<Pool<'a>>)> {
+        let mut legs = self.shares(action);
+        let Some(canary) = &action.options.canary else { return legs };
+        self.say(Stage::Canary, "rule", &self.canaries.clone(), rule(canary));
+        let pool = self.pool(Stage::Canary, &canary.pool, &balancing(&canary.balancing));
+        if pool.endpoints.is_empty() {
+            return legs;
+        }
+        let drawn = match CanaryRule::new(&canary.rule).map(|rule| rule.decide(facts)) {
+            Ok(Leg::Main) => 0.0,
+            Ok(Leg::Canary) => 1.0,
+            Ok(Leg::Drawn { weight, total }) => f64::from(weight) / f64::from(total),
+            Err(why) => return vec![(1.0, Err(Outcome::answer(503, why)))],
+        };
+        legs.iter_mut().for_each(|(share, _)| *share *= 1.0 - drawn);
+        legs.push((drawn, Ok(pool)));
+        let in_session = [&action.options.balancing, &canary.balancing].into_iter().any(
+            |balancing| matches!(balancing, Balancing::Cookie(cookie) if facts.cookies(&cookie.name).next().is_some()),
+        );
+        if in_session && !canary.rule.ignore_affinity {
+            self.say(Stage::Canary, "session", &[], "stays where its cookie was set, whatever the shares are");
+        } else {
+            legs.retain(|(share, _)| *share > 0.0);
+        }
+        legs
+    }
+
+    fn shares(&mut self, action: &ForwardAction) -> Vec<(f64, Onward<Pool<'a>>)> {
+        let weight = |(Share::Pool { weight, .. } | Share::Status { weight, .. }): &Share| f64::from(*weight);
+        let total: f64 = action.shares.iter().map(weight).sum();
+        if total <= 0.0 {
+            return vec![(1.0, Err(Outcome::answer(500, "every backend has the weight 0")))];
+        }
+        let mut leg = |share: &Share| match share {
+            Share::Status { status, .. } => Err(Outcome::answer(*status, "the route has no backend that can be used")),
+            Share::Pool { name, .. } => match self.pool(Stage::Pool, name, &balancing(&action.options.balancing)) {
+                pool if pool.endpoints.is_empty() => Err(Outcome::answer(503, pool.lack())),
+                pool => Ok(pool),
+            },
+        };
+        action
+            .shares
+            .iter()
+            .filter(|share| weight(share) > 0.0)
+            .map(|share| (weight(share) / total, leg(share)))
+            .collect()
+    }
+
+    /// Looks a pool up and names it as a step, with what it is there for.
+    pub(super) fn pool(&mut self, stage: Stage, name: &PoolName, role: &str) -> Pool<'a> {
+        let pool = self.resources.pool(name);
+        let between = if role.is_empty() { "" } else { "; " };
+        self.say(stage, &pool.name, pool.origin, format!("{}{between}{role}", pool.detail()));
+        pool
+    }
+}
+
+fn body_fits(action: &ForwardAction, facts: &Facts<'_>) -> Onward {
+    let most = action.options.body_bytes.unwrap_or(BODY_BYTES_DEFAULT);
+    let length = facts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+    if most > 0 && length > Some(most) {
+        return Err(Outcome::answer(413, format!("the route takes bodies of {most} bytes at most")));
+    }
+    Ok(())
+}
+
+/// The Host and the target that a backend sees.
+fn upstream(action: &ForwardAction, facts: &Facts<'_>, covered: usize) -> Onward<(String, String)> {
+    let options = &action.options;
+    let target = router::upstream_target(action.path.as_ref(), options.query.as_ref(), facts, covered)
+        .map_err(|why| Outcome::answer(400, format!("after the rewrite: {why}")))?;
+    let computed = options.computed_headers.iter().rfind(|(name, _)| name == "host").map(|(_, host)| facts.text(host));
+    let computed = computed.filter(|host| !host.is_empty());
+    if let Some(Err(why)) = computed.as_deref().map(router::authority) {
+        return Err(Outcome::answer(400, format!("the Host for the backend: {why}")));
+    }
+    let host = computed.or_else(|| action.host.clone());
+    Ok((host.unwrap_or_else(|| facts.authority.to_owned()), target.unwrap_or_else(|| facts.target.to_owned())))
+}
+
+fn balancing(balancing: &Balancing) -> String {
+    match balancing {
+        Balancing::LeastLoaded => String::new(),
+        Balancing::RoundRobin => "round robin".to_owned(),
+        Balancing::Hash(_) => "consistent hashing".to_owned(),
+        Balancing::Cookie(cookie) => format!("affinity by the cookie {}", cookie.name),
+    }
+}
+
+fn rule(Canary { rule, .. }: &Canary) -> String {
+    let header = rule.header.iter().map(|(name, wanted)| match wanted {
+        CanaryHeader::AlwaysOrNever => format!("header {name}: always, "),
+        CanaryHeader::Value(value) => format!("header {name}: {value}, "),
+        CanaryHeader::Pattern(pattern) => format!("header {name} ~ {pattern}, "),
+    });
+    let first: String = header.chain(rule.cookie.iter().map(|name| format!("cookie {name}=always, "))).collect();
+    format!("{first}weight {} of {}", rule.weight, rule.total)
+}
+
+fn duty(pages: &ErrorPages) -> String {
+    let own = if pages.only_own { " of the proxy" } else { "" };
+    let statuses = pages.statuses.iter().map(|status| format!("{status}{own}"));
+    let all: Vec<_> = statuses.chain(pages.when_empty.then(|| "a pool without endpoints".to_owned())).collect();
+    format!("stands in for {}", all.join(", "))
+}

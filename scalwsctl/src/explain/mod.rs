@@ -1,0 +1,145 @@
+//! What a proxy does with a request, and why: the steps of `scalwsd` over resources, with the decisions of `router`. Pure.
+//!
+//! What only the running proxy can know is not guessed: credentials and counters are [`Condition`]s, and chance gives several
+//! [`Branch`]es.
+
+mod connection;
+mod explanation;
+mod forwarding;
+mod policies;
+mod resources;
+mod routing;
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use config::{Action, ListenerBody, ListenerName, ObjectRef, RouteAction};
+use http::HeaderMap;
+use router::{Facts, Hop, Trust, redirect};
+
+pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
+pub use resources::Resources;
+
+/// A request on a connection of its own, whose SNI is its host.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// Who connects.
+    pub peer: IpAddr,
+    /// Whether with TLS.
+    pub tls: bool,
+    /// The method.
+    pub method: String,
+    /// Host and port as they are written.
+    pub authority: String,
+    /// Path and query as they are written.
+    pub target: String,
+    /// The headers.
+    pub headers: HeaderMap,
+}
+
+impl Request {
+    /// The path in normal form.
+    fn path(&self) -> Onward<Cow<'_, str>> {
+        if self.method == "CONNECT" {
+            return Err(Outcome::answer(405, "CONNECT is not served"));
+        }
+        let written = self.target.split_once('?').map_or(self.target.as_str(), |(path, _)| path);
+        router::normalise(written).map_err(|why| Outcome::answer(400, why))
+    }
+}
+
+/// What becomes of a request at a proxy with these resources.
+pub fn explain(resources: &Resources, request: &Request) -> Explanation {
+    let mut walk = Walk { resources, request, steps: Vec::new(), conditions: Vec::new(), canaries: Vec::new() };
+    let outcomes = walk.all().unwrap_or_else(Outcome::always);
+    Explanation { outcomes, conditions: walk.conditions, steps: walk.steps }
+}
+
+/// A step leads on, or the request ends with it.
+type Onward<T = ()> = Result<T, Outcome>;
+
+/// One request's way.
+struct Walk<'a> {
+    resources: &'a Resources,
+    request: &'a Request,
+    steps: Vec<Step>,
+    conditions: Vec<Condition>,
+    /// What the fragment of the route came from beside its source.
+    canaries: Vec<ObjectRef>,
+}
+
+impl Walk<'_> {
+    fn all(&mut self) -> Onward<Vec<Branch>> {
+        let Request { method, authority, target, headers, .. } = self.request;
+        let (host, port) = router::authority(authority).map_err(|why| Outcome::answer(400, why))?;
+        let (listener, body) = self.listener(port)?;
+        let client = self.client(listener, body);
+        let router = self.resources.router(&host);
+        let table = router.find_host(listener, &host);
+        self.connect(body, table.map(|table| table.name()))?;
+        // What cannot be read is turned away whatever certificate the client has.
+        let path = self.request.path().inspect_err(|_| self.conditions.clear())?;
+        let table =
+            table.ok_or_else(|| Outcome::answer(404, format!("no object of this fleet has the host {host}")))?;
+        let (found, route) = self.route(table, &path)?;
+        let (https, captures) = (client.https, found.captures.as_ref());
+        let facts = Facts {
+            client: client.address,
+            https,
+            method,
+            host: &host,
+            authority,
+            target,
+            path: &path,
+            headers,
+            captures,
+        };
+        self.admit(route, &facts)?;
+        Ok(match &route.action {
+            Action::Forward(forward) => self.forward(forward, &facts, found.covered),
+            Action::Redirect(to) => {
+                let location = redirect::location(to, &facts, found.covered, client.port);
+                Outcome::Redirect { status: to.status, location }.always()
+            }
+            Action::RedirectTo { status, url } => {
+                Outcome::Redirect { status: *status, location: facts.url(url) }.always()
+            }
+            Action::Respond(status) => Outcome::answer(*status, "the route has no backend that can be used").always(),
+        })
+    }
+
+    /// The client, as far as the listener believes the peer.
+    fn client(&mut self, listener: ListenerName, body: &ListenerBody) -> Hop {
+        let port = body.options.public_port.unwrap_or(listener.port);
+        let peer = Hop { address: self.request.peer.to_canonical(), https: self.request.tls, port };
+        let client = Trust::new(body.options.forwarded.as_ref()).client(peer, &self.request.headers);
+        if client != peer {
+            let scheme = if client.https { "https" } else { "http" };
+            self.say(
+                Stage::Client,
+                client.address,
+                &[],
+                format!("with {scheme}, says the trusted proxy {}", peer.address),
+            );
+        }
+        client
+    }
+
+    fn admit(&mut self, route: &RouteAction, facts: &Facts<'_>) -> Onward {
+        if let Some(to) = route.to_https.as_ref().filter(|_| !facts.https) {
+            return Err(Outcome::Redirect {
+                status: to.status,
+                location: redirect::to_https(facts, to.port, to.trim_slash),
+            });
+        }
+        if route.tls_only && !self.request.tls {
+            return Err(Outcome::answer(403, "the route is served only over TLS"));
+        }
+        self.policies(&route.policies, facts)
+    }
+
+    fn say(&mut self, stage: Stage, name: impl ToString, origin: &[ObjectRef], detail: impl Into<String>) {
+        let from = origin.iter().map(ToString::to_string).collect();
+        self.steps.push(Step { stage, name: name.to_string(), detail: detail.into(), from });
+    }
+}

@@ -1,0 +1,151 @@
+//! The policies of a route, in the order of [`PolicyBody`]: each step runs over all of them before the next begins.
+
+use std::net::IpAddr;
+
+use config::{Body, ExternalAuth, Kind, Network, ObjectRef, PolicyBody, PolicyName, Satisfy};
+use router::{Facts, Networks, cors};
+
+use super::{Condition, Need, Onward, Outcome, Stage, Walk};
+use crate::output::count;
+
+/// A policy that is live.
+#[derive(Clone, Copy)]
+struct Policy<'a> {
+    origin: &'a [ObjectRef],
+    body: &'a PolicyBody,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn policies(&mut self, names: &[PolicyName], facts: &Facts<'_>) -> Onward {
+        let policies = self.live(names).map_err(|why| Outcome::answer(503, why))?;
+        if policies.iter().any(|policy| self.denies(*policy, facts.client)) {
+            return Err(Outcome::answer(403, format!("{} is on a deny list", facts.client)));
+        }
+        policies.iter().for_each(|policy| self.limits(*policy, facts.client));
+        self.cors(&policies, facts)?;
+        policies.iter().try_for_each(|policy| self.access(*policy, facts))
+    }
+
+    /// For a connection that is passed through: only its address is known.
+    pub(super) fn connection_policies(&mut self, names: &[PolicyName]) -> Onward {
+        let peer = self.request.peer;
+        for policy in self.live(names).map_err(Outcome::closed)? {
+            if self.denies(policy, peer) || self.allows(policy, peer) == Some(false) {
+                return Err(Outcome::closed(format!("{peer} is not let in")));
+            }
+            if policy.body.basic.is_some() || policy.body.external.is_some() {
+                return Err(Outcome::closed("a policy asks for credentials, which the proxy cannot see"));
+            }
+        }
+        Ok(())
+    }
+
+    fn live(&self, names: &[PolicyName]) -> Result<Vec<Policy<'a>>, String> {
+        let live = |name| match self.resources.get(Kind::Policy, name) {
+            (origin, Ok(Body::Policy(body))) => Ok(Policy { origin, body }),
+            (_, other) => Err(format!("the policy {name} is not live: {}", other.err().unwrap_or_default())),
+        };
+        names.iter().map(live).collect()
+    }
+
+    fn denies(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) -> bool {
+        !body.deny.is_empty() && self.is_listed("deny list", origin, &body.deny, client)
+    }
+
+    /// None without a list.
+    fn allows(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) -> Option<bool> {
+        body.allow.as_ref().map(|allow| self.is_listed("allow list", origin, allow, client))
+    }
+
+    fn is_listed(&mut self, list: &str, origin: &[ObjectRef], networks: &[Network], client: IpAddr) -> bool {
+        let found = networks.iter().find(|network| Networks::new(std::slice::from_ref(network)).contains(client));
+        let detail = match (found, networks) {
+            (Some(network), _) => format!("{client} is in {network}"),
+            (None, [only]) => format!("{client} is not in {only}"),
+            (None, _) => format!("{client} is in none of {}", count(networks.len(), "network")),
+        };
+        self.say(Stage::Policy, list, origin, detail);
+        found.is_some()
+    }
+
+    fn limits(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) {
+        let Some(limits) = &body.limits else { return };
+        if Networks::new(&limits.exempt).contains(client) {
+            return self.say(Stage::Policy, "limits", origin, format!("{client} is exempt"));
+        }
+        let rates =
+            limits.rates.iter().map(|rate| format!("{} in {} s (burst {})", rate.requests, rate.seconds, rate.burst));
+        let all: Vec<_> = rates.chain(limits.concurrent.map(|most| format!("{most} at once"))).collect();
+        self.say(Stage::Policy, "limits", origin, format!("{}, for each address at each proxy", all.join(", ")));
+        let otherwise = Outcome::answer(limits.status, "above a limit");
+        self.conditions.push(Condition { any_of: vec![Need::WithinLimits], otherwise });
+    }
+
+    /// The first policy that has it speaks for all.
+    fn cors(&mut self, policies: &[Policy<'_>], facts: &Facts<'_>) -> Onward {
+        let Some((origin, rule)) = policies.iter().find_map(|it| Some((it.origin, it.body.cors.as_ref()?))) else {
+            return Ok(());
+        };
+        let detail = match cors::allowed_origin(&rule.origins, facts.headers) {
+            Some(allowed) => format!("the answer allows the origin {}", allowed.to_str().unwrap_or_default()),
+            None => format!("no headers, since Origin is none of {}", rule.origins.join(", ")),
+        };
+        self.say(Stage::Policy, "CORS", origin, detail);
+        if cors::is_preflight(&rule.origins, facts.method, facts.headers) {
+            return Err(Outcome::answer(204, "a CORS preflight, which needs no credentials"));
+        }
+        Ok(())
+    }
+
+    fn access(&mut self, policy: Policy<'_>, facts: &Facts<'_>) -> Onward {
+        let Policy { origin, body } = policy;
+        let has_choice = body.satisfy == Satisfy::Any && (body.basic.is_some() || body.external.is_some());
+        match (self.allows(policy, facts.client), has_choice) {
+            (Some(false), false) => {
+                return Err(Outcome::answer(403, format!("{} is not on an allow list", facts.client)));
+            }
+            (Some(true), true) => {
+                self.say(Stage::Policy, "satisfy any", origin, "so no credentials are asked for");
+                return Ok(());
+            }
+            _ => {}
+        }
+        let password = body.basic.as_ref().map(|basic| {
+            self.say(Stage::Policy, "basic auth", origin, format!("realm {:?}", basic.realm));
+            Condition { any_of: vec![Need::Password], otherwise: Outcome::answer(401, "no right password") }
+        });
+        let approval = body.external.as_ref().map(|external| self.external(external, origin, facts));
+        match (password, approval) {
+            (Some(_), Some(Ok(approval))) if has_choice => {
+                self.conditions.push(Condition { any_of: vec![Need::Password, Need::Approval], ..approval });
+            }
+            (Some(password), Some(Err(otherwise))) if has_choice => {
+                self.conditions.push(Condition { otherwise, ..password })
+            }
+            (password, approval) => {
+                self.conditions.extend(password);
+                self.conditions.extend(approval.transpose()?);
+            }
+        }
+        Ok(())
+    }
+
+    fn external(&mut self, external: &ExternalAuth, origin: &[ObjectRef], facts: &Facts<'_>) -> Onward<Condition> {
+        let pool = external.pool.as_ref().map(|pool| self.resources.pool(pool));
+        let asked = pool.as_ref().map_or("a route of this host", |pool| &pool.name);
+        self.say(
+            Stage::Policy,
+            "external auth",
+            origin,
+            format!("asks {asked}; its 403 is passed on, a failure is 500"),
+        );
+        if let Some(pool) = pool.filter(|pool| pool.endpoints.is_empty()) {
+            return Err(Outcome::answer(500, format!("the authentication service {}", pool.lack())));
+        }
+        let otherwise = match &external.signin {
+            Some(url) => Outcome::Redirect { status: 302, location: facts.url(url) },
+            None => Outcome::answer(401, "the authentication service says so"),
+        };
+        Ok(Condition { any_of: vec![Need::Approval], otherwise })
+    }
+}

@@ -1,0 +1,91 @@
+//! The resources of one fleet, from a translation or from a controller, loaded as a proxy loads them.
+
+use std::collections::BTreeMap;
+
+use config::{Body, Claims, Domain, Kind, Loaded, MemberSource, Name, ObjectRef, ResourceId, State, TypedName};
+use router::{Change, Fragment, Router};
+use status::Excerpt;
+use translate::FleetConfig;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Resources {
+    loaded: BTreeMap<ResourceId, Loaded>,
+    members: BTreeMap<String, Vec<String>>,
+}
+
+impl Resources {
+    /// All of a fleet.
+    ///
+    /// # Errors
+    /// When an envelope does not load: a bug of the translation.
+    pub fn of_fleet(fleet: &FleetConfig) -> anyhow::Result<Resources> {
+        let members =
+            fleet.members.iter().map(|(set, all)| (set.to_string(), all.iter().map(ToString::to_string).collect()));
+        let mut resources = Resources { loaded: BTreeMap::new(), members: members.collect() };
+        for (id, resource) in &fleet.resources {
+            resources.loaded.insert(id.clone(), config::load(id.clone(), &resource.bytes)?);
+        }
+        Ok(resources)
+    }
+
+    /// Those that a controller gave for one name.
+    ///
+    /// # Errors
+    /// When one is of a later release: what a proxy does with it cannot be told.
+    pub fn of_excerpt(excerpt: &Excerpt) -> anyhow::Result<Resources> {
+        let mut resources = Resources { loaded: BTreeMap::new(), members: excerpt.members.clone() };
+        for (id, envelope) in &excerpt.resources {
+            let loaded = id.split_once('/').and_then(|(kind, name)| {
+                let id = ResourceId { kind: kind.parse().ok()?, name: Name::from_wire(name) };
+                config::load(id, envelope.as_bytes()).ok().filter(|it| !matches!(it.state, State::NotLive { .. }))
+            });
+            let Some(loaded) = loaded else {
+                anyhow::bail!("{id} cannot be read; use the scalwsctl of the controller's release")
+            };
+            resources.loaded.insert(loaded.id.clone(), loaded);
+        }
+        Ok(resources)
+    }
+
+    /// Whether a host other than the catch-all covers a name in lower case.
+    pub fn has_host(&self, name: &str) -> bool {
+        let covers = |domain: &Domain| !domain.is_any() && domain.covers(name);
+        self.all().any(|loaded| matches!(&loaded.name, TypedName::Host(host) if covers(&host.domain)))
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Loaded> {
+        self.loaded.values()
+    }
+
+    /// Where a resource came from, and its body or why it has none.
+    pub(super) fn get(&self, kind: Kind, name: impl Into<Name>) -> (&[ObjectRef], Result<&Body, &str>) {
+        let Some(loaded) = self.loaded.get(&ResourceId { kind, name: name.into() }) else {
+            return (&[], Err("it is not there"));
+        };
+        let body = match &loaded.state {
+            State::Live(body) => Ok(body),
+            State::NotLive { message, .. } => Err(message.as_str()),
+            State::Withheld(withheld) => Err(withheld.message.as_str()),
+        };
+        (&loaded.origin, body)
+    }
+
+    pub(super) fn endpoints(&self, source: &MemberSource) -> Vec<String> {
+        match source {
+            MemberSource::Set(set) => self.members.get(&set.to_string()).cloned().unwrap_or_default(),
+            MemberSource::Dns { host, port } => vec![format!("{host}:{port}")],
+        }
+    }
+
+    /// A router over the domains that cover a name; no expression of another is compiled.
+    pub(super) fn router(&self, name: &str) -> Router<&Claims, ()> {
+        Router::default().update(self.all().filter_map(|loaded| match (&loaded.name, &loaded.claims) {
+            (TypedName::Host(host), _) if host.domain.covers(name) => Some(Change::Host(host.clone(), ())),
+            (_, Some(claims)) if claims.host.covers(name) => {
+                Some(Change::Fragment(Fragment::new(loaded.id.name.clone(), claims.clone(), claims)))
+            }
+            _ => None,
+        }))
+    }
+}

@@ -1,0 +1,91 @@
+//! The route that wins a request, and those that fit it too.
+
+use config::{Body, Claims, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName};
+use router::{Ambiguous, Change, Found, Fragment, HostTable, Router};
+
+use super::{Onward, Outcome, Stage, Walk};
+
+/// So many paths are named of a host on which none fits.
+const NAMED: usize = 5;
+
+impl<'a> Walk<'a> {
+    /// `path` is in normal form.
+    pub(super) fn route<'t>(
+        &mut self,
+        table: &'t HostTable<&'a Claims, ()>,
+        path: &str,
+    ) -> Onward<(Found<'t, &'a Claims>, &'a RouteAction)> {
+        let host = table.name();
+        let matches = self.matches(host);
+        let found = self.find(table, path).map_err(|why| Outcome::answer(400, why))?;
+        let found = found.ok_or_else(|| Outcome::answer(404, none_fits(host, path, &matches)))?;
+        let winner = found.fragment.payload().matches.get(found.claim);
+        for (fragment, one) in matches {
+            let TypedName::Fragment(name) = &fragment.name else { continue };
+            let source = std::slice::from_ref(&name.source);
+            if winner.is_some_and(|winner| std::ptr::eq(winner, one)) {
+                self.say(Stage::Route, written(one), source, "");
+                self.canaries = fragment.origin.iter().filter(|object| **object != name.source).cloned().collect();
+            } else if self.fits(host, fragment, one, path) {
+                let is_equal = winner.is_some_and(|winner| winner.key.rank == one.key.rank);
+                let why = if is_equal { "younger, or later by name" } else { "less specific" };
+                self.say(Stage::Outranked, written(one), source, why);
+            }
+        }
+        let (_, body) = self.resources.get(Kind::Fragment, found.fragment.name().clone());
+        match body {
+            Ok(Body::Fragment(body)) if found.built && found.claim < body.actions.len() => {
+                let route = &body.actions[found.claim];
+                Ok((found, route))
+            }
+            Ok(_) => Err(Outcome::answer(503, "the match of the route cannot be built")),
+            Err(why) => Err(Outcome::answer(503, format!("the route is refused, and keeps its path: {why}"))),
+        }
+    }
+
+    fn find<'t, F>(&self, table: &'t HostTable<F, ()>, path: &str) -> Result<Option<Found<'t, F>>, Ambiguous> {
+        let query = self.request.target.split_once('?').map(|(_, query)| query);
+        table.route(&self.request.method, path, &self.request.headers, query)
+    }
+
+    /// Every match of a host with its fragment, in the order in which they are tried.
+    fn matches(&self, host: &HostName) -> Vec<(&'a Loaded, &'a Match)> {
+        let mut matches = Vec::new();
+        for fragment in self.resources.all() {
+            let claims =
+                fragment.claims.iter().filter(|it| it.host == host.domain && it.listeners.contains(&host.listener));
+            matches.extend(claims.flat_map(|claims| &claims.matches).map(|one| (fragment, one)));
+        }
+        matches.sort_by_key(|(_, one)| &one.key);
+        matches
+    }
+
+    /// Whether a match would win if it were alone.
+    fn fits(&self, host: &HostName, fragment: &Loaded, one: &Match, path: &str) -> bool {
+        let claims = Claims { listeners: vec![host.listener], host: host.domain.clone(), matches: vec![one.clone()] };
+        let alone = Router::default().update([Change::Fragment(Fragment::new(fragment.id.name.clone(), claims, ()))]);
+        alone.host(host).is_some_and(|table| matches!(self.find(table, path), Ok(Some(_))))
+    }
+}
+
+fn none_fits(host: &HostName, path: &str, matches: &[(&Loaded, &Match)]) -> String {
+    let named = matches.iter().take(NAMED).map(|(_, one)| written(one)).collect::<Vec<_>>().join(", ");
+    let has = match matches.len() {
+        0 => "none".to_owned(),
+        1..=NAMED => named,
+        all => format!("{named} and {} more", all - NAMED),
+    };
+    format!("no route of {} fits {path}; it has {has}", host.domain)
+}
+
+fn written(one: &Match) -> String {
+    let mut text = match &one.path {
+        PathMatch::Exact(path) => format!("exact {path}"),
+        PathMatch::Prefix(path) => format!("prefix {path}"),
+        PathMatch::Regex(path) => format!("regex {path}"),
+    };
+    text.extend(one.method.iter().map(|method| format!(", {}", method.0)));
+    text.extend(one.headers.iter().map(|header| format!(", header {}", header.name)));
+    text.extend(one.query.iter().map(|parameter| format!(", parameter {}", parameter.name)));
+    text
+}
