@@ -264,6 +264,14 @@ mod tests {
     }
 
     #[test]
+    fn an_rsa_key_in_pkcs_1_is_read() {
+        // From files, since ring makes no RSA keys.
+        let read = read_ok(include_str!("../tests/pairs/pkcs1.crt"), include_str!("../tests/pairs/pkcs1.key"));
+        assert!(read.key.as_slice().starts_with(b"-----BEGIN RSA PRIVATE KEY-----"));
+        assert_eq!(read.leaf.not_after - read.leaf.not_before, 86_400);
+    }
+
+    #[test]
     fn what_cannot_be_served_says_why() {
         let (c, other) = (chain(&["h.x.io"]), chain(&["h.x.io"]));
         let key = c.key.serialize_pem();

@@ -150,7 +150,7 @@ pub(super) fn world(scene: &Scene, dice: &mut Dice) -> Vec<Value> {
     ];
     let settings = Value::from_iter(settings.into_iter().filter(|_| dice.one_in(4)));
     let mut objects = vec![fleet(json!({"ingress": settings}))];
-    for number in 0..3 + dice.index(6) {
+    for number in 0..4 + dice.index(9) {
         objects.extend(ingresses(scene, dice, number));
     }
     objects
