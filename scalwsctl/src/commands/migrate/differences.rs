@@ -54,7 +54,7 @@ pub(super) const OF_ALL: [OfAll; 6] = [
 ];
 
 /// Those that concern some.
-pub(super) const OF_ONE: [OfOne; 8] = [
+pub(super) const OF_ONE: [OfOne; 9] = [
     OfOne {
         name: "shared-host",
         text: "a host belongs to the namespace of its oldest Ingress; others may add paths only with tenancy.crossNamespacePaths, and never \
@@ -116,6 +116,17 @@ pub(super) const OF_ONE: [OfOne; 8] = [
         },
     },
     OfOne {
+        name: "exempt-paths",
+        text: "noAuthPaths and noRedirectPaths exempt whole segments only, and no path that is rewritten or an expression",
+        concerns: |ingress, all| {
+            ingress.locations().any(|at| {
+                let mut rests =
+                    all.exempt.iter().filter_map(|exempt| at.path.strip_prefix(exempt.trim_end_matches('/')));
+                rests.any(|rest| ingress.is_regex(at.path) || !(rest.is_empty() || rest.starts_with('/')))
+            })
+        },
+    },
+    OfOne {
         name: "no-class",
         text: "an Ingress without a class is served only while the fleet's class is the default one; write spec.ingressClassName",
         concerns: |NginxIngress { object, .. }, _| {
@@ -134,6 +145,8 @@ type Claim<'a> = (i64, &'a str, Option<(&'a str, bool)>);
 /// What all Ingresses together come to.
 #[derive(Default)]
 pub(super) struct Neighbours<'a> {
+    /// Paths without authentication, or without redirect.
+    exempt: Vec<&'a String>,
     /// By host.
     namespaces: BTreeMap<&'a str, BTreeSet<&'a str>>,
     regex_hosts: BTreeSet<&'a str>,
@@ -146,11 +159,12 @@ pub(super) struct Neighbours<'a> {
 }
 
 impl<'a> Neighbours<'a> {
-    pub(super) fn of(ingresses: &'a [NginxIngress]) -> Neighbours<'a> {
+    pub(super) fn of(ingresses: &'a [NginxIngress], settings: &'a IngressSettings) -> Neighbours<'a> {
         let (canaries, mains): (Vec<_>, Vec<_>) = ingresses.iter().partition(|ingress| ingress.uses("canary"));
         let shadowed: BTreeSet<_> =
             canaries.into_iter().flat_map(NginxIngress::locations).map(|at| (at.host, at.path)).collect();
-        let mut all = Neighbours::default();
+        let exempt = settings.no_auth_paths.iter().chain(&settings.no_redirect_paths).collect();
+        let mut all = Neighbours { exempt, ..Neighbours::default() };
         for ingress in mains {
             for host in ingress.hosts() {
                 all.namespaces.entry(host).or_default().insert(&ingress.key().namespace);
@@ -235,6 +249,7 @@ fn weight(entry: &Entry, ingress: &NginxIngress, settings: &IngressSettings) -> 
         "auth-tls-match-cn" => only_if(ingress.value("auth-tls-verify-client") == "optional_no_ca"),
         "auth-url" => only_if(!value.starts_with("http://") || value.starts_with("http://$")),
         "rewrite-target" => same_unless(value.contains('?')),
+        "allowlist-source-range" | "whitelist-source-range" | "force-ssl-redirect" => Some(Verdict::Same),
         "use-regex" | "cors-allow-origin" | "auth-secret" | "service-upstream" | "canary" => Some(Verdict::Same),
         _ => Some(Verdict::Differs),
     }

@@ -29,7 +29,6 @@ pub(super) fn missing_from_values(report: &Report) -> String {
 }
 
 pub(super) fn text(report: &Report, values: &str, wide: bool, paint: Paint) -> String {
-    let most = if wide { usize::MAX } else { SHOWN };
     let source = report.config_map.as_ref().map(|name| format!(" (ConfigMap {name})")).unwrap_or_default();
     let verified =
         report.objects.iter().filter(|object| object.remarks.iter().any(|remark| remark.about == BACKEND_TLS));
@@ -40,9 +39,9 @@ pub(super) fn text(report: &Report, values: &str, wide: bool, paint: Paint) -> S
         ),
         (&format!("SETTINGS{source}"), remarks(&report.settings, "  ", paint)),
         ("FOR ALL INGRESSES", remarks(&report.everywhere, "  ", paint)),
-        ("WORK THE SAME", groups(report, Verdict::Same, most, paint)),
-        ("DIFFER", groups(report, Verdict::Differs, most, paint)),
-        ("REFUSED, IN WHOLE OR IN PART", groups(report, Verdict::Refused, usize::MAX, paint)),
+        ("WORK THE SAME", groups(report, Verdict::Same, wide, paint)),
+        ("DIFFER", groups(report, Verdict::Differs, wide, paint)),
+        ("REFUSED, IN WHOLE OR IN PART", groups(report, Verdict::Refused, wide, paint)),
         ("CONCERNED BY THE VERIFICATION OF BACKEND TLS", names(&Vec::from_iter(verified), usize::MAX)),
         ("NOT READ", report.unread.iter().map(|why| wrapped("  ", "    ", why)).collect()),
         ("HOW MANY INGRESSES", topics(report, paint)),
@@ -99,9 +98,10 @@ fn names(objects: &[&Judged], most: usize) -> String {
     wrapped("  ", "  ", &names.join(", "))
 }
 
-fn groups(report: &Report, verdict: Verdict, most: usize, paint: Paint) -> String {
+fn groups(report: &Report, verdict: Verdict, wide: bool, paint: Paint) -> String {
+    let most = if wide || verdict == Verdict::Refused { usize::MAX } else { SHOWN };
     // What was not seen is another object for each Ingress, and would leave no two of many together.
-    let is_told = |remark: &&Remark| remark.verdict != Verdict::NotChecked || report.objects.len() <= most;
+    let is_told = |remark: &&Remark| remark.verdict != Verdict::NotChecked || wide || report.objects.len() <= SHOWN;
     let mut alike: BTreeMap<Vec<&Remark>, Vec<&Judged>> = BTreeMap::new();
     for object in report.objects.iter().filter(|object| object.verdict == verdict) {
         alike.entry(object.remarks.iter().filter(is_told).collect()).or_default().push(object);

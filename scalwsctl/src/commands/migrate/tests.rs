@@ -129,6 +129,7 @@ fn every_difference_without_an_annotation_is_found_and_is_in_the_guide() {
         ("default-backend-beside-rules", vec![with(one(&[]), "defaultBackend", backend())]),
         ("tls-host-without-rule", vec![with(one(&[]), "tls", json!([{"hosts": ["h.test", "i.test"]}]))]),
         ("shared-service", vec![one(&[]), ingress("a/two", "i.test/", &[("upstream-hash-by", "$host")])]),
+        ("exempt-paths", vec![ingress("a/one", "h.test/.well-known/acme-challenge", &[("use-regex", "true")])]),
         ("no-class", vec![with(one(&[]), "ingressClassName", Value::Null)]),
     ];
     assert_eq!(worlds.len(), OF_ONE.len());
@@ -317,8 +318,9 @@ fn the_ingresses_are_those_of_one_installation() {
 
 #[test]
 fn two_thousand_ingresses_fit_on_a_few_screens_and_no_refused_one_is_left_out() {
-    let given =
-        |n| if n % 50 == 0 { ("server-snippet", "x") } else { [("affinity", "cookie"), ("limit-rps", "5")][n % 2] };
+    let given = |n: usize| {
+        if n % 50 == 0 { ("server-snippet", "x") } else { [("affinity", "cookie"), ("limit-rps", "5")][n % 2] }
+    };
     let report =
         report(&Vec::from_iter((0..2000).map(|n| ingress(&format!("n{n}/web"), &format!("h{n}.test/"), &[given(n)]))));
     let shown = text(&report, false);

@@ -50,7 +50,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -
     let unusable = of_fleet.filter(|finding| finding.reason == reasons::SETTING_INVALID);
     of_settings.extend(unusable.map(|finding| Remark::new(Verdict::Refused, &finding.field, &finding.message)));
 
-    let neighbours = Neighbours::of(&taken);
+    let neighbours = Neighbours::of(&taken, &settings);
     let judged = taken.iter().map(|ingress| {
         let mut remarks = BTreeSet::from_iter(differences::of_one(ingress, &neighbours, &settings));
         if let Some(draft) = translation.drafts.get(&ObjectId::new("Ingress", ingress.key().clone())) {
