@@ -182,7 +182,8 @@ fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
 
 /// A bad setting does not make the object unreadable: that would end the fleet, or leave it with an older, laxer version.
 fn proxy_fleet(mut value: Value) -> Result<ProxyFleet, Fault> {
-    let bad = value.pointer_mut("/spec/ingress").map(super::remove_bad_settings).unwrap_or_default();
+    let mut bad = value.pointer_mut("/spec/ingress").map(super::remove_bad_settings).unwrap_or_default();
+    bad.extend(super::settings_check::misplaced_settings(&value["spec"]));
     Ok(ProxyFleet { bad_settings: bad.into(), ..typed(value)? })
 }
 

@@ -26,6 +26,8 @@ const GUARDS: [&str; 11] = [
     "proxyProtocol",
 ];
 
+static SCHEMA: LazyLock<Value> = LazyLock::new(settings_schema);
+
 /// A setting that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadSetting {
@@ -39,7 +41,6 @@ pub struct BadSetting {
 
 /// Takes out of `spec.ingress` what its schema refuses or does not know, and tells of it, guards first.
 pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {
-    static SCHEMA: LazyLock<Value> = LazyLock::new(settings_schema);
     let mut bad = Vec::new();
     if !keeps("spec.ingress", settings, &SCHEMA, &mut bad) {
         *settings = Value::Object(Map::new());
@@ -47,6 +48,20 @@ pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {
     bad.sort_by_key(|setting| !setting.guards);
     bad.truncate(FINDINGS_MAX);
     bad
+}
+
+/// Settings that stand beside `spec.ingress`, or under a mistyped name of it.
+pub(super) fn misplaced_settings(spec: &Value) -> Vec<BadSetting> {
+    let others = spec.as_object().into_iter().flatten().filter(|(name, _)| *name != "ingress");
+    let misplaced = others.filter_map(|(name, value)| {
+        let guards = looks_like_a_guard(name) || holds_a_guard(value);
+        (guards || is_like(name, "ingress") || SCHEMA["properties"].get(name).is_some()).then(|| BadSetting {
+            field: format!("spec.{}", tame(name, 64)),
+            why: "settings stand below spec.ingress".to_owned(),
+            guards,
+        })
+    });
+    misplaced.take(FINDINGS_MAX).collect()
 }
 
 /// Whether a field stays. A list stays whole or not at all: half a list means something else.

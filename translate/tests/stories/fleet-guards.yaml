@@ -20,3 +20,9 @@ stories:
   authentication with a variable that there is not: {fleet: {globalAuth: {url: "http://auth.example.net/$nosuch"}}}
   a prefix under which no annotation would be read: {fleet: {annotationsPrefix: example.com/}}
   a load balancer that would count as the client: {fleet: {forwarded: {trustedProxies: [lb]}}}
+  all settings under a mistyped name:
+    objects:
+    - apiVersion: scalws.io/v1alpha1
+      kind: ProxyFleet
+      metadata: {namespace: scalws, name: default}
+      spec: {workload: {kind: Deployment, name: local}, ingres: {blockedSources: [10.0.0.0/8]}}
