@@ -117,12 +117,14 @@ pub(super) const OF_ONE: [OfOne; 9] = [
     },
     OfOne {
         name: "exempt-paths",
-        text: "noAuthPaths and noRedirectPaths exempt whole segments only, and no path that is rewritten or an expression",
+        text: "noAuthPaths and noRedirectPaths exempt no path that is rewritten, is an expression, or also matches something beside them",
         concerns: |ingress, all| {
             ingress.locations().any(|at| {
                 let mut rests =
                     all.exempt.iter().filter_map(|exempt| at.path.strip_prefix(exempt.trim_end_matches('/')));
-                rests.any(|rest| ingress.is_regex(at.path) || !(rest.is_empty() || rest.starts_with('/')))
+                let is_below =
+                    |rest: &str| rest.starts_with('/') || (rest.is_empty() && !all.regex_hosts.contains(at.host));
+                rests.any(|rest| ingress.is_regex(at.path) || !is_below(rest))
             })
         },
     },
