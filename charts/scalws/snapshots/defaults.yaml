@@ -470,6 +470,7 @@ spec:
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
         - --drain-timeout=30s
+        - --access-log=stdout
         - --log=json
         ports:
         - {name: http, containerPort: 80}

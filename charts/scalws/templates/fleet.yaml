@@ -82,6 +82,7 @@ spec:
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
         - --drain-timeout={{ .Values.fleet.drain.timeoutSeconds }}s
+        - --access-log=stdout
         - --log=json
         ports:
         - {name: http, containerPort: {{ .Values.fleet.ports.http }}}

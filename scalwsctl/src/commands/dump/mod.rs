@@ -129,7 +129,7 @@ async fn logs(
     let mut logs =
         stream::iter(wanted).map(async |(file, path)| (file, cluster.read(&path).await)).buffer_unordered(AT_ONCE);
     while let Some((file, log)) = logs.next().await {
-        bundle.text(&file, log)?;
+        bundle.text(&file, log.map(|log| redact::without_requests(&log)))?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Takes out of Kubernetes objects the places where people and webhooks put credentials.
+//! Takes out of Kubernetes objects and logs the places where people and webhooks put credentials.
 
 use serde_json::Value;
 
@@ -33,9 +33,23 @@ pub(super) fn redact(value: &mut Value) {
     }
 }
 
+/// A container's log without the lines of the access log, in either form: queries hold tokens.
+pub(super) fn without_requests(log: &str) -> String {
+    let begins_with_address =
+        |line: &str| line.split(' ').next().is_some_and(|word| word.parse::<std::net::IpAddr>().is_ok());
+    log.split_inclusive('\n').filter(|line| !line.contains(r#"{"time":"#) && !begins_with_address(line)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn requests_are_taken_out_of_a_log_and_events_and_panics_stay() {
+        let kept = "{\"timestamp\":\"t\"}\nthread 'main' panicked\n";
+        let log = format!("{{\"time\":\"t\",\"target\":\"/?CANARY\"}}\n{kept}::1 - - [t] \"GET /?CANARY");
+        assert_eq!(without_requests(&log), kept);
+    }
 
     #[test]
     fn credentials_go_and_what_explains_a_pod_stays() {
