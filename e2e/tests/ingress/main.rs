@@ -2,4 +2,6 @@
 
 mod certificates;
 mod explain;
+mod nginx;
 mod scene;
+mod story;

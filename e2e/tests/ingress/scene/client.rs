@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -41,6 +42,8 @@ pub(crate) struct Request {
     pub(crate) headers: Vec<(String, String)>,
     /// As on the wire; `headers` say how it is framed.
     pub(crate) body: Bytes,
+    /// How long the answer may take.
+    pub(crate) patience: Duration,
 }
 
 /// An answer.
@@ -69,6 +72,7 @@ impl Request {
             host: host.to_owned(),
             headers: Vec::new(),
             body: Bytes::new(),
+            patience: SOON,
         }
     }
 
@@ -82,7 +86,7 @@ impl Request {
             let stream = self.connect(certificates, &mut fields).await?;
             if self.h2 { self.over_h2(stream, fields).await } else { self.over_h1(stream, fields).await }
         };
-        tokio::time::timeout(SOON, exchange).await?
+        tokio::time::timeout(self.patience, exchange).await?
     }
 
     async fn connect(&self, certificates: &Certificates, fields: &mut Fields) -> Result<Stream> {

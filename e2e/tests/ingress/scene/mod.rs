@@ -59,12 +59,13 @@ impl Scene {
         let folder = tempfile::tempdir()?;
         fs::create_dir(folder.path().join("manifests"))?;
         let more = vec!["--allow-empty".to_owned()];
-        let options = Options { replicas: 1, http: 80, https: 443, more, ..Options::default() };
+        let variables = vec![("SCALWS_ACCESS_LOG".to_owned(), folder.path().join("access.log").display().to_string())];
+        let options = Options { replicas: 1, http: 80, https: 443, more, variables, ..Options::default() };
         let up = Up::start(&folder.path().join("manifests"), &folder.path().join("state"), &options)?;
         Ok(Some(Scene { up, pods, certificates, runtime, folder, _network: network }))
     }
 
-    /// A place in the scene's folder, which has `manifests` and `state`.
+    /// A place in the scene's folder, which has `manifests`, `state` and `access.log`.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }

@@ -1,0 +1,168 @@
+# Certificates, aliases, classes, and who has a host.
+
+- story: A wrong name of a Secret concerns that host alone, until the Secret is there. A new certificate is shown at once.
+  of: [bug 66 https://github.com/kubernetes/ingress-nginx/issues/3834, seed 3]
+  secrets: {a: missing}
+  ingresses: {a: {tls: true}, b: {at: b.test/, tls: true}}
+  requests: |
+    https://h.test/ => a | @certificate: default
+    / => 308
+    https://b.test/ => b | @certificate: b
+  findings: [a SecretMissing]
+  then:
+  - {secrets: {a: [h.test]}, requests: "https://h.test/ => a | @certificate: a"}
+  - {secrets: {a: [CN=renewed, h.test]}, requests: "https://h.test/ => a | @certificate: renewed"}
+
+- story: Another namespace gets under the certificate of a host only where the fleet allows it.
+  of: [bug 67 https://github.com/kubernetes/ingress-nginx/issues/2730]
+  ingresses: {a: {tls: true}, other/b: {at: h.test/b}}
+  requests: https://h.test/b => a
+  findings: [other/b HostConflict]
+  then:
+  - fleet: {tenancy: {crossNamespacePaths: true}}
+    requests: "https://h.test/b => b | @certificate: a"
+
+- story: A Secret without hosts is for the hosts that it covers.
+  of: [bug 68 https://github.com/kubernetes/ingress-nginx/issues/1641]
+  secrets: {wild: ["*.h.test"]}
+  ingresses: {a: {at: a.h.test/, with: {spec: {tls: [{hosts: [a.h.test]}, {secretName: wild}]}}}}
+  requests: "https://a.h.test/ => a | @certificate: wild"
+
+- story: A common name covers nothing.
+  of: [bug 69 https://github.com/kubernetes/ingress-nginx/issues/7349]
+  secrets: {a: [CN=*.h.test, b.h.test]}
+  ingresses: {a: {at: a.h.test/, tls: true}}
+  requests: "https://a.h.test/ => a | @certificate: default"
+  findings: [a CertificateMismatch*a.h.test]
+
+- story: Of two Secrets for a host the first is shown, which is said.
+  of: [bug 76 https://github.com/projectcontour/contour/issues/3467]
+  secrets: {one: [h.test], another: [h.test]}
+  ingresses: {a: {with: {spec: {tls: [{hosts: [h.test], secretName: one}, {hosts: [h.test], secretName: another}]}}}}
+  requests: "https://h.test/ => a | @certificate: one"
+  findings: [a Normal CertificateConflict*shop/one]
+
+- story: Naming a host under tls does not give TLS to the Ingress that has its rule.
+  of: [bug 77 https://github.com/projectcontour/contour/issues/3460]
+  secrets: {both: [h.test, b.test]}
+  ingresses: {a: {with: {spec: {tls: [{hosts: [h.test, b.test], secretName: both}]}}}, b: {at: b.test/}}
+  requests: |
+    / => 308
+    b.test/ => b
+  findings: [a CertificateConflict*b.test]
+
+- story: Four missing Secrets hold up none of twenty Ingresses.
+  of: [bug 78 https://github.com/projectcontour/contour/issues/517]
+  secrets: {a: missing, b: ["*.h.test"]}
+  ingresses: {a: {at: a<n>.h.test/, tls: true, copies: 4}, b: {at: b<n>.h.test/, tls: true, copies: 16}}
+  requests: |
+    https://a0.h.test/ https://a3.h.test/ => a | @certificate: default
+    https://b0.h.test/ https://b15.h.test/ => b | @certificate: b
+  findings: [a* SecretMissing]
+
+- story: The oldest namespace keeps its host, and the next has it when that goes.
+  of: [bug 79 https://github.com/projectcontour/contour/issues/853]
+  ingresses: {a: {tls: true}, other/b: {tls: true}}
+  requests: "https://h.test/ => a | @certificate: a"
+  findings: [other/b HostConflict]
+  then:
+  - {ingresses: {a: missing}, requests: "https://h.test/ => b | @certificate: b"}
+
+- story: An alias has the certificate that covers it from the first request on. An expression is no alias.
+  of: [bug 81 https://github.com/kubernetes/ingress-nginx/issues/4388]
+  secrets: {a: [h.test, alias.test, "*.alias.test"]}
+  ingresses: {a: {tls: true, server-alias: "alias.test, *.alias.test"}}
+  requests: "https://alias.test/ https://x.alias.test/ => a | @certificate: a"
+  then:
+  - ingresses: {a: {server-alias: ~^alias}}
+    requests: |
+      https://h.test/ => 503
+      alias.test/ => 404
+    findings: [a Rejected*server-alias]
+
+- story: The aliases of all Ingresses of a host count, but none takes a host away.
+  of: [bug 82 https://github.com/kubernetes/ingress-nginx/issues/3394]
+  ingresses: {a: {server-alias: one.test}, b: {at: h.test/b, server-alias: "two.test, c.test"}, other/c: {at: c.test/}}
+  requests: |
+    one.test/ two.test/ => a
+    one.test/b two.test/b => b
+    c.test/b => c
+  findings: [b HostConflict*c.test]
+
+- story: No webhook refuses a path that is there twice. The oldest of our class has it, so a path can move.
+  of: [bug 83 https://github.com/kubernetes/ingress-nginx/issues/7759]
+  fleet: {tenancy: {crossNamespacePaths: true}}
+  ingresses:
+    a: {at: h.test/x}
+    b: {at: h.test/b + h.test/x}
+    c: {at: h.test/x, created: 1, with: {spec: {ingressClassName: foreign}}}
+    other/d: {at: h.test/d + h.test/x}
+  requests: |
+    /x => a
+    /b => b
+    /d => d
+  findings: [b PathConflict*shop/a, other/d PathConflict*shop/a]
+  then:
+  - {ingresses: {a: {at: h.test/a}}, requests: /x => b, findings: [other/d PathConflict*shop/b]}
+
+- story: A rule without a host is not taken for one of the host before it.
+  of: [bug 84 https://github.com/kubernetes/ingress-nginx/issues/13162]
+  ingresses: {a: {at: h.test/x}, b: {at: h.test/b + /x}}
+  requests: |
+    /x => a
+    /b unknown.test/x => b
+
+- story: The field says whose an Ingress is, and without it the annotation.
+  of: [bug 85 https://github.com/kubernetes/ingress-nginx/issues/7850]
+  ingresses:
+    a: {at: h.test/a, kubernetes.io/ingress.class: foreign}
+    b: {at: h.test/b, kubernetes.io/ingress.class: nginx, classless: true}
+    c: {at: h.test/c, kubernetes.io/ingress.class: foreign, classless: true}
+    d: {at: h.test/d, kubernetes.io/ingress.class: nginx, with: {spec: {ingressClassName: foreign}}}
+  requests: |
+    /a => a
+    /b => b
+    /c /d => 404
+
+- story: Of Ingresses of one second the same one wins, in whichever order they arrive. It is the first by name, not the last.
+  of: [hazard 11, seed 4]
+  ingresses:
+    a: {created: 5, tls: true, server-alias: alias.test}
+    z: {created: 5, at: h.test/ + ~h.test/z+, use-regex: true}
+    then/b: {created: 5, at: h.test/ + b.test/, server-alias: alias.test}
+  inAnyOrder: true
+  requests: https://h.test/ https://alias.test/ => a
+  findings: [z PathConflict, then/b HostConflict]
+
+- story: Age decides before the name.
+  of: [seed 4]
+  ingresses: {a: {created: 2, at: h.test/ + h.test/a}, z: {created: 1}}
+  inAnyOrder: true
+  requests: / => z
+  findings: [a PathConflict*shop/z]
+
+- story: A wildcard is one label, and an exact host comes before it.
+  ingresses: {a: {at: "*.h.test/", tls: true}, b: {at: b.h.test/, tls: true}}
+  requests: |
+    https://x.h.test/ => a | @certificate: a
+    https://b.h.test/ => b | @certificate: b
+    https://x.y.h.test/ https://h.test/ => 404 | @certificate: default
+
+- story: TLS that is passed through ends at the backend, and the allow list holds.
+  ingresses: {a: {ssl-passthrough: true, allowlist-source-range: 192.0.2.1}, b: {at: b.test/, tls: true}}
+  requests: |
+    https://h.test/ | as bob => a | @certificate: pod | a got @certificate: bob | a got no x-real-ip
+    https://h.test/ | from 192.0.2.2 => no answer
+    https://h.test/ | sni b.test => 421
+    https://b.test/ => b | @certificate: b
+
+- story: Above its cap a namespace loses its youngest Ingress, and no other notices.
+  fleet: {tenancy: {caps: {hosts: 1}}}
+  ingresses: {a: {}, b: {at: b.test/}, other/c: {at: c.test/}}
+  requests: |
+    / => a
+    b.test/ => 404 or 503
+    c.test/ => c
+  findings: [b *hosts]
+  then:
+  - {ingresses: {a: missing}, requests: b.test/ => b}

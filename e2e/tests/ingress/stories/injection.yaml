@@ -1,0 +1,204 @@
+# Text of a tenant is data. In all of these `a` is a neighbour on the host, who is served on.
+
+- story: A snippet that reads the token of the controller refuses its Ingress and is never repeated.
+  of: [bug 1 https://github.com/kubernetes/ingress-nginx/issues/7837]
+  ingresses: &pair {a: {}, b: {at: h.test/b}}
+  each:
+  - configuration-snippet: "content_by_lua_block { io.open('/run/hush/token') }"
+  - server-snippet: "location /t { alias /run/hush/; }"
+  - auth-snippet: "proxy_set_header Key hush;"
+  - stream-snippet: "server { listen 9; return hush; }"
+  - modsecurity-snippet: Include /run/hush
+  requests: &refused |
+    /b /b/below => 503
+    / /t => a
+  findings: [b Rejected*-snippet]
+  unsaid: [hush]
+
+- story: A path that names a file is a path like any other.
+  of: [bug 2 https://github.com/kubernetes/ingress-nginx/issues/8502]
+  ingresses: {a: {at: h.test/var/run/secrets + h.test/etc/passwd}}
+  requests: "/var/run/secrets/kubernetes.io/serviceaccount/token /etc/passwd => a | @bytes: 0"
+
+- story: A directive after a value makes the value bad, and what follows depends on what it was for.
+  of: [bug 3 https://github.com/kubernetes/ingress-nginx/issues/8503]
+  ingresses: {a: {}, b: {at: h.test/b, upstream-vhost: "x\";\n} location /t { return 200;"}}
+  requests: *refused
+  findings: [b Rejected*upstream-vhost]
+  then:
+  - ingresses: {b: {upstream-vhost: null, proxy-read-timeout: "5;\nreturn 418;"}}
+    requests: /b => b
+    findings: [b AnnotationInvalid*proxy-read-timeout]
+
+- story: A path with a line break serves nothing.
+  of: [bug 4 https://github.com/kubernetes/ingress-nginx/issues/8686]
+  ingresses: {a: {}, b: {at: "~h.test/b/x\nalias /etc/"}}
+  requests: |
+    / => a
+    /b/x%0Aalias%20/etc/ => 400
+  findings: [b *path]
+
+- story: A path that reads as a directive matches that very text.
+  of: [bug 5 https://github.com/kubernetes/ingress-nginx/issues/10570]
+  ingresses: {a: {}, b: {at: "h.test/b;log_format x $token;"}}
+  requests: |
+    /b => a
+    /b;log_format%20x%20$token; => b
+
+- story: No spelling gets a snippet past a filter, because none is read. The owner of the fleet may have them ignored.
+  of: [bug 6 https://github.com/kubernetes/ingress-nginx/issues/10571]
+  ingresses: {a: {}, b: {at: h.test/b, configuration-snippet: "\"set_by_l\\ua\" $x 'os.execute(\"hush\")';"}}
+  requests: *refused
+  findings: [b Rejected*configuration-snippet]
+  then:
+  - fleet: {tenancy: {ignoreSnippets: [shop]}}
+    requests: /b => b
+    findings: [b AnnotationIgnored*configuration-snippet]
+    unsaid: [hush]
+
+- story: A redirect goes to a URL or nowhere.
+  of: [bug 7 https://github.com/kubernetes/ingress-nginx/issues/10572]
+  ingresses: *pair
+  each:
+  - permanent-redirect: "https://x.test/;}location /t{alias /;"
+  - permanent-redirect: "https://x.test/\""
+  - temporal-redirect: "javascript:alert(1)"
+  requests: *refused
+  findings: [b Rejected*-redirect]
+
+- story: A carriage return is as bad as a line feed.
+  of: [bug 8 https://github.com/kubernetes/kubernetes/issues/126744]
+  ingresses: *pair
+  each:
+  - {auth-type: basic, auth-secret: users, auth-realm: "x\rSet-Cookie: y"}
+  - {upstream-vhost: "x\rreturn 200"}
+  requests: *refused
+  findings: [b Rejected*control character]
+
+- story: What a subject must match is an expression, and cannot close anything. The authority is good, and still protects the host.
+  of: [bug 9 https://github.com/kubernetes/kubernetes/issues/131007]
+  ingresses: {a: {}, b: {at: h.test/b, auth-tls-secret: ca, auth-tls-match-cn: "CN=x #(\n){} }} ssl_engine /t;"}}
+  requests: |
+    https://h.test/b | as bob => 503
+    https://h.test/ | as bob => a
+    https://h.test/ => 400
+  findings: [b Rejected*auth-tls-match-cn]
+
+- story: A mirror is a URL and a host.
+  of: [bug 10 https://github.com/kubernetes/kubernetes/issues/131008]
+  ingresses: *pair
+  each:
+  - {mirror-target: "http://<mirror>/; ssl_engine /t"}
+  - {mirror-target: "http://<mirror>/", mirror-host: "x\"; ssl_engine /t"}
+  requests: *refused
+  findings: [b Rejected*mirror-]
+
+- story: There is no webhook, so this is the nearest. A review that is posted is a request, and its Ingress is refused like any other.
+  of: [bug 11 https://github.com/kubernetes/kubernetes/issues/131009]
+  ingresses: {b: {auth-url: "http://<auth>/#;}}} ssl_engine /proc/1/fd/9;"}}
+  requests: |
+    https://admission.test/networking/v1/ingresses | POST | body 5000 => 404
+    / => 503 | auth got nothing
+  findings: [b Rejected*auth-url]
+
+- story: There is no webhook to forge metadata for, so the manifest has it. No name of a file is made of it.
+  of: [bug 12 https://github.com/kubernetes/kubernetes/issues/131005]
+  ingresses: {a: {}, b: {at: h.test/b, auth-type: basic, auth-secret: users, with: {metadata: {uid: ../../../proc/x}}}}
+  requests: |
+    /b => 401
+    /b | user ann:open => b
+  then:
+  - ingresses: {b: {auth-secret: ../../shop/users}}
+    requests: *refused
+    findings: [b Rejected*auth-secret]
+
+- story: The URL of an authentication service is always checked.
+  of: [bug 13 https://github.com/kubernetes/kubernetes/issues/131006]
+  ingresses: *pair
+  each: [{auth-url: "http://<auth>/#x"}, {auth-url: "http://<auth>/;\nreturn 200"}, {auth-url: "http://$http_x_server/"}]
+  requests: *refused
+  findings: [b Rejected*auth-url]
+
+- story: The values in a ConfigMap are checked like those of annotations.
+  of: [bug 14 https://github.com/kubernetes/kubernetes/issues/136789]
+  ingresses: {a: {}, b: {at: h.test/b, auth-url: "http://<auth>/", auth-proxy-set-headers: more}}
+  configMaps: {more: {X-Key: "hush';\nreturn 200;"}}
+  requests: *refused
+  findings: [b Rejected*auth-proxy-set-headers]
+  unsaid: [hush]
+
+- story: A method is the whole value.
+  of: [bug 15 https://github.com/kubernetes/kubernetes/issues/136677]
+  ingresses: {a: {}, b: {at: h.test/b, auth-url: "http://<auth>/"}}
+  each: [{auth-method: GETx}, {auth-method: xGET}, {auth-method: GET;}]
+  requests: *refused
+  findings: [b Rejected*auth-method]
+
+- story: Quotes and braces in a path are matched, nothing else.
+  of: [bug 16 https://github.com/kubernetes/kubernetes/issues/136678]
+  ingresses: {a: {}, b: {at: '~h.test/b"{}\x'}}
+  requests: |
+    /b => a
+    /b%22%7B%7D%5Cx => b
+
+- story: There is no webhook, so this is the nearest. A huge body is refused by its length, before any of it comes.
+  of: [bug 18 https://github.com/kubernetes/kubernetes/issues/136680, seed 6]
+  ingresses: {a: {}}
+  requests: |
+    / | POST | Content-Length: 52428800 => 413
+    / | POST | body 9437184 => 413
+    / => a
+
+- story: The target of a rewrite cannot end anything.
+  of: [bug 19 https://github.com/kubernetes/kubernetes/issues/137560]
+  ingresses: *pair
+  each: [{rewrite-target: "/x\" break; return 200 \""}, {rewrite-target: "/x;}"}]
+  requests: *refused
+  findings: [b Rejected*rewrite-target]
+
+- story: There are no comments to escape from. What looks like one reaches the client as the text that it is.
+  of: [bug 20 https://github.com/kubernetes/kubernetes/issues/137893]
+  ingresses: {a: {}, b: {at: h.test/b, auth-type: basic, auth-secret: users, auth-realm: '# "; return 200; #'}}
+  requests: |
+    /b => 401 | www-authenticate: Basic realm="# \"; return 200; #"*
+    / => a
+
+- story: A snippet with rewrite and if is a snippet.
+  of: [bug 21 https://github.com/OKDP/okdp-sandbox/pull/54]
+  ingresses: {a: {}, b: {at: h.test/b, configuration-snippet: "rewrite ^(.*) /n?c=1; if ($1) { set $v $1; }"}}
+  requests: *refused
+  findings: [b Rejected*configuration-snippet*rewrite-target]
+
+- story: A value that only contains a good one is bad.
+  of: [bug 32 https://github.com/kubernetes/ingress-nginx/issues/11717]
+  ingresses: {a: {}, b: {at: h.test/b, auth-type: basic, auth-secret: users}}
+  each: [{auth-type: basicx}, {auth-secret-type: xauth-file}, {backend-protocol: HTTPSS}, {limit-rps: 0abc}]
+  requests: *refused
+  findings: [b Rejected*allowed is*for example]
+
+- story: A space within a value is not overlooked.
+  of: [hazard 5]
+  ingresses: *pair
+  each: [{permanent-redirect: "https://x.test/a b"}, {upstream-vhost: x .test}, {rewrite-target: /a b}]
+  requests: *refused
+  findings: [b Rejected]
+
+- story: Control characters, look-alikes and sheer length change nothing but a finding, which is escaped and short.
+  of: [seed 7]
+  ingresses: *pair
+  each:
+  - upstream-vhost: "x\0.test"
+  - upstream-vhost: "\u0445.test"
+  - allowlist-source-range: "\uff11\uff10.0.0.0/8"
+  - permanent-redirect: "https://x.test/\e[2J\u202e"
+  - rewrite-target: "/${;#\\'"
+  - auth-url: http://<auth>/<200000 letters>
+  requests: *refused
+  findings: [b Rejected]
+  then:
+  - {ingresses: {b: missing}, requests: /b => a}
+  - each:
+    - {at: "x\n;{}.test/"}
+    - {with: {spec: {tls: [{hosts: ["\e\0.test"], secretName: "../\n"}]}}}
+    requests: / => a
+    findings: [b Rejected*DNS name, File/* ManifestInvalid]

@@ -1,0 +1,133 @@
+# Matching and rewriting.
+
+- story: A rewrite makes the Exact path of a neighbour match by its beginning, and the neighbour is told.
+  of: [bug 22 https://github.com/kubernetes/ingress-nginx/issues/8208]
+  ingresses: {a: {at: =h.test/foo}, b: {at: "~h.test/bar(/|$)(.*)", rewrite-target: /$2}}
+  requests: |
+    /foo /foobar /FOO => a
+    /bar/x?q=1 => b | b got /x?q=1
+    /bar => b | b got /
+    /barn => 404
+  findings: [a Normal RegexMode*shop/b]
+
+- story: So it does with a Prefix path, which stays literal text.
+  of: [bug 23 https://github.com/kubernetes/ingress-nginx/issues/8425]
+  ingresses: {a: {at: h.test/ba + h.test/v1.0}, b: {at: h.test/other, rewrite-target: /}}
+  requests: |
+    /banana /v1.0 => a
+    /v1x0 => 404
+  findings: [a Normal RegexMode]
+
+- story: Of two expressions the longer text wins, and the path that it hides is named.
+  of: [bug 24 https://github.com/kubernetes/ingress-nginx/issues/11397]
+  ingresses: {a: {at: h.test/foo}, b: {at: "~h.test/[a-z0-9_.-]{3,40}", use-regex: true}}
+  requests: /foo /foo/x /else => b
+  findings: [a *shop/b]
+
+- story: What matches in another case is rewritten too.
+  of: [bug 25 https://github.com/kubernetes/ingress-nginx/issues/2799]
+  ingresses: {a: {at: ~h.test/app/(.*), rewrite-target: /v2/$1}}
+  requests: /APP/Item => a | a got /v2/Item
+
+- story: A Prefix with a slash at its end serves the path without it, but not as an expression.
+  of: [bug 26 https://github.com/kubernetes/ingress-nginx/issues/646]
+  ingresses: {a: {at: h.test/foo/}}
+  requests: /foo /foo/ => a
+  then:
+  - ingresses: {a: {rewrite-target: /}}
+    requests: |
+      /foo => 404
+      /foo/ => a | a got /
+
+- story: A target may have a query, to which a path cannot add parameters.
+  of: [bug 27 https://github.com/kubernetes/ingress-nginx/issues/13185]
+  ingresses: {a: {at: "~h.test/m(/|$)(.*)", rewrite-target: "/$2?module=x"}, b: {at: ~h.test/q/(.*), rewrite-target: "/?id=$1"}}
+  requests: |
+    /m/page => a | a got /page?module=x
+    /m/page?y=1 => a | a got /page?module=x&y=1
+    /q/1&admin=1 => b | b got /?id=1%26admin=1
+
+- story: A target that is a URL redirects, also from a rule whose path is left out.
+  of: [bug 29 https://github.com/traefik/traefik/issues/12911]
+  ingresses:
+    a:
+      rewrite-target: https://other.test/
+      with: {spec: {rules: [{host: h.test, http: {paths: [{pathType: ImplementationSpecific, backend: {service: {name: a, port: {name: http}}}}]}}]}}
+  requests: "/ /x => 302 | location: https://other.test/"
+
+- story: An expression in an Exact path is no dead route.
+  of: [bug 30 https://github.com/nginx/kubernetes-ingress/issues/10137]
+  ingresses: {a: {at: "=h.test/item/[0-9]+$", use-regex: true}}
+  requests: |
+    /item/42 => a
+    /item/42/x /item/x => 404
+
+- story: Five odd targets are an empty one, one for a literal path, a URL, one beside a redirect, and one that dots would leave.
+  of: [bug 33 https://github.com/traefik/traefik/commits/master/pkg/provider/kubernetes/ingress-nginx]
+  ingresses:
+    a: {at: a.test/app, rewrite-target: ""}
+    b: {at: b.test/app, rewrite-target: /}
+    c: {at: c.test/app, rewrite-target: "https://other.test/new"}
+    d: {at: ~d.test/app/(.*), use-regex: true, permanent-redirect: "https://other.test/$1"}
+    e: {at: ~e.test/app(.*), rewrite-target: /public/$1}
+  requests: |
+    a.test/app/x => a | a got /app/x
+    a.test/apple => 404
+    b.test/app/x => b | b got /
+    c.test/app/x?q=1 => 302 | location: https://other.test/new?q=1
+    d.test/app/x => 301 | location: https://other.test/x
+    e.test/app../admin e.test/app%2e%2e/admin => 400
+
+- story: The prefix that a rewrite takes away is told to the backend, and without a rewrite that is said to be idle.
+  ingresses:
+    a: {at: ~h.test/(one|two)/(.*), rewrite-target: /$2, x-forwarded-prefix: /$1}
+    b: {at: b.test/, x-forwarded-prefix: /b}
+  requests: |
+    /two/x | X-Forwarded-Prefix: /forged => a | a got x-forwarded-prefix: /two
+    b.test/ => b | b got no x-forwarded-prefix
+  findings: [b AnnotationIgnored*rewrite-target]
+
+- story: Paths that would be one location twice go to the oldest.
+  of: [hazard 3]
+  ingresses: {a: {at: =h.test/ + =h.test/a + h.test/a + h.test/foo}, b: {at: =h.test/ + h.test/a + h.test/foo/ + h.test/b}}
+  requests: |
+    / /a /a/x /foo /foo/x => a
+    /b => b
+  findings: [b PathConflict*shop/a]
+
+- story: One expression changes how the whole host matches, and all is as before when it goes.
+  of: [hazard 13, seed 5]
+  ingresses: {a: {}, b: {at: h.test/admin, allowlist-source-range: 10.9.0.0/16}, c: {at: =h.test/one + =c.test/one}}
+  requests: &plain |
+    /admin /admin/x => 403
+    /ADMIN /administer /one/x /v1 => a
+    /one => c
+  findings: [no * RegexMode]
+  then:
+  - ingresses: {d: {at: "~h.test/v[0-9]", use-regex: true}}
+    requests: |
+      /admin /ADMIN /administer => 403
+      /one /ONE/x => c
+      /v1 => d
+      c.test/one/x => 404
+    findings: [b Normal RegexMode*shop/d, c Normal RegexMode*shop/d]
+  - ingresses: {d: missing}
+    requests: *plain
+    findings: [no * RegexMode]
+
+- story: No spelling of a path leads around its protection, with expressions or without.
+  of: [hazard 14]
+  ingresses: {a: {}, b: {at: h.test/admin + h.test/x/secret, allowlist-source-range: 10.9.0.0/16}}
+  each: [{}, {use-regex: true}]
+  requests: |
+    /x/../admin /%61dmin /./admin /x/%2e%2e/admin => 403
+    //admin /admin%2f /%2fadmin /x//secret /x%2Fsecret /x/..%2fadmin /x/..;/admin => 400 or 403
+    /admin/../open => a | a got /open
+
+- story: An expression that cannot be run refuses its Ingress, and what it was meant for stays closed.
+  ingresses: {a: {}, b: {use-regex: true}}
+  each: [{at: "~h.test/b/(?!public)"}, {at: '~h.test/b/(x)\1'}]
+  requests: |
+    /b/xx => 503
+    / => a
+  findings: [b Rejected]
