@@ -62,6 +62,20 @@ impl Work<'_> {
             );
             self.say(Finding::note(reasons::REDIRECTED, "spec.tls", message));
         }
+        if chosen.is_none() && self.redirects_blindly() {
+            let message = format!(
+                "force-ssl-redirect holds for {domain}, which has no TLS here; behind a load balancer that ends TLS it redirects \
+                 for ever, until that is in spec.ingress.forwarded.trustedProxies of the ProxyFleet"
+            );
+            self.say(Finding::note(reasons::REDIRECTED, "spec.tls", message));
+        }
+    }
+
+    /// Whether plain http is redirected, and no peer is believed that the client used https.
+    fn redirects_blindly(&self) -> bool {
+        let settings = self.rules.map(|rules| &rules.settings).filter(|settings| settings.proxy_protocol.is_empty());
+        self.parsed.annotations.routing.force_ssl_redirect
+            && settings.is_some_and(|s| s.forwarded.trusted_proxies.is_empty() || s.forwarded.address_only)
     }
 
     /// The routes that get a match. Of the owner all do: the router finds the winner of a path by the order keys, so the
