@@ -52,16 +52,17 @@ impl<'a> Replacements<'a> {
     /// An attribute of a cookie (RFC 6265 section 5.2), if it changes.
     fn attribute(&self, attribute: &str) -> Option<String> {
         let (name, value) = attribute.split_once('=')?;
-        let (to, rest) = match (name.trim().to_ascii_lowercase().as_str(), &self.domain, &self.path) {
+        let (dot, to, rest) = match (name.trim().to_ascii_lowercase().as_str(), &self.domain, &self.path) {
             ("domain", Some((from, to)), _) => {
                 let same = value.trim().trim_start_matches('.').eq_ignore_ascii_case(from.trim_start_matches('.'));
-                (to, same.then_some("")?)
+                // As in nginx, a leading dot is the backend's to choose.
+                (if value.trim().starts_with('.') { "." } else { "" }, to.trim_start_matches('.'), same.then_some("")?)
             }
-            ("path", _, Some((from, to))) => (to, value.trim().strip_prefix(from)?),
+            ("path", _, Some((from, to))) => ("", to.as_str(), value.trim().strip_prefix(from)?),
             _ => return None,
         };
         // What a client chose adds no attribute.
-        Some(format!("{name}={}{rest}", to.replace(';', "%3B")))
+        Some(format!("{name}={dot}{}{rest}", to.replace(';', "%3B")))
     }
 }
 

@@ -46,7 +46,7 @@ async fn locations_and_the_scope_of_cookies_are_replaced() {
             "/out/",
             "set-cookie",
             "path=/in/; DOMAIN=.Inner; path=/in/x; Secure",
-            "path=/in/; DOMAIN=a.example; path=/out/x; Secure",
+            "path=/in/; DOMAIN=.a.example; path=/out/x; Secure",
         ),
         ("/out/", "set-cookie", "a=b; Domain=inner.example; Path=/x/in/", "a=b; Domain=inner.example; Path=/x/in/"),
         ("/;Domain=evil", "set-cookie", "a=b; Path=/in/", "a=b; Path=/%3BDomain=evil"),
