@@ -4,12 +4,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use config::UpstreamProtocol;
-use futures_util::future::Either;
+use futures_util::future::{Either, FutureExt};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::client::conn::{TrySendError, http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::oneshot;
 
 use super::Pool;
 use crate::body::{RequestBody, Watch};
@@ -38,7 +39,11 @@ pub(super) struct Terms {
 /// A connection.
 #[derive(Debug)]
 pub(super) enum Sender {
-    Http1(http1::SendRequest<RequestBody>),
+    /// It is closed soon after `_held` is dropped.
+    Http1 {
+        sender: http1::SendRequest<RequestBody>,
+        _held: oneshot::Sender<()>,
+    },
     Http2(http2::SendRequest<RequestBody>),
 }
 
@@ -68,7 +73,7 @@ impl Lease {
 
     /// Keeps the connection: request and answer are complete.
     pub fn give_back(self) {
-        if matches!(self.sender, Sender::Http1(_)) && !self.sender.is_closed() {
+        if matches!(self.sender, Sender::Http1 { .. }) && !self.sender.is_closed() {
             self.load.member().connections().keep(self.terms, self.sender);
         }
     }
@@ -88,14 +93,14 @@ impl Sender {
         request: Request<RequestBody>,
     ) -> impl Future<Output = Result<Response<Incoming>, TrySendError<Request<RequestBody>>>> {
         match self {
-            Sender::Http1(sender) => Either::Left(sender.try_send_request(request)),
+            Sender::Http1 { sender, .. } => Either::Left(sender.try_send_request(request)),
             Sender::Http2(sender) => Either::Right(sender.try_send_request(request)),
         }
     }
 
     fn is_closed(&self) -> bool {
         match self {
-            Sender::Http1(sender) => sender.is_closed(),
+            Sender::Http1 { sender, .. } => sender.is_closed(),
             Sender::Http2(sender) => sender.is_closed(),
         }
     }
@@ -112,7 +117,7 @@ impl Connections {
     pub(super) async fn reuse(&self, terms: Terms) -> Option<Sender> {
         loop {
             let mut sender = self.take(terms)?;
-            let Sender::Http1(http1) = &mut sender else { return Some(sender) };
+            let Sender::Http1 { sender: http1, .. } = &mut sender else { return Some(sender) };
             if http1.is_ready() || tokio::time::timeout(FINISH, http1.ready()).await.ok()?.is_ok() {
                 return Some(sender);
             }
@@ -189,8 +194,18 @@ async fn handshake(io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, ter
     let io = TokioIo::new(io);
     if !terms.http2 {
         let (sender, connection) = http1::Builder::new().max_buf_size(terms.head_bytes as usize).handshake(io).await?;
-        drive(connection.with_upgrades());
-        return Ok(Sender::Http1(sender));
+        let (held, released) = oneshot::channel();
+        // hyper would wait for ever to write to a member that does not read, and keep the client's body and connection meanwhile.
+        let given_up = released.then(|_| tokio::time::sleep(FINISH));
+        let mut connection = connection.with_upgrades();
+        drive(async move {
+            tokio::select! {
+                biased;
+                ended = &mut connection => ended,
+                () = given_up => Ok(()),
+            }
+        });
+        return Ok(Sender::Http1 { sender, _held: held });
     }
     let (sender, connection) = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
