@@ -60,7 +60,7 @@ enum Verb {
     Fuzz(fuzz::Options),
     /// Measure: route (manifest to request) or translate (one change among many objects)
     Bench(bench::Options),
-    /// Run for long: survive (every fault under traffic) or soak (all at once), with counts and slopes
+    /// Run for long: survive (every fault under traffic), soak (all at once) or nginx (answers compared with it)
     Nightly(nightly::Options),
     /// All that must pass before a change lands: fmt, clippy, tidy, deny, cluster, test, cases, fuzz
     Ci(ci::Options),

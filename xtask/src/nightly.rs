@@ -13,6 +13,8 @@ enum What {
     Survive,
     /// All faults at once for a long time, with slopes of memory, descriptors, tasks and journals
     Soak,
+    /// The same requests to a real nginx and to us, in 2,000 worlds of Ingresses
+    Nginx,
 }
 
 #[derive(Args)]
@@ -69,12 +71,21 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     command::succeed(cargo(["build", "--workspace", "--bins"]))?;
     // Only the bare names: the binaries are those that `cargo xtask test` runs.
     let mut test = cargo(["test", "--workspace", "--no-fail-fast"]);
-    for suite in suites()?.iter().filter(|name| (*name == SOAK) == matches!(options.what, What::Soak)) {
+    let is_wanted = |name: &&String| match options.what {
+        What::Survive => *name != SOAK,
+        What::Soak => *name == SOAK,
+        What::Nginx => false,
+    };
+    for suite in suites()?.iter().filter(is_wanted) {
         test.args(["--test", suite]);
     }
     match options.what {
         What::Survive => test.env("SCALWS_SURVIVE", options.scale.to_string()),
         What::Soak => test.env("SCALWS_SOAK_SECONDS", (options.minutes * 60).to_string()),
+        What::Nginx => {
+            let worlds = format!("{:.0}", 2000.0 * options.scale);
+            test.args(["--test", "ingress", "nginx::"]).env("SCALWS_NGINX_SEEDS", worlds)
+        }
     };
     // One at a time, so that none is measured beside another.
     test.args(["--", "--nocapture", "--test-threads=1"]);
