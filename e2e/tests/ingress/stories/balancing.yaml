@@ -72,7 +72,7 @@
   of: [hazard 4]
   ingresses: {a: {}, b: {at: h.test, canary: true, canary-weight: 100}}
   requests: / => a
-  findings: ["b "]
+  findings: [b CanaryUnused]
 
 - story: The header decides before the cookie, and the cookie before the weight.
   of: [seed 1]

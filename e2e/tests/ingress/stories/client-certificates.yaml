@@ -40,7 +40,7 @@
   requests: |
     https://h.test/ https://h.test/b => 400
     https://h.test/ | as bob => a
-  findings: [a *ClientCertificates*shop/b]
+  findings: [a Normal ClientCertificates*shop/b]
 
 - story: A second authority for a host refuses the younger Ingress alone.
   of: [bug 47 https://github.com/kubernetes/ingress-nginx/issues/3138]
@@ -50,7 +50,7 @@
     https://h.test/ | as bob => a
     https://h.test/b | as bob => 503
     https://h.test/ https://h.test/b | as stranger => 400
-  findings: [b *shop/a]
+  findings: [b Rejected*shop/a]
 
 - story: Many paths share one authority, and the backend can have the certificate.
   of: [bug 48 https://github.com/kubernetes/ingress-nginx/issues/571]
@@ -100,7 +100,7 @@
     https://h.test/b => 503
   findings: [other/b Rejected]
   then:
-  - {secrets: {other/clients: {ca.crt: <certificate ca>}}, requests: *open, findings: [other/b *shop]}
+  - {secrets: {other/clients: {ca.crt: <certificate ca>}}, requests: *open, findings: [other/b Rejected*shop/a]}
 
 - story: A long chain needs a depth that allows it.
   ingresses: {a: {tls: true, auth-tls-secret: ca}, b: {at: b.test/, tls: true, auth-tls-secret: ca, auth-tls-verify-depth: 2}}

@@ -161,8 +161,8 @@
   ingresses: {a: {}, b: {at: b.test/}, other/c: {at: c.test/}}
   requests: |
     / => a
-    b.test/ => 404 or 503
+    b.test/ => 503
     c.test/ => c
-  findings: [b *hosts]
+  findings: [b CapExceeded*hosts, b Rejected]
   then:
   - {ingresses: {a: missing}, requests: b.test/ => b}

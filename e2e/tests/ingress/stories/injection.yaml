@@ -36,7 +36,7 @@
   requests: |
     / => a
     /b/x%0Aalias%20/etc/ => 400
-  findings: [b *path]
+  findings: [b PathInvalid*control character]
 
 - story: A path that reads as a directive matches that very text.
   of: [bug 5 https://github.com/kubernetes/ingress-nginx/issues/10570]

@@ -18,11 +18,11 @@
     /v1x0 => 404
   findings: [a Normal RegexMode]
 
-- story: Of two expressions the longer text wins, and the path that it hides is named.
+- story: Of two expressions the longer text wins, and the Ingress that it hides is told of that rule.
   of: [bug 24 https://github.com/kubernetes/ingress-nginx/issues/11397]
   ingresses: {a: {at: h.test/foo}, b: {at: "~h.test/[a-z0-9_.-]{3,40}", use-regex: true}}
   requests: /foo /foo/x /else => b
-  findings: [a *shop/b]
+  findings: [a Normal RegexMode*shop/b*longest text]
 
 - story: What matches in another case is rewritten too.
   of: [bug 25 https://github.com/kubernetes/ingress-nginx/issues/2799]
