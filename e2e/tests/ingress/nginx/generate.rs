@@ -48,7 +48,7 @@ const PATHS: [&str; 14] = [
     "/else",
 ];
 const ENDS: [&str; 9] = ["", "", "", "", "/", "x", "/x", "/X/y/", "/a.png"];
-const ODD_ENDS: [&str; 14] = [
+const ODD_ENDS: [&str; 13] = [
     "/a%20b",
     "/%C3%a9",
     "/a+b&c=d",
@@ -62,7 +62,6 @@ const ODD_ENDS: [&str; 14] = [
     "/%00",
     "/%zz",
     "/../../../..",
-    "../x",
 ];
 const ODD_SLASHES: [&str; 5] = ["//", "/./", "/y/../", "/y/%2e%2E/", "%2F"];
 const QUERIES: [&str; 7] = ["", "", "", "", "?q=1", "?a=%2f&b=c+d", "?to=/x/"];
@@ -181,6 +180,7 @@ fn path(dice: &mut Dice) -> String {
     match oddity {
         1 => path.replace_range(slash..=slash, ODD_SLASHES[dice.index(ODD_SLASHES.len())]),
         2 if !slashes.contains(&any) => path.replace_range(any..=any, &format!("%{:x}", path.as_bytes()[any])),
+        3 if dice.one_in(6) && !path.ends_with('/') => path += "../x",
         _ => {}
     }
     path

@@ -156,13 +156,14 @@
     https://h.test/ | sni b.test => 421
     https://b.test/ => b | @certificate: b
 
-- story: Above its cap a namespace loses its youngest Ingress, and no other notices.
+- story: Above its cap a namespace loses its youngest Ingress, which holds no further host, and no other namespace notices.
   fleet: {tenancy: {caps: {hosts: 1}}}
-  ingresses: {a: {}, b: {at: b.test/}, other/c: {at: c.test/}}
+  ingresses: {a: {}, b: {at: h.test/b + b.test/}, other/c: {at: c.test/}}
   requests: |
     / => a
-    b.test/ => 503
+    /b => 503
+    b.test/ => 404
     c.test/ => c
   findings: [b CapExceeded*hosts, b Rejected]
   then:
-  - {ingresses: {a: missing}, requests: b.test/ => b}
+  - {fleet: {tenancy: {caps: {hosts: 2}}}, requests: /b b.test/ => b}
