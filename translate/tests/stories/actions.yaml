@@ -8,6 +8,7 @@ stories:
     - {name: demo/b, annotations: {preserve-trailing-slash: true}, rules: [h.x.io /b Prefix web:80]}
     expect:
       actions: {h.x.io prefix /a: {toHttps: {status: 301, port: 30443, trimSlash: true}}, h.x.io prefix /b: {toHttps: {trimSlash: null}}}
+      findings: [Ingress/demo/a Note RedirectedToHttps ... trustedProxies, Ingress/demo/b Note RedirectedToHttps ... trustedProxies]
   a rewrite is not for the default backend:
     ingresses:
     - {name: demo/a, annotations: {rewrite-target: "/$1?v=2?", x-forwarded-prefix: /a}, rules: [h.x.io /a/(.*) ImplementationSpecific web:80], default: "web:80"}

@@ -9,7 +9,7 @@ stories:
     expect:
       actions:
         h.x.io exact /: {action: {redirectTo: {status: 302, url: {target: [{text: /b}]}}}, toHttps: {status: 308}, policies: [demo/b/access]}
-      findings: ["Ingress/demo/other Warning PathConflict: ... demo/b"]
+      findings: [Ingress/demo/b Note RedirectedToHttps ... trustedProxies, "Ingress/demo/other Warning PathConflict: ... demo/b"]
   The root never redirects to itself:
     ingresses:
     - {name: demo/a, annotations: {app-root: /}, rules: [h.x.io / Prefix a:80]}

@@ -69,6 +69,7 @@ stories:
       actions: {h.x.io prefix /a: {toHttps: {status: 308}}}
       resources: {listener/tcp/443: {options: {hsts: null, requestHeaders: null, responseHeaders: {set: [[x-b, b]]}}}}
       findings:
+      - Ingress/demo/a Note RedirectedToHttps ... trustedProxies
       - ProxyFleet/scalws/default Warning SettingInvalid ... 200 must be one of [301,302,303,307,308]
       - ProxyFleet/scalws/default Warning SettingInvalid ... "8m" must be 0 to
       - ProxyFleet/scalws/default Warning SettingInvalid ... did you mean maxAge?

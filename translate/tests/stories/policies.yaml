@@ -63,6 +63,7 @@ stories:
         r.x.io ...: &asked {policies: [scalws/default/fleet-auth]}
         e.x.io ...: *asked
       resources: {policy/demo/a/no-auth: {allow: [10.0.0.0/8], external: null}}
+      findings: [Ingress/demo/a Note RedirectedToHttps ... trustedProxies]
   in regex mode an exempt path would match longer names too:
     fleet: {globalAuth: {url: "http://sso.x.io/"}, noAuthPaths: [/open]}
     ingresses:

@@ -20,3 +20,4 @@ expect:
     c.x.io: {owner: demo, certificates: [], routes: [prefix / -> demo/web:80]}
     d.x.io: {owner: demo, certificates: [], routes: [prefix / -> demo/web:80 (308 to https)]}
     e.x.io: {owner: demo, certificates: [], routes: [prefix / -> demo/web:80]}
+  findings: [Ingress/demo/d Note RedirectedToHttps ... trustedProxies]
