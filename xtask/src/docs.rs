@@ -77,8 +77,8 @@ fn pages() -> Result<Vec<(PathBuf, String)>> {
 }
 
 pub(crate) fn run() -> Result<()> {
-    // A test of `config` holds its page and schema to the types, and writes them when told to.
-    let mut config = cargo(["test", "--quiet", "--workspace", "--test", "docs"]);
+    // Tests of `config` and `translate` hold their pages to the code, and write them when told to.
+    let mut config = cargo(["test", "--quiet", "--workspace", "--test", "docs", "--test", "annotations", "docs_"]);
     config.env("UPDATE_DOCS", "1");
     command::succeed(config)?;
     // So does one of `e2e`, which knows all three programs, with the page of metrics.

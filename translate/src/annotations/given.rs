@@ -213,8 +213,9 @@ fn controls_access(name: &str) -> bool {
 
 /// A value for a message: quoted, escaped, short, and without the parts of a URL where credentials stand.
 fn shown(text: &str) -> String {
-    let (before, rest) = text.rsplit_once('@').map_or(("", text), |(_, rest)| ("…@", rest));
-    let kept = rest.split_inclusive(['?', '\n']).next().unwrap_or_default();
+    let front = text.split_inclusive(['?', '\n']).next().unwrap_or_default();
+    let (before, kept) = front.rsplit_once('@').map_or(("", front), |(_, kept)| ("…@", kept));
     let short: String = kept.chars().take(SHOWN_MAX).collect();
-    format!("{:?}", format!("{before}{short}{}", if short.len() < rest.len() { "…" } else { "" }))
+    let whole = short.len() == kept.len() && front.len() == text.len();
+    format!("{:?}", format!("{before}{short}{}", if whole { "" } else { "…" }))
 }

@@ -9,7 +9,7 @@ use super::variables::VARIABLES;
 const INTRODUCTION: &str = "\
 # Annotations
 
-<!-- Generated from translate/src/annotations/table.rs. Change that, then run `UPDATE_DOCS=1 cargo test -p translate --test annotations`. -->
+<!-- Generated from translate/src/annotations/table.rs. Change that, then run `cargo xtask docs`. -->
 
 Every annotation of ingress-nginx 1.15, and what it does here. All names begin with `nginx.ingress.kubernetes.io/`. Where no difference is
 given, the meaning is that of ingress-nginx. The owner of a fleet can change [the prefix and many defaults](proxy-fleet.md).

@@ -6,12 +6,35 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use clap::Args;
 use serde_json::json;
-use translate::{Change, Engine, Object, Settings};
+use translate::{Change, Engine, Object, Served, Settings};
 
 use crate::stats::{Samples, micros, thread_cpu};
 
 /// How far the cost of a point change may grow from the smallest world to the largest.
 const GROWTH: f64 = 1.5;
+
+const ANNOTATIONS: [(&str, &str); 20] = [
+    ("rewrite-target", "/v2$uri"),
+    ("allowlist-source-range", "10.0.0.0/8, 192.0.2.0/24, 2001:db8::/32"),
+    ("auth-type", "basic"),
+    ("auth-secret", "users"),
+    ("auth-url", "http://sso.auth.svc.cluster.local/check"),
+    ("auth-signin", "https://sso.example.com/start"),
+    ("auth-response-headers", "X-User, X-Email"),
+    ("satisfy", "any"),
+    ("limit-rps", "100"),
+    ("limit-connections", "20"),
+    ("enable-cors", "true"),
+    ("cors-allow-origin", "https://*.example.com"),
+    ("affinity", "cookie"),
+    ("session-cookie-max-age", "3600"),
+    ("backend-protocol", "HTTPS"),
+    ("upstream-vhost", "$service_name.$namespace.svc"),
+    ("proxy-body-size", "50m"),
+    ("proxy-read-timeout", "300"),
+    ("proxy-next-upstream", "error timeout http_502"),
+    ("force-ssl-redirect", "true"),
+];
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -24,6 +47,9 @@ pub(crate) struct Options {
     /// Changes in a round
     #[arg(long, default_value_t = 200)]
     changes: usize,
+    /// Every Ingress has twenty annotations: a rewrite, access control, limits, CORS, affinity and TLS to its backend
+    #[arg(long)]
+    annotated: bool,
 }
 
 /// A world and the point changes that are applied to it.
@@ -32,6 +58,7 @@ struct World {
     engine: Engine,
     size: usize,
     one_host: bool,
+    annotated: bool,
     serial: usize,
     results: [(Samples, Samples); 2],
 }
@@ -42,9 +69,9 @@ const KINDS: [&str; 2] = ["Ingress path", "endpoint"];
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut worlds = Vec::new();
     for size in &options.sizes {
-        worlds.push(World::new(format!("{size} Ingresses"), *size, false)?);
+        worlds.push(World::new(format!("{size} Ingresses"), *size, false, options.annotated)?);
     }
-    worlds.push(World::new("1,000 Ingresses on one host".to_owned(), 1_000, true)?);
+    worlds.push(World::new("1,000 Ingresses on one host".to_owned(), 1_000, true, options.annotated)?);
     for round in 0..options.rounds {
         for world in &mut worlds {
             world.round(options.changes)?;
@@ -70,18 +97,24 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 impl World {
-    fn new(name: String, size: usize, one_host: bool) -> Result<World> {
+    fn new(name: String, size: usize, one_host: bool, annotated: bool) -> Result<World> {
         let mut engine = Engine::new(Settings::local(80, 443));
         let start = Instant::now();
         let mut changes = Vec::with_capacity(3 * size);
         for number in 0..size {
             changes.push(service(number)?);
             changes.push(slice(number, 0)?);
-            changes.push(ingress(number, 0, one_host)?);
+            changes.push(ingress(number, 0, one_host, annotated)?);
+            if annotated && number % 10 == 0 {
+                changes.push(users(number)?);
+            }
         }
-        engine.apply(changes);
+        if let Some(draft) = engine.apply(changes).drafts.values().flatten().find(|draft| draft.served != Served::Full)
+        {
+            bail!("{name}: an Ingress is not served: {:?}", draft.findings);
+        }
         println!("{name}: translated in {:.2} s", start.elapsed().as_secs_f64());
-        Ok(World { name, engine, size, one_host, serial: 0, results: Default::default() })
+        Ok(World { name, engine, size, one_host, annotated, serial: 0, results: Default::default() })
     }
 
     /// Applies point changes to objects spread over the world and keeps the medians.
@@ -92,7 +125,7 @@ impl World {
             let number = self.serial.wrapping_mul(7_919) % self.size;
             // On one host the Ingresses share ten Services.
             let moved = if self.one_host { number % 10 } else { number };
-            let changes = [ingress(number, self.serial, self.one_host)?, slice(moved, self.serial)?];
+            let changes = [ingress(number, self.serial, self.one_host, self.annotated)?, slice(moved, self.serial)?];
             for (change, (walls, cpus)) in changes.into_iter().zip(&mut samples) {
                 let (wall, cpu) = (Instant::now(), thread_cpu());
                 let delta = self.engine.apply(vec![change]);
@@ -127,6 +160,11 @@ fn service(number: usize) -> Result<Change> {
         "spec": {"ports": [{"name": "http", "port": 80, "targetPort": 8080}]}}))
 }
 
+fn users(number: usize) -> Result<Change> {
+    put(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "users", "namespace": namespace(number)},
+        "stringData": {"auth": "ops:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="}}))
+}
+
 fn slice(number: usize, serial: usize) -> Result<Change> {
     let address = |n: usize| json!({"addresses": [format!("10.{}.{}.{}", n / 65_536 % 256, n / 256 % 256, n % 256)]});
     put(json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
@@ -136,7 +174,7 @@ fn slice(number: usize, serial: usize) -> Result<Change> {
         "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}]}))
 }
 
-fn ingress(number: usize, serial: usize, one_host: bool) -> Result<Change> {
+fn ingress(number: usize, serial: usize, one_host: bool, annotated: bool) -> Result<Change> {
     let host = if one_host { "shop.example.com".to_owned() } else { format!("app-{number}.example.com") };
     // On one host all Ingresses are of one namespace, or the oldest would own it alone.
     let (name, namespace) = if one_host {
@@ -145,12 +183,15 @@ fn ingress(number: usize, serial: usize, one_host: bool) -> Result<Change> {
         ("i".to_owned() + &number.to_string(), namespace(number))
     };
     let service = if one_host { format!("app-{}", number % 10) } else { format!("app-{number}") };
+    let annotations = ANNOTATIONS.iter().filter(|_| annotated);
+    let annotations: serde_json::Map<_, _> =
+        annotations.map(|(name, text)| (format!("nginx.ingress.kubernetes.io/{name}"), json!(text))).collect();
     let path = |text: String| {
         json!({"path": text, "pathType": "Prefix",
         "backend": {"service": {"name": service, "port": {"number": 80}}}})
     };
     put(json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-        "metadata": {"name": name, "namespace": namespace},
+        "metadata": {"name": name, "namespace": namespace, "annotations": annotations},
         "spec": {"ingressClassName": "nginx", "rules": [{"host": host, "http": {"paths":
             [path(format!("/{number}")), path(format!("/{number}/v{serial}"))]}}]}}))
 }

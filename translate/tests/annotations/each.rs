@@ -1,0 +1,172 @@
+//! Each annotation does what its row of the table says, and no more.
+
+use serde_json::json;
+use translate::annotations::{Entry, OnBad, Treatment, entries};
+use translate::{Served, reasons};
+
+use crate::scene::{Annotations, Outcome, Scene, loaded};
+use crate::values::{BAD_FOR_ALL, almost, context, good, set};
+
+/// Annotations that are about the host, or about the route of another Ingress.
+const SHARED: [&str; 6] =
+    ["rewrite-target", "use-regex", "server-alias", "ssl-passthrough", "auth-tls-secret", "canary"];
+
+fn honoured() -> impl Iterator<Item = (&'static Entry, OnBad)> {
+    entries().filter_map(|entry| match entry.treatment {
+        Treatment::Honoured(on_bad) => Some((entry, on_bad)),
+        _ => None,
+    })
+}
+
+fn one(name: &str, value: &str) -> Annotations {
+    [(name.to_owned(), value.to_owned())].into()
+}
+
+fn assert_others_untouched(annotations: &Annotations, outcome: &Outcome, plain: &Outcome) {
+    assert_eq!(outcome.named("victim"), plain.named("victim"), "{annotations:?} reaches another namespace");
+    if !SHARED.iter().any(|name| annotations.contains_key(*name)) {
+        assert_eq!(outcome.named("neighbour"), plain.named("neighbour"), "{annotations:?} reaches its neighbour");
+    }
+}
+
+#[test]
+fn a_good_value_changes_the_configuration_of_its_ingress_alone() {
+    let tenancy =
+        json!({"unverifiedBackends": ["tenant"], "allowedResponseHeaders": ["X-Team"], "globalAuthOptOut": ["tenant"]});
+    for (entry, _) in honoured() {
+        let mut scene = match entry.name {
+            "enable-global-auth" => {
+                Scene::new(&json!({"tenancy": tenancy, "globalAuth": {"url": "http://sso.example.com/"}}))
+            }
+            _ => Scene::generous(),
+        };
+        let annotations = set(entry, good(entry));
+        let (plain, without, with) =
+            (scene.with(&Annotations::new()), scene.with(&context(entry)), scene.with(&annotations));
+        assert_eq!(with.draft.served, Served::Full, "{annotations:?}: {:?}", with.draft.findings);
+        with.config.resources.values().for_each(|resource| drop(loaded(resource)));
+        assert_eq!(with.config == without.config, good(entry) == entry.default, "{annotations:?} has no effect");
+        assert_others_untouched(&annotations, &with, &plain);
+    }
+}
+
+#[test]
+fn the_default_of_the_table_is_what_holds_without_the_annotation() {
+    let mut scene = Scene::generous();
+    for (entry, _) in honoured().filter(|(entry, _)| !entry.default.is_empty()) {
+        let (without, with) = (scene.with(&context(entry)), scene.with(&set(entry, entry.default)));
+        assert_eq!(with.config, without.config, "{}: {:?} is not its default", entry.name, entry.default);
+    }
+}
+
+#[test]
+fn a_bad_value_is_named_once_with_the_way_out_and_leads_to_what_the_table_says() {
+    let mut scene = Scene::generous();
+    let plain = scene.with(&Annotations::new());
+    let mut tried = 0;
+    for (entry, on_bad) in honoured() {
+        let class = entry.class.unwrap();
+        let without = scene.with(&context(entry));
+        let empty = ["", " \n"].iter().filter(|_| on_bad == OnBad::Guard);
+        for value in almost(entry).iter().chain(&BAD_FOR_ALL).chain(empty) {
+            let annotations = set(entry, value);
+            let outcome = scene.with(&annotations);
+            let mut warnings = outcome.warnings();
+            warnings.retain(|finding| finding.field.ends_with(&format!("/{}]", entry.name)));
+            let [finding] = warnings[..] else { panic!("{annotations:?}: not one warning but {warnings:?}") };
+            let shown = format!("{:?}", value.lines().next().unwrap_or_default());
+            for part in [entry.name, shown.trim_end_matches('"'), class.allowed, class.example] {
+                assert!(finding.message.contains(part), "{annotations:?}: {part:?} is not in {:?}", finding.message);
+            }
+            let refuses = matches!(on_bad, OnBad::Refuse | OnBad::Guard);
+            assert_eq!(
+                (outcome.is_withheld(), finding.reason == reasons::REJECTED),
+                (refuses, refuses),
+                "{annotations:?}"
+            );
+            if on_bad == OnBad::Default {
+                assert_eq!(outcome.config, without.config, "{annotations:?} is not as the default");
+            }
+            assert_others_untouched(&annotations, &outcome, &plain);
+            tried += 1;
+        }
+    }
+    eprintln!("{tried} bad values of {} annotations", honoured().count());
+}
+
+#[test]
+fn a_bad_origin_switches_cors_off_and_does_not_open_it() {
+    let mut scene = Scene::generous();
+    let entry = translate::annotations::entry("cors-allow-origin").unwrap();
+    let plain = scene.with(&Annotations::new());
+    for value in almost(entry) {
+        assert_eq!(scene.with(&set(entry, value)).config, plain.config, "{value}");
+    }
+}
+
+#[test]
+fn without_what_it_needs_an_annotation_is_named_and_access_control_refuses() {
+    let mut scene = Scene::generous();
+    for (entry, _) in honoured().filter(|(entry, _)| !entry.needs.is_empty()) {
+        let outcome = scene.with(&one(entry.name, entry.class.unwrap().example));
+        assert!(outcome.warnings().iter().any(|finding| finding.message.contains(entry.needs)), "{}", entry.name);
+        assert_eq!(outcome.is_withheld(), entry.name.starts_with("auth-"), "{}", entry.name);
+    }
+}
+
+#[test]
+fn what_is_not_honoured_is_said_and_its_value_is_never_repeated() {
+    for lenient in [false, true] {
+        let mut scene = Scene::new(&json!({"tenancy": {"ignoreSnippets": [if lenient { "tenant" } else { "other" }]}}));
+        let plain = scene.with(&Annotations::new());
+        for entry in entries().filter(|entry| entry.class.is_none()) {
+            let outcome = scene.with(&one(entry.name, "hunter2"));
+            let refuses = entry.treatment == Treatment::Refused || (entry.treatment == Treatment::Snippet && !lenient);
+            assert_eq!((outcome.is_withheld(), outcome.config != plain.config), (refuses, refuses), "{}", entry.name);
+            assert_eq!(outcome.warnings().is_empty(), entry.treatment == Treatment::Harmless, "{}", entry.name);
+            assert!(
+                outcome.draft.findings.iter().any(|finding| finding.message.contains(entry.meaning)),
+                "{}",
+                entry.name
+            );
+            assert!(
+                !format!("{:?}{:?}", outcome.draft, outcome.config).contains("hunter2"),
+                "{} is repeated",
+                entry.name
+            );
+            assert_eq!(scene.with(&one(entry.name, "false")).config, plain.config, "{} is switched off", entry.name);
+        }
+    }
+}
+
+#[test]
+fn a_slip_in_a_name_of_access_control_refuses_and_any_other_is_named() {
+    let mut scene = Scene::generous();
+    for (entry, _) in honoured().filter(|(_, on_bad)| *on_bad == OnBad::Guard) {
+        let name = entry.name;
+        let dropped = (0..name.len()).map(|at| format!("{}{}", &name[..at], &name[at + 1..]));
+        for slip in dropped.chain([format!("{name}s"), name.to_uppercase(), name.replace('-', "_")]) {
+            assert!(scene.with(&one(&slip, good(entry))).is_withheld(), "{slip} is served without protection");
+        }
+    }
+    for (name, hint) in
+        [("proxy-buffers-size", "proxy-buffer-size?"), ("enable-websockets", "WebSocket"), ("hsts", "annotations.md")]
+    {
+        let outcome = scene.with(&one(name, "true"));
+        assert!(!outcome.is_withheld() && outcome.warnings()[0].message.contains(hint), "{name}: {:?}", outcome.draft);
+    }
+}
+
+#[test]
+fn credentials_in_a_bad_url_are_not_repeated() {
+    let mut scene = Scene::generous();
+    for url in
+        ["https://ops:hunter2@a.test/", "https://a.test/?token=hunter2;", "https://a.test/?mail=a@b&token=hunter2;"]
+    {
+        let outcome = scene.with(&one("auth-url", url));
+        assert!(
+            outcome.is_withheld() && !format!("{:?}{:?}", outcome.draft, outcome.config).contains("hunter2"),
+            "{url}"
+        );
+    }
+}

@@ -1,0 +1,195 @@
+//! Random worlds in which a tenant sets annotations, paths and hosts to good, almost good and hostile values (promises P6 and P14).
+//!
+//! `SCALWS_WORLDS` is how many; `SCALWS_FIRST_WORLD` is the number of the first. A world follows from its number alone.
+
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use config::{Envelope, State};
+use serde_json::{Value, json};
+use translate::annotations::{Entry, entries, entry};
+use translate::{Change, Object, Served};
+
+use crate::scene::{Annotations, HOST, OTHER_HOST, Outcome, Scene, headers, ingress, loaded};
+use crate::values::{HOSTILE, almost, context, good};
+
+struct Dice(blake3::OutputReader);
+
+impl Dice {
+    fn below(&mut self, bound: usize) -> usize {
+        let mut bytes = [0; 4];
+        self.0.fill(&mut bytes);
+        u32::from_le_bytes(bytes) as usize % bound
+    }
+
+    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+        from[self.below(from.len())]
+    }
+
+    /// The text, or one time in `odds` the text with hostile parts in it.
+    fn spoil(&mut self, text: &str, odds: usize) -> String {
+        let mut text = text.to_owned();
+        if self.below(odds) == 0 {
+            for _ in 0..=self.below(2) {
+                let at = text.floor_char_boundary(self.below(text.len() + 1));
+                text.insert_str(at, self.pick(&HOSTILE));
+            }
+            match self.below(400) {
+                0 => text = text.repeat((1 << 20) / text.len() + 1),
+                1 | 2 => text = text.repeat(4_000 / text.len()),
+                _ => {}
+            }
+        }
+        text
+    }
+
+    fn value(&mut self, entry: &Entry, odds: usize) -> String {
+        match self.below(3 * odds) {
+            0 if !almost(entry).is_empty() => self.pick(almost(entry)).to_owned(),
+            1 => self.pick(&["", OTHER_HOST, "*.example.net", "victim/example", "victim"]).to_owned(),
+            _ => self.spoil(good(entry), odds),
+        }
+    }
+}
+
+/// What the tenant writes.
+struct World {
+    annotations: Annotations,
+    host: String,
+    path: String,
+    secret: String,
+    header: String,
+    default_backend: bool,
+}
+
+impl World {
+    fn new(number: usize, table: &[&Entry]) -> World {
+        let mut dice = Dice(blake3::Hasher::new().update(&number.to_le_bytes()).finalize_xof());
+        let chosen: Vec<&Entry> = match dice.below(100) {
+            0 => table.to_vec(),
+            1 | 2 => table.iter().copied().filter(|entry| entry.class.is_some() && dice.below(2) == 0).collect(),
+            _ => (0..=dice.below(6)).map(|_| dice.pick(table)).collect(),
+        };
+        let mut annotations: Annotations = chosen.iter().flat_map(|entry| context(entry)).collect();
+        // Mostly one or two are bad, or nearly every Ingress would be refused and show nothing.
+        let odds = dice.pick(&[1, chosen.len()]);
+        annotations.extend(chosen.iter().map(|entry| (dice.spoil(entry.name, 100), dice.value(entry, odds))));
+        let host = dice.pick(&[HOST, HOST, HOST, OTHER_HOST, "www.victim.example.net", "*.example.net", ""]);
+        let path = dice.pick(&["/", "/neighbour", "/app(/|$)(.*)", "/.well-known/acme-challenge/x"]);
+        let (host, path, secret) = (dice.spoil(host, 50), dice.spoil(path, 8), dice.spoil("example", 50));
+        World { annotations, host, path, secret, header: dice.spoil("blue", 3), default_backend: dice.below(8) == 0 }
+    }
+
+    /// None: the objects are no objects of Kubernetes.
+    fn outcome(&self, scene: &mut Scene) -> Option<Outcome> {
+        let mut subject = ingress("tenant", "subject", &self.host, &self.path, &self.annotations);
+        subject["spec"]["tls"][0]["secretName"] = json!(self.secret);
+        if self.default_backend {
+            subject["spec"]["defaultBackend"] = json!({"service": {"name": "errors", "port": {"number": 80}}});
+        }
+        let put = |value| Some(Change::Put(Arc::new(Object::from_value(value).ok()?)));
+        Some(scene.after(vec![put(subject)?, put(headers(&self.header))?]))
+    }
+
+    /// Makes every bad value the same bad value, and all free text the same word. Says whether there was any.
+    fn tame(&mut self, outcome: &Outcome) -> bool {
+        let complaints: Vec<_> =
+            outcome.draft.findings.iter().filter(|finding| finding.message.contains(": allowed is ")).collect();
+        let mut any = false;
+        for (name, value) in &mut self.annotations {
+            let is_text = entry(name).and_then(|entry| entry.class).is_some_and(|class| class.name == "TEXT");
+            let is_bad = complaints.iter().any(|finding| finding.field.ends_with(&format!("/{name}]")));
+            if is_bad || (is_text && !value.is_empty() && outcome.draft.served != Served::Refused) {
+                *value = if is_bad { "\0" } else { "tame" }.to_owned();
+                any = true;
+            }
+        }
+        any
+    }
+}
+
+/// The JSON without what its strings say.
+fn structure(value: Value) -> Value {
+    match value {
+        Value::String(_) => json!(""),
+        Value::Array(items) => items.into_iter().map(structure).collect(),
+        Value::Object(fields) => fields.into_iter().map(|(name, value)| (name, structure(value))).collect(),
+        other => other,
+    }
+}
+
+/// Checks one world, and says how much of it is served.
+fn check(mut world: World, scene: &mut Scene, plain: &Outcome) -> Option<Served> {
+    let outcome = world.outcome(scene)?;
+    let resources = &outcome.config.resources;
+    assert_eq!(outcome.of_victim, plain.of_victim, "something else is said about the other namespace");
+    let theirs: BTreeSet<_> = plain.named("victim").into_iter().map(|resource| &resource.id).collect();
+    assert!(
+        theirs.iter().all(|id| resources.get(*id) == plain.config.resources.get(*id)),
+        "the other namespace changed"
+    );
+    let their_secrets: Vec<_> = theirs.iter().flat_map(|id| &resources[*id].secrets).collect();
+    for resource in resources.values().filter(|resource| plain.config.resources.get(&resource.id) != Some(resource)) {
+        let read = loaded(resource);
+        assert!(read.claims.iter().all(|claims| claims.host.as_str() != OTHER_HOST), "{} claims their host", read.id);
+        let State::Live(body) = read.state else { continue };
+        for named in body.references() {
+            assert!(resources.contains_key(&named) && !theirs.contains(&named), "{} names {named}", read.id);
+        }
+        for secret in &resource.secrets {
+            assert!(
+                outcome.config.secrets.contains_key(secret) && !their_secrets.contains(&secret),
+                "a secret of {}",
+                read.id
+            );
+        }
+        assert_eq!(
+            Envelope::with_body(read.id, read.origin, read.claims, &body),
+            *resource,
+            "it is read as something else"
+        );
+    }
+    for text in outcome.draft.findings.iter().flat_map(|finding| [&finding.field, &finding.message]) {
+        assert!(
+            text.len() < 4_096 && !text.contains(char::is_control),
+            "a finding of {} bytes says {text:.300?}",
+            text.len()
+        );
+    }
+    if world.tame(&outcome) {
+        let twin = world.outcome(scene).unwrap().config.resources;
+        assert!(twin.keys().eq(resources.keys()), "text decides which resources there are");
+        for (tame, wild) in twin.values().zip(resources.values()).filter(|(tame, wild)| tame != wild) {
+            let [tame, wild] = [tame, wild].map(|resource| structure(serde_json::from_slice(&resource.bytes).unwrap()));
+            assert_eq!(tame, wild, "text changes the structure");
+        }
+    }
+    Some(outcome.draft.served)
+}
+
+#[test]
+fn no_text_of_a_tenant_panics_reaches_another_namespace_or_changes_structure() {
+    let number = |name, usual| std::env::var(name).map_or(usual, |text| text.parse::<usize>().unwrap());
+    let (first, worlds) = (number("SCALWS_FIRST_WORLD", 0), number("SCALWS_WORLDS", 20_000));
+    let table: Vec<&Entry> = entries().collect();
+    let mut scene = Scene::generous();
+    let plain = scene.with(&Annotations::new());
+    let (mut served, mut refused) = (0, 0);
+    for number in first..first + worlds {
+        match catch_unwind(AssertUnwindSafe(|| check(World::new(number, &table), &mut scene, &plain))) {
+            Ok(Some(Served::Refused)) => refused += 1,
+            Ok(Some(_)) => served += 1,
+            Ok(None) => {}
+            Err(_) => {
+                let World { annotations, host, path, .. } = World::new(number, &table);
+                panic!("SCALWS_FIRST_WORLD={number}: {:.2000}", format!("{host:?} {path:?} {annotations:?}"));
+            }
+        }
+        if (number + 1) % 100_000 == 0 {
+            eprintln!("{} worlds", number + 1 - first);
+        }
+    }
+    eprintln!("{worlds} worlds: {served} served, {refused} refused, the others are no objects of Kubernetes");
+    assert!(served >= worlds / 5 && refused >= worlds / 5, "the worlds are too much alike to show anything");
+}
