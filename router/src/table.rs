@@ -160,7 +160,8 @@ impl<F, H> HostTable<F, H> {
     /// The first match in the order of keys that fits the request. The path must be a result of [`crate::normalise`].
     ///
     /// # Errors
-    /// When the path is spelled so that a backend may take it for one that an earlier match claims.
+    /// When the path is spelled so that a backend may take it for one that an earlier match claims, or, if an expression won,
+    /// any other match.
     pub fn route(
         &self,
         method: &str,
@@ -176,7 +177,11 @@ impl<F, H> HostTable<F, H> {
         }
         for reading in readings(path, &compared) {
             let other = self.index.first(&request.with_reading(&reading));
-            if other.is_some_and(|other| other.order(winner) == Ordering::Less)
+            // An expression may fit only because of the spelling, and so lead around a later route: `/[^/]+\.png` and `/admin;.png`.
+            let by_spelling = reading != compared && matches!(winner.rule().path, PathRule::Regex(_));
+            if other
+                .map(|other| other.order(winner))
+                .is_some_and(|order| order.is_lt() || (by_spelling && order.is_gt()))
                 || self.index.is_claimed_decoded(winner, &reading, &request)
             {
                 return Err(Ambiguous);

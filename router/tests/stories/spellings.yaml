@@ -58,7 +58,7 @@
 
 - story: A route that claims an odd spelling gets it
   routes:
-    - {name: project, regex: "/api/projects/[^/]+/files"}
+    - {name: project, regex: "/api/projects/.+/files"}
     - {name: params, exact: "/a;b"}
     - {name: rest, prefix: /}
   requests:
@@ -107,3 +107,15 @@
     GET x.io/x/y/;/../admin: "400"
     GET x.io/x/y%2Fz/../admin: "400"
     GET x.io/x/y;a/../admin: rest
+
+- story: No spelling makes an expression take what a server reads as the path of a later route
+  routes:
+    - {name: images, regex: '/[^/]+\.png$'}
+    - {name: api, regex: '/api/(.*)'}
+    - {name: rest, prefix: /}
+  requests:
+    GET x.io/a.png: images
+    GET x.io/admin%2Fa.png: "400"
+    GET x.io/admin%5Ca.png: "400"
+    GET x.io/admin;.png: "400"
+    GET x.io/api/a%2Fb;c: api $1=a%2Fb;c
