@@ -34,10 +34,15 @@ pub async fn run(options: &Run, arguments: &[String]) -> anyhow::Result<()> {
     let keeper = Keeper::new();
     let keeping = tokio::spawn(async move { keeper.serve(listener).await });
     let mut ends = Ends::new(options.supervised)?;
+    let mut arguments = arguments.to_vec();
+    if options.common.access_log.is_none() && !options.supervised {
+        // The worker is always supervised, and would take that for the wish to have no log.
+        arguments.push("--access-log=stdout".to_owned());
+    }
     let mut pause = PAUSE.0;
     let result = loop {
         let began = Instant::now();
-        match start(arguments, &socket) {
+        match start(&arguments, &socket) {
             Ok((mut worker, _pipe)) => tokio::select! {
                 status = worker.wait() => match status {
                     Ok(status) => tracing::error!(%status, "the worker ended and is started again"),

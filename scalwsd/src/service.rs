@@ -10,7 +10,7 @@ use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use router::redirect;
 
-use crate::body::ResponseBody;
+use crate::body::{ResponseBody, Unread};
 use crate::connection::Peer;
 use crate::edge;
 use crate::forward;
@@ -26,7 +26,7 @@ use crate::trace::Trace;
 struct Exchange<'a> {
     trace: Trace,
     head: &'a mut Parts,
-    body: Incoming,
+    body: Unread,
     upgrade: OnUpgrade,
 }
 
@@ -57,6 +57,7 @@ pub async fn handle(proxy: Arc<Proxy>, peer: Arc<Peer>, mut request: Request<Inc
             return listening.answer(closing(fixed(trace, reject.status), head.version), client.https);
         }
     };
+    let body = Unread::new(body, &head.headers);
     trace.authority = Some(authority.clone());
     let origin = peer.origin(client, &authority, listening);
     let routed = match find_route(&snapshot, &authority.host, &head, &mut trace) {

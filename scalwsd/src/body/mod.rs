@@ -5,7 +5,7 @@ mod read_ahead;
 mod request;
 mod response;
 
-pub use request::{Progress, RequestBody, Stage};
+pub use request::{Progress, RequestBody, Stage, Unread};
 pub use response::{ResponseBody, Watch};
 
 /// What a body can fail with.

@@ -111,17 +111,15 @@ impl From<Bytes> for RequestBody {
 
 impl RequestBody {
     /// The client's body, which fails beyond `limit` bytes. Its progress is there unless there is no body.
-    pub fn new(incoming: Incoming, headers: &http::HeaderMap, limit: u64) -> (RequestBody, Option<Arc<Progress>>) {
-        if incoming.is_end_stream() {
-            return (RequestBody::default(), None);
-        }
+    pub fn new(mut unread: Unread, limit: u64) -> (RequestBody, Option<Arc<Progress>>) {
+        let Some(incoming) = unread.incoming.take() else { return (RequestBody::default(), None) };
         let progress = Arc::new(Progress::default());
         let rest = Rest {
             next: None,
             incoming: Some(incoming),
             progress: Arc::clone(&progress),
             limit,
-            awaits_continue: headers.contains_key(http::header::EXPECT),
+            awaits_continue: unread.awaits_continue,
             tap: None,
             withheld: Box::default(),
         };
@@ -226,14 +224,40 @@ impl Rest {
 }
 
 impl Drop for Rest {
-    /// To close on a client that is sending resets the connection, and the answer is lost (RFC 9112 section 9.6).
     fn drop(&mut self) {
-        // To read would ask a client that waits for 100 to begin.
-        let Some(mut incoming) = self.incoming.take().filter(|_| !self.awaits_continue) else { return };
-        let reading = async move { while let Ok(Some(Ok(_))) = timeout(LINGER.0, incoming.frame()).await {} };
-        if let Ok(runtime) = Handle::try_current() {
-            runtime.spawn(async { timeout(LINGER.1, reading).await });
-        }
+        linger(self.incoming.take(), self.awaits_continue);
+    }
+}
+
+/// A client's body that nobody has asked for yet.
+#[derive(Debug)]
+pub struct Unread {
+    /// None: there is no body.
+    incoming: Option<Incoming>,
+    awaits_continue: bool,
+}
+
+impl Unread {
+    /// That of the request with these headers.
+    pub fn new(incoming: Incoming, headers: &http::HeaderMap) -> Unread {
+        let incoming = Some(incoming).filter(|incoming| !incoming.is_end_stream());
+        Unread { awaits_continue: incoming.is_some() && headers.contains_key(http::header::EXPECT), incoming }
+    }
+}
+
+impl Drop for Unread {
+    fn drop(&mut self) {
+        linger(self.incoming.take(), self.awaits_continue);
+    }
+}
+
+/// Reads what nobody wants. To close on a client that is sending resets the connection, and the answer is lost (RFC 9112 section 9.6).
+fn linger(incoming: Option<Incoming>, awaits_continue: bool) {
+    // To read would ask a client that waits for 100 to begin.
+    let Some(mut incoming) = incoming.filter(|_| !awaits_continue) else { return };
+    let reading = async move { while let Ok(Some(Ok(_))) = timeout(LINGER.0, incoming.frame()).await {} };
+    if let Ok(runtime) = Handle::try_current() {
+        runtime.spawn(async { timeout(LINGER.1, reading).await });
     }
 }
 

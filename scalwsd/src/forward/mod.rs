@@ -15,7 +15,7 @@ use config::UpstreamProtocol;
 use http::header::{CONNECTION, CONTENT_LENGTH, HOST};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version};
-use hyper::body::{Body, Incoming};
+use hyper::body::Body;
 use hyper::upgrade::OnUpgrade;
 use router::Facts;
 use tokio::time::Instant;
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 pub use action::Forward;
 pub use answer::Flight;
 
-use crate::body::{BodyError, RequestBody, ResponseBody};
+use crate::body::{BodyError, RequestBody, ResponseBody, Unread};
 use crate::headers::{self, Origin};
 use crate::policy::Admission;
 use crate::pool::{Answer, SendError, Tries};
@@ -64,11 +64,11 @@ impl<'a> Way<'a> {
         self,
         mut trace: Trace,
         head: &mut Parts,
-        body: Incoming,
+        body: Unread,
         upgrade: OnUpgrade,
         origin: &Origin<'_>,
     ) -> Response<ResponseBody> {
-        let (mut body, progress) = RequestBody::new(body, &head.headers, self.forward.body_bytes);
+        let (mut body, progress) = RequestBody::new(body, self.forward.body_bytes);
         body.withhold_trailers(self.admission.reserved());
         trace.progress = progress;
         let mut plan = self.plan(head, origin).await;

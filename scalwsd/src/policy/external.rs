@@ -155,11 +155,13 @@ impl External {
 }
 
 /// What services that were set up for ingress-nginx expect to be told.
-fn own_headers(auth: &ExternalAuth) -> [(&str, Template); 6] {
+fn own_headers(auth: &ExternalAuth) -> [(&str, Template); 7] {
     let mut url = Template::own_origin();
     url.push(Piece::Target);
     [
         ("host", auth.host.as_ref().map_or_else(|| Template(vec![Piece::Host, Piece::Port]), Template::text)),
+        // As it was routed: a rule of the service for `a.example` must not miss `A.example.`.
+        ("x-forwarded-host", Template(vec![Piece::Host, Piece::Port])),
         ("x-original-url", url),
         ("x-original-uri", Template(vec![Piece::Target])),
         ("x-original-method", Template(vec![Piece::Method])),
@@ -179,6 +181,7 @@ fn believed_headers(applicant: &Applicant<'_>, id: &mut Option<HeaderValue>) -> 
         headers.insert(X_REQUEST_ID, id);
     }
     *id = Some(headers::prepare_request(&mut headers, applicant.origin, false));
+    applicant.origin.pass_certificate(&mut headers);
     headers
 }
 

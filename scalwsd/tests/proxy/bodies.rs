@@ -70,6 +70,13 @@ async fn the_413_comes_instead_of_100_and_reaches_a_client_that_reads_only_when_
 }
 
 #[tokio::test]
+async fn an_answer_without_forwarding_reaches_such_a_client_too() {
+    let site = Site::new().await;
+    let request = with_length(&"x".repeat(24 * MIB));
+    assert_eq!(send(&mut connect(site.http).await, &request).await.status, 404);
+}
+
+#[tokio::test]
 async fn a_body_that_is_held_whole_gets_a_length_and_a_longer_one_streams_on() {
     let (mut site, backend) = (Site::new().await, Backend::start("one").await);
     site.serve("a.example", &[&backend.address], limit(Some(0), false)).await;

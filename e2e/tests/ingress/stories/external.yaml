@@ -102,3 +102,9 @@
     requests: |
       / | tell-auth: 401 => 401
       /b => b | auth got nothing
+
+- story: The service is told the client's certificate, and the host as it was routed.
+  ingresses: {a: {tls: true, auth-tls-secret: ca, auth-url: "http://<auth>/"}}
+  requests: |
+    https://h.test/ | as bob => a | auth got ssl-client-cert: -----BEGIN%20CERTIFICATE-----%0A*
+    https://H.Test/ | as bob => a | auth got x-forwarded-host: h.test
