@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Refusal;
-use super::grammar::{Bool, Grammar, Reference};
+use super::grammar::{Bool, Grammar, NAMES_MAX, Reference};
 use super::table::{Annotation, Entry, OnBad, Treatment, entries, entry};
 use crate::objects::{IngressSettings, NamespacedName, Texts};
 use crate::outcome::{FINDINGS_MAX, Finding, reasons};
@@ -75,6 +75,12 @@ impl<'a> Given<'a> {
             _ => self.refuse_name(entry.name, why),
         }
         None
+    }
+
+    /// Those entries of a list that can be read by themselves.
+    pub(super) fn good_entries<G: Grammar<Value = Vec<T>>, T>(&self, annotation: &Annotation<G>) -> Vec<T> {
+        let texts = self.text(&annotation.entry).unwrap_or_default().split([',', ' ']).filter(|one| !one.is_empty());
+        texts.take(NAMES_MAX).filter_map(|one| G::read(one).ok()).flatten().collect()
     }
 
     /// A switch that is off unless it is given.

@@ -8,7 +8,7 @@ use config::{
 const VALUE_BYTES_MAX: usize = 4 << 10;
 const NETWORKS_BYTES_MAX: usize = 256 << 10;
 /// The most entries of a list of names.
-const NAMES_MAX: usize = 128;
+pub(super) const NAMES_MAX: usize = 128;
 
 /// A class of values, for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

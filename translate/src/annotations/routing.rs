@@ -65,7 +65,8 @@ impl Routing {
                 .take(&a::PRESERVE_TRAILING_SLASH)
                 .unwrap_or(defaults.preserve_trailing_slash),
             from_to_www: given.on(&a::FROM_TO_WWW_REDIRECT),
-            aliases: given.take(&a::SERVER_ALIAS).unwrap_or_default(),
+            // And refused for one alias, it still claims the others.
+            aliases: given.take(&a::SERVER_ALIAS).unwrap_or_else(|| given.good_entries(&a::SERVER_ALIAS)),
             passthrough,
             canary: canary(given),
             custom_headers: given.object(&a::CUSTOM_HEADERS),

@@ -167,7 +167,7 @@ table! {
     "Client certificates" {
         AUTH_TLS_SECRET = "auth-tls-secret": Reference, Guard,
             meaning: "the Secret with `ca.crt`, and maybe `ca.crl`, for the whole host",
-            difference: "a Secret that cannot be used refuses this Ingress alone; plain http is never let through; \
+            difference: "a Secret that cannot be used refuses this Ingress and younger ones of the host, not all; plain http is never let through; \
                 the certificates of clients must be of X.509 version 3";
         AUTH_TLS_VERIFY_CLIENT = "auth-tls-verify-client": Verify, Refuse,
             meaning: "who is let in", default: "on", needs: "auth-tls-secret";
@@ -405,7 +405,7 @@ table! {
     }
     "Snippets and ModSecurity" {
         "configuration-snippet": Snippet,
-            "text of nginx cannot be honoured; use custom-headers, rewrite-target, permanent-redirect or denylist-source-range";
+            "text of nginx cannot be honoured; use custom-headers, rewrite-target, a redirect or allowlist-source-range";
         "server-snippet": Snippet,
             "text of nginx cannot be honoured; write an Ingress for each location, with its redirect or allow list";
         "auth-snippet": Snippet, "text of nginx cannot be honoured; use auth-proxy-set-headers";

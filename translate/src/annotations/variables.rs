@@ -13,7 +13,7 @@ const HOST_BYTES_MAX: usize = 300;
 
 /// The variables, for people.
 pub(super) const VARIABLES: &str = "`$1` to `$9`, `$scheme`, `$pass_access_scheme`, `$host`, `$http_host`, `$best_http_host`, \
-    `$request_method`, `$request_uri`, `$escaped_request_uri`, `$uri`, `$is_args`, `$args`, `$query_string`, `$remote_addr`, \
+    `$server_name` (as `$host`), `$request_method`, `$request_uri`, `$escaped_request_uri`, `$uri`, `$is_args`, `$args`, `$query_string`, `$remote_addr`, \
     `$binary_remote_addr`, `$http_NAME`, `$cookie_NAME` and `$arg_NAME`";
 
 classes! {
@@ -92,7 +92,7 @@ impl HostText {
 fn variable(name: &str) -> Option<Vec<Piece>> {
     Some(vec![match name {
         "scheme" | "pass_access_scheme" => Piece::Scheme,
-        "host" => Piece::Host,
+        "host" | "server_name" => Piece::Host,
         "http_host" | "best_http_host" => return Some(vec![Piece::Host, Piece::Port]),
         "request_method" => Piece::Method,
         "request_uri" => Piece::Target,

@@ -19,7 +19,7 @@ pub(crate) struct Modes {
     pub(crate) app_root: Option<(NamespacedName, UrlTemplate)>,
     pub(crate) client_auth: Option<(NamespacedName, ClientAuth, SecretFile)>,
     /// It asks for client certificates in vain, and nobody else asks.
-    pub(crate) broken_client_auth: Option<NamespacedName>,
+    pub(crate) broken_client_auth: Option<Claimant>,
     pub(crate) passthrough: Option<NamespacedName>,
     /// Passthrough is asked for, but would void the access control of this older one.
     pub(crate) passthrough_barred_by: Option<NamespacedName>,
@@ -90,7 +90,7 @@ impl Modes {
                 Some((name(claimant), auth, file))
             });
             modes.broken_client_auth =
-                owner.oldest(Topic::BrokenClientAuth).filter(|_| modes.client_auth.is_none()).map(name);
+                owner.oldest(Topic::BrokenClientAuth).filter(|_| modes.client_auth.is_none()).cloned();
         }
         for (claimant, wishes) in owner.wishing(Topic::Names) {
             for (domain, purpose) in &wishes.names {

@@ -61,6 +61,16 @@ impl Work<'_> {
     }
 
     fn against_client_auth(&self, site: Site<'_>) -> Option<String> {
+        // Who came later may never have been public, and must not become so. Who was there before is not broken by a newcomer.
+        if let Some(older) =
+            site.host.modes().broken_client_auth.as_ref().filter(|broken| broken.created < self.parsed.created)
+        {
+            return Some(format!(
+                "the older Ingress {} asks for client certificates for the whole host, and that cannot be honoured; mend its \
+                 auth-tls-secret",
+                older.ingress
+            ));
+        }
         let (own, _) = self.referents.client_auth.as_ref()?;
         let decides = match &site.host.modes().client_auth {
             Some((_, auth, _)) if auth == own => return None,
@@ -113,7 +123,7 @@ impl Work<'_> {
             );
             self.say(Finding::note(reasons::CLIENT_CERTIFICATES, field(), message));
         }
-        if let Some(source) = &modes.broken_client_auth {
+        if let Some(source) = modes.broken_client_auth.as_ref().map(|claimant| &claimant.ingress) {
             let message = format!(
                 "host {name} is served without client certificates, because auth-tls-secret of Ingress {source} cannot be honoured; \
                  mend that, and repeat it here if these paths need it"

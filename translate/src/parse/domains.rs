@@ -81,6 +81,9 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
         for (j, host) in entry.hosts.iter().enumerate() {
             let field = Field::TlsHost(i, j);
             let Some(domain) = read(host, field) else { continue };
+            if only_names_the_certificate(&domain, &domains, routing) {
+                continue;
+            }
             domains.or_insert_with(domain, || {
                 let fits = copied.len() <= room;
                 if fits {
@@ -140,6 +143,17 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
         claim.wants_tls = !spec.tls.is_empty() && !domain.is_any();
     }
     domains
+}
+
+/// Whether a host of `spec.tls` is no claim of its own. Many namespaces list one wildcard, each for its own hosts: the oldest must
+/// not take all the others'. And a name below a wildcard rule is held by that rule; as a host it would hide the rule's paths.
+fn only_names_the_certificate(name: &Domain, domains: &Map<Domain, DomainClaim>, routing: &Routing) -> bool {
+    let has_rule = |claim: &DomainClaim| matches!(claim.field, Field::Host(_));
+    if name.is_wildcard() {
+        return !domains.contains(&Domain::any()) && !routing.aliases.contains(name) && domains.values().any(has_rule);
+    }
+    let wildcard = name.as_str().split_once('.').and_then(|(_, rest)| format!("*.{rest}").parse::<Domain>().ok());
+    wildcard.and_then(|wildcard| domains.get(&wildcard)).is_some_and(has_rule)
 }
 
 /// A trailing slash in a prefix does not count (Ingress API reference, `pathType`); in an exact path it does.

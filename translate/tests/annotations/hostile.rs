@@ -97,7 +97,8 @@ impl World {
         let complaints: Vec<_> =
             outcome.draft.findings.iter().filter(|finding| finding.message.contains(": allowed is ")).collect();
         let mut any = false;
-        for (name, value) in &mut self.annotations {
+        // The good entries of a bad list of aliases are claimed.
+        for (name, value) in self.annotations.iter_mut().filter(|(name, _)| *name != "server-alias") {
             let is_text = entry(name).and_then(|entry| entry.class).is_some_and(|class| class.name == "TEXT");
             let is_bad = complaints.iter().any(|finding| finding.field.ends_with(&format!("/{name}]")));
             if is_bad || (is_text && !value.is_empty() && outcome.draft.served != Served::Refused) {

@@ -7,7 +7,6 @@ ingresses:
   rules: [www.stg.x.io / Prefix web:80, stg.x.io / Prefix web:80, a.b.stg.x.io / Prefix web:80]
 expect:
   hosts:
-    "*.stg.x.io": {owner: demo, certificates: [demo/stg]}
     stg.x.io: {owner: demo, certificates: [demo/stg], routes: [prefix / -> demo/web:80 (308 to https)]}
     www.stg.x.io: {owner: demo, certificates: [demo/stg], routes: [prefix / -> demo/web:80 (308 to https)]}
     a.b.stg.x.io: {owner: demo, certificates: [], routes: [prefix / -> demo/web:80 (308 to https)]}
