@@ -4,26 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    CertificateName, ForwardOptions, Kind, ListenerOptions, MemberSetName, PolicyBody, PolicyName, PoolName, Recording,
-    SecretDigest, Template, TlsVersions, UrlTemplate,
+    CertificateName, ForwardOptions, ListenerOptions, MemberSetName, PolicyName, PoolName, Recording, SecretDigest,
+    Template, TlsVersions, UrlTemplate,
 };
-
-/// The body of a resource, by kind.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Body {
-    /// Of a listener.
-    Listener(ListenerBody),
-    /// Of a host.
-    Host(HostBody),
-    /// Of a fragment.
-    Fragment(FragmentBody),
-    /// Of a pool.
-    Pool(PoolBody),
-    /// Of a certificate.
-    Certificate(CertificateBody),
-    /// Of a policy.
-    Policy(PolicyBody),
-}
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
@@ -451,67 +434,4 @@ pub struct CertificateBody {
     pub chain: String,
     /// The digest of the PEM file with the private key.
     pub key: SecretDigest,
-}
-
-impl Body {
-    /// The kind that this body belongs to.
-    pub fn kind(&self) -> Kind {
-        match self {
-            Body::Listener(_) => Kind::Listener,
-            Body::Host(_) => Kind::Host,
-            Body::Fragment(_) => Kind::Fragment,
-            Body::Pool(_) => Kind::Pool,
-            Body::Certificate(_) => Kind::Certificate,
-            Body::Policy(_) => Kind::Policy,
-        }
-    }
-
-    /// The lowest schema version that can express this body.
-    pub fn version(&self) -> u32 {
-        1
-    }
-
-    /// One compact JSON value without bytes below 0x20.
-    pub fn to_json(&self) -> String {
-        let text = match self {
-            Body::Listener(body) => serde_json::to_string(body),
-            Body::Host(body) => serde_json::to_string(body),
-            Body::Fragment(body) => serde_json::to_string(body),
-            Body::Pool(body) => serde_json::to_string(body),
-            Body::Certificate(body) => serde_json::to_string(body),
-            Body::Policy(body) => serde_json::to_string(body),
-        };
-        text.expect("bodies have only string keys")
-    }
-
-    /// Reads a body of this kind, strictly.
-    ///
-    /// # Errors
-    /// The sentence says what is unknown or wrong.
-    pub fn from_json(kind: Kind, text: &str) -> Result<Body, String> {
-        let body = match kind {
-            Kind::Listener => serde_json::from_str(text).map(Body::Listener),
-            Kind::Host => serde_json::from_str(text).map(Body::Host),
-            Kind::Fragment => serde_json::from_str(text).map(Body::Fragment),
-            Kind::Pool => serde_json::from_str(text).map(Body::Pool),
-            Kind::Certificate => serde_json::from_str(text).map(Body::Certificate),
-            Kind::Policy => serde_json::from_str(text).map(Body::Policy),
-        };
-        body.map_err(|e| e.to_string())
-    }
-
-    /// The secrets that this body names, sorted, each once.
-    pub fn secrets(&self) -> Vec<SecretDigest> {
-        match self {
-            Body::Certificate(body) => vec![body.key.clone()],
-            Body::Host(HostBody { tls: Some(HostTls::Terminate { client_auth: Some(auth), .. }), .. }) => {
-                vec![auth.authorities.clone()]
-            }
-            Body::Pool(PoolBody { tls: Some(BackendTls { authorities: Some(digest), .. }), .. }) => {
-                vec![digest.clone()]
-            }
-            Body::Policy(PolicyBody { basic: Some(basic), .. }) => vec![basic.users.clone()],
-            _ => Vec::new(),
-        }
-    }
 }

@@ -6,6 +6,7 @@
 //!
 //! No I/O, no clock, no randomness.
 
+mod body;
 mod certificate;
 mod check_body;
 mod check_claims;
@@ -33,6 +34,7 @@ mod template;
 pub mod text;
 mod typed_name;
 
+pub use body::Body;
 pub use certificate::Leaf;
 pub use check_claims::{check_claims, check_match};
 
@@ -43,7 +45,7 @@ pub use forwarding::{
     Replace, Retry, SameSite,
 };
 pub use kinds::{
-    Action, BackendTls, Body, CertificateBody, ClientAuth, ClientVerify, ForwardAction, FragmentBody, HeaderChanges,
+    Action, BackendTls, CertificateBody, ClientAuth, ClientVerify, ForwardAction, FragmentBody, HeaderChanges,
     HostBody, HostTls, ListenerBody, ListenerProtocol, MemberSource, PathRewrite, PoolBody, Redirect, RedirectPath,
     RouteAction, Share, Timeouts, ToHttps, UnknownName, UpstreamProtocol,
 };

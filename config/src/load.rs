@@ -23,6 +23,7 @@ pub struct Loaded {
 
 /// Whether a resource can be used.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "nearly all are live, and none is kept")]
 pub enum State {
     /// The body is valid by itself. What it names may still be missing.
     Live(Body),

@@ -143,8 +143,12 @@ fn stripping(dice: &mut Dice) -> Ingress {
 }
 
 fn annotations(dice: &mut Dice, asks_for_expressions: bool) -> BTreeMap<&'static str, &'static str> {
-    let drawn = ANNOTATIONS.iter().filter_map(|(name, values, n)| dice.one_in(*n).then(|| (*name, *dice.pick(values))));
-    let mut all: BTreeMap<_, _> = drawn.collect();
+    let mut all = BTreeMap::new();
+    for (name, values, n) in ANNOTATIONS.iter() {
+        if dice.one_in(*n) {
+            all.insert(*name, *dice.pick(values));
+        }
+    }
     if asks_for_expressions {
         all.extend([if dice.one_in(4) { ("use-regex", "true") } else { ("rewrite-target", *dice.pick(&TARGETS)) }]);
     }

@@ -319,7 +319,7 @@ fn the_ingresses_are_those_of_one_installation() {
 #[test]
 fn two_thousand_ingresses_fit_on_a_few_screens_and_no_refused_one_is_left_out() {
     let given = |n: usize| {
-        if n % 50 == 0 { ("server-snippet", "x") } else { [("affinity", "cookie"), ("limit-rps", "5")][n % 2] }
+        if n.is_multiple_of(50) { ("server-snippet", "x") } else { [("affinity", "cookie"), ("limit-rps", "5")][n % 2] }
     };
     let report =
         report(&Vec::from_iter((0..2000).map(|n| ingress(&format!("n{n}/web"), &format!("h{n}.test/"), &[given(n)]))));
