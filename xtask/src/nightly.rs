@@ -15,6 +15,8 @@ enum What {
     Soak,
     /// The same requests to a real nginx and to us, in 2,000 worlds of Ingresses
     Nginx,
+    /// A million worlds with good, almost good and hostile annotations
+    Annotations,
 }
 
 #[derive(Args)]
@@ -74,7 +76,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let is_wanted = |name: &&String| match options.what {
         What::Survive => *name != SOAK,
         What::Soak => *name == SOAK,
-        What::Nginx => false,
+        What::Nginx | What::Annotations => false,
     };
     for suite in suites()?.iter().filter(is_wanted) {
         test.args(["--test", suite]);
@@ -82,6 +84,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     match options.what {
         What::Survive => test.env("SCALWS_SURVIVE", options.scale.to_string()),
         What::Soak => test.env("SCALWS_SOAK_SECONDS", (options.minutes * 60).to_string()),
+        What::Annotations => {
+            let worlds = format!("{:.0}", f64::max(20_000.0, 1e6 * options.scale));
+            test.args(["--test", "annotations", "hostile::"]).env("SCALWS_WORLDS", worlds)
+        }
         What::Nginx => {
             let worlds = format!("{:.0}", 2000.0 * options.scale);
             test.args(["--test", "ingress", "nginx::"]).env("SCALWS_NGINX_SEEDS", worlds)
