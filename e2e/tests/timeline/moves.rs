@@ -22,12 +22,13 @@ use crate::scene::{ENDPOINT, LIMIT, PLAYED, Scene};
 use crate::{page, played};
 
 /// What has to be there and is not moved here, and why.
-const STAY: [(&str, &str); 2] = [
+const STAY: [(&str, &str); 3] = [
     (
         "scalws_controller_authority_expiration_timestamp_seconds",
         "it needs the authority in a Secret; enrolment.rs reads it",
     ),
     ("scalwsd_access_log_lines_lost", "this proxy has no access log, and losing a line takes over 8,192 unread ones"),
+    ("scalwsd_spans_lost", "it needs a ProxyFleet with a collector; the tests of scalwsd move it"),
 ];
 
 #[test]
