@@ -21,22 +21,15 @@ pub(crate) struct SharedMap<V> {
 #[derive(Debug)]
 enum Node<V> {
     Empty,
-    /// Sorted by hash, then by text.
+    /// Sorted by text.
     Leaf(Arc<[Entry<V>]>),
     Branch(Arc<[Node<V>; FAN]>),
 }
 
 #[derive(Clone, Debug)]
 struct Entry<V> {
-    /// Of the text. A search reads no text but the one that it finds: in a large map each is a miss of the cache.
-    hash: u64,
     text: Arc<str>,
     value: V,
-}
-
-/// Where a text is in a leaf, or where it would go.
-fn search<V>(entries: &[Entry<V>], hash: u64, text: &str) -> Result<usize, usize> {
-    entries.binary_search_by(|entry| entry.hash.cmp(&hash).then_with(|| (*entry.text).cmp(text)))
 }
 
 /// A hash that can be read off while a text grows (FNV-1a, then mixed).
@@ -103,7 +96,7 @@ impl<V: Clone> SharedMap<V> {
             match node {
                 Node::Empty => return None,
                 Node::Leaf(entries) => {
-                    let at = search(entries, hash, text).ok()?;
+                    let at = entries.binary_search_by(|entry| (*entry.text).cmp(text)).ok()?;
                     return Some(&entries[at].value);
                 }
                 Node::Branch(children) => {
@@ -115,8 +108,8 @@ impl<V: Clone> SharedMap<V> {
     }
 
     pub(crate) fn insert(&mut self, text: impl Into<Arc<str>>, value: V) {
-        let text = text.into();
-        if self.root.insert(Entry { hash: Hasher::of(&text), text, value }, 0) {
+        let entry = Entry { text: text.into(), value };
+        if self.root.insert(Hasher::of(&entry.text), entry, 0) {
             self.len += 1;
         }
     }
@@ -143,22 +136,23 @@ fn slot(hash: u64, depth: u32) -> usize {
 
 impl<V: Clone> Node<V> {
     /// True if the text is new.
-    fn insert(&mut self, entry: Entry<V>, depth: u32) -> bool {
+    fn insert(&mut self, hash: u64, entry: Entry<V>, depth: u32) -> bool {
         match self {
             Node::Empty => {
                 *self = Node::Leaf(Arc::new([entry]));
                 true
             }
-            Node::Branch(children) => Arc::make_mut(children)[slot(entry.hash, depth)].insert(entry, depth + 1),
+            Node::Branch(children) => Arc::make_mut(children)[slot(hash, depth)].insert(hash, entry, depth + 1),
             Node::Leaf(entries) => {
-                let (at, new) = match search(entries, entry.hash, &entry.text) {
+                let (at, new) = match entries.binary_search_by(|other| other.text.cmp(&entry.text)) {
                     Ok(at) => (at, false),
                     Err(at) => (at, true),
                 };
                 if new && entries.len() >= LEAF_ENTRIES_MAX && (depth + 1) * BITS < u64::BITS {
                     let mut branch: [Node<V>; FAN] = std::array::from_fn(|_| Node::Empty);
                     for entry in entries.iter().cloned().chain([entry]) {
-                        branch[slot(entry.hash, depth)].insert(entry, depth + 1);
+                        let hash = Hasher::of(&entry.text);
+                        branch[slot(hash, depth)].insert(hash, entry, depth + 1);
                     }
                     *self = Node::Branch(Arc::new(branch));
                     return true;
