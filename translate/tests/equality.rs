@@ -113,6 +113,10 @@ proptest! {
 fn closure(world: &World, whole: &Translation, fleet: &FleetName) -> World {
     let mut settings = world.settings().clone();
     settings.fleets.retain(|name, _| name == fleet);
+    // To leave out another fleet's class must not bring back the one that it hides.
+    let hides =
+        |object: &Object| object.kind() == "IngressClass" && object.metadata().name() == translate::BUILTIN_CLASS;
+    settings.builtin_classes &= !world.iter().any(|object| hides(object));
     let mut closure = World::new(settings);
     let ours = |object: &Object| whole.drafts.get(&object.id()).is_some_and(|draft| draft.fleets.contains(fleet));
     let mut named = BTreeSet::new();
