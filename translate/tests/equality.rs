@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use support::{annotated_change, change, is_sound, settings};
+use translate::objects::{GatewayObject, GatewayObjectSpec};
 use translate::{Change, Engine, FleetName, Object, Settings, Translation, World, translate};
 
 proptest! {
@@ -154,6 +155,12 @@ fn closure(world: &World, whole: &Translation, fleet: &FleetName) -> World {
             Object::IngressClass(class) => match &class.spec.parameters {
                 None => *fleet == world.settings().default_fleet,
                 Some(p) => p.kind == "ProxyFleet" && FleetName::new(&p.namespace, &p.name) == *fleet,
+            },
+            Object::Gateway(GatewayObject { spec: GatewayObjectSpec::GatewayClass(class), .. }) => match &class
+                .parameters_ref
+            {
+                None => *fleet == world.settings().default_fleet,
+                Some(p) => p.namespace.as_ref().is_some_and(|namespace| FleetName::new(namespace, &p.name) == *fleet),
             },
             Object::ProxyFleet(o) => FleetName::new(o.metadata.namespace(), o.metadata.name()) == *fleet,
             Object::Service(_) => names("Service", object.metadata().name()),
