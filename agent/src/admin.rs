@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use journal::admin::{ConfigAnswer, PatchMembers, ReloadAnswer, ReloadRequest};
-use journal::client::AdminError;
-use journal::{AdminClient, Digest};
+use proxy_api::admin::{ConfigAnswer, PatchMembers, ReloadAnswer, ReloadRequest};
+use proxy_api::client::AdminError;
+use proxy_api::{AdminClient, Digest};
 use tokio::sync::{mpsc, watch};
 
 use crate::core::{CallError, Effect, Input};

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use journal::Key;
-use journal::check::CheckLine;
+use proxy_api::Key;
+use proxy_api::check::CheckLine;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::Compacted;
+use proxy_api::Compacted;
 use push::agent_session::{self as session, AgentSession, Close, HelloFacts};
 use push::grpc::client::Link;
 use push::{Stopwatch, limits};
@@ -88,7 +88,7 @@ pub struct Driver {
     reconnect: watch::Sender<u64>,
     events: mpsc::Receiver<Event>,
     hangs: watch::Receiver<bool>,
-    checked: (mpsc::Sender<Vec<journal::Key>>, mpsc::Receiver<Vec<journal::Key>>),
+    checked: (mpsc::Sender<Vec<proxy_api::Key>>, mpsc::Receiver<Vec<proxy_api::Key>>),
     compacted: (mpsc::Sender<std::io::Result<Compacted>>, mpsc::Receiver<std::io::Result<Compacted>>),
     started: bool,
     end: Option<End>,
@@ -208,7 +208,7 @@ impl Driver {
     }
 
     fn poll_interval(&self) -> Duration {
-        let faulty = self.core.not_live().iter().any(|entry| journal::admin::codes::is_environment(&entry.code));
+        let faulty = self.core.not_live().iter().any(|entry| proxy_api::admin::codes::is_environment(&entry.code));
         if faulty { POLL_FAULTS } else { POLL }
     }
 

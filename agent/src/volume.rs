@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use journal::mutants::{self, Mutant};
-use journal::{Anew, CONFIG_FILE, Compacted, Compaction, Digest, JournalFile, KEYS_FOLDER, MEMBERS_FILE};
+use proxy_api::mutants::{self, Mutant};
+use proxy_api::{Anew, CONFIG_FILE, Compacted, Compaction, Digest, JournalFile, KEYS_FOLDER, MEMBERS_FILE};
 use zeroize::Zeroizing;
 
 use crate::core::{Effect, File, VolumeImage};

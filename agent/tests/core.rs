@@ -5,9 +5,9 @@ mod world;
 use agent::core::{CallError, Effect, Input, MemberChange, Report, ScalwsdState, refusals};
 use agent::volume;
 use bytes::Bytes;
-use journal::admin::NotLive;
-use journal::members::MemberSet;
-use journal::{Digest, digest};
+use proxy_api::admin::NotLive;
+use proxy_api::members::MemberSet;
+use proxy_api::{Digest, digest};
 use push::agent_session::{Holdings, MembersChange, Timings};
 use push::{Prefix, Version};
 use world::{Death, Wanted, World, resource, root_of};
@@ -23,7 +23,7 @@ fn script(world: &mut World) -> Vec<Wanted> {
     resource(&mut wanted, "b", "2", &[two]);
     resource(&mut wanted, "c", "1", &[one, two]);
     states.push(wanted.clone());
-    wanted.remove(&journal::Key::new("fragment", "c"));
+    wanted.remove(&proxy_api::Key::new("fragment", "c"));
     states.push(wanted.clone());
     resource(&mut wanted, "b", "3", &[]);
     resource(&mut wanted, "d", "1", &[]);
@@ -91,7 +91,7 @@ fn poisoned(world: &mut World) -> (Wanted, Wanted, Digest) {
     let mut bad = good.clone();
     resource(&mut bad, "fine", "1", &[]);
     resource(&mut bad, "poison", "kill", &[]);
-    let key = journal::Key::new("fragment", "poison");
+    let key = proxy_api::Key::new("fragment", "poison");
     let body: Bytes = bad[&key].0.clone();
     world.scalwsd.deadly.insert(body.clone());
     (good, bad, digest::leaf(&key, &body))
@@ -208,7 +208,7 @@ fn an_accepted_resource_that_turns_out_deadly_is_named() {
     resource(&mut good, "good", "of its own", &[]);
     world.push(&good, (1, 1));
     let mut next = good.clone();
-    let key = journal::Key::new("fragment", "good");
+    let key = proxy_api::Key::new("fragment", "good");
     world.scalwsd.deadly.insert(good[&key].0.clone());
     resource(&mut next, "more", "1", &[]);
     world.push(&next, (1, 2));
@@ -241,7 +241,7 @@ fn nothing_is_laid_at_a_member_set(ends: &dyn Fn() -> Vec<Input>) {
     for start in ["x", "y", "z"] {
         assert!(said.iter().any(|effect| matches!(effect, Effect::Reload { .. })), "{start}: {said:?}");
         said = ends().into_iter().flat_map(|end| world.core.step(end)).collect();
-        let answer = journal::admin::ConfigAnswer { start: start.to_owned(), ..world.scalwsd.config() };
+        let answer = proxy_api::admin::ConfigAnswer { start: start.to_owned(), ..world.scalwsd.config() };
         said.extend(world.core.step(Input::Up(answer)));
         if said.iter().any(|effect| matches!(effect, Effect::Check { .. })) {
             said.extend(world.core.step(Input::Checked { dead: Vec::new() }));
@@ -268,7 +268,7 @@ fn a_refused_commit_is_cut_and_its_keys_go() {
     let good = wanted.clone();
     let secret = world.secret("a key");
     resource(&mut wanted, "bad", "2", &[secret]);
-    world.scalwsd.refused.insert(wanted[&journal::Key::new("fragment", "bad")].0.clone());
+    world.scalwsd.refused.insert(wanted[&proxy_api::Key::new("fragment", "bad")].0.clone());
     world.push(&wanted, (1, 2));
     assert_eq!(last_refusal(&world), Some((refusals::UNUSABLE, Vec::new(), false)));
     assert_eq!(world.volume.config, before);
@@ -365,7 +365,7 @@ fn a_body_that_a_journal_may_not_hold_is_refused() {
     let mut world = World::new();
     for body in ["{ }", "{}\n", "{", "{\"a\":\"\u{1}\"}"] {
         let mut wanted = Wanted::new();
-        wanted.insert(journal::Key::new("pool", "x"), (Bytes::from(body), Vec::new()));
+        wanted.insert(proxy_api::Key::new("pool", "x"), (Bytes::from(body), Vec::new()));
         world.reports.clear();
         world.push(&wanted, (1, 1));
         assert_eq!(last_refusal(&world).map(|r| r.0), Some(refusals::BODY), "{body:?}");
@@ -588,13 +588,13 @@ fn while_the_journal_is_written_anew_members_go_on_and_nothing_that_comes_is_los
     let up = world.scalwsd.config();
     world.feed(Input::Up(up));
     world.feed(Input::Poll);
-    wanted.remove(&journal::Key::new("fragment", "kept"));
+    wanted.remove(&proxy_api::Key::new("fragment", "kept"));
     resource(&mut wanted, "new", "2", &[]);
     world.push(&wanted, (5, generation + 1));
     assert_eq!(world.volume.config, before, "the old file stands still");
     let (journal, _) = world.compacting.clone().unwrap();
     world.end_compaction();
-    let replay = journal::Replay::of(&world.volume.config);
+    let replay = proxy_api::Replay::of(&world.volume.config);
     assert_eq!((replay.journal.as_deref(), replay.highest_epoch), (Some(&*journal), 5));
     assert_eq!(world.core.facts().applied, Some((Version::new(5, generation + 1), root_of(&wanted))));
     world.assert_in_step();
@@ -651,7 +651,7 @@ fn what_waited_for_a_compaction_that_failed_goes_on_in_the_old_journal() {
     let (journal, _) = world.compacting.take().unwrap();
     world.feed(Input::Replaced { file: agent::core::File::Config, len: None });
     assert!(world.volume.config.len() > len, "it was appended to");
-    assert_ne!(journal::Replay::of(&world.volume.config).journal.as_deref(), Some(&*journal));
+    assert_ne!(proxy_api::Replay::of(&world.volume.config).journal.as_deref(), Some(&*journal));
     assert_eq!(world.core.facts().root, root_of(&wanted));
     assert_eq!(world.compacting, None, "not again before it has grown");
     world.assert_in_step();

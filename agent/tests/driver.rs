@@ -14,11 +14,11 @@ use agent::link::Opened;
 use agent::status::Status;
 use agent::volume;
 use fake::Fake;
-use journal::admin::{PatchMembers, ReloadRequest};
-use journal::client::AdminError;
-use journal::members::MemberSet;
-use journal::record::encode_transaction;
-use journal::{AdminClient, Digest, Record, Replay, Tree, digest};
+use proxy_api::admin::{PatchMembers, ReloadRequest};
+use proxy_api::client::AdminError;
+use proxy_api::members::MemberSet;
+use proxy_api::record::encode_transaction;
+use proxy_api::{AdminClient, Digest, Record, Replay, Tree, digest};
 use tokio::sync::mpsc;
 use world::{Wanted, resource, root_of};
 
@@ -127,7 +127,7 @@ async fn a_load_that_breaks_off_is_asked_for_again_ever_more_slowly_and_the_jour
     std::fs::write(dir.path().join("config.jsonl"), text).unwrap();
     let mut fake = Fake::new(dir.path());
     fake.start();
-    let (body, _) = &wanted[&journal::Key::new("fragment", "r2")];
+    let (body, _) = &wanted[&proxy_api::Key::new("fragment", "r2")];
     fake.scalwsd.lock().unwrap().deadly.insert(body.clone());
     let began = std::time::Instant::now();
     let running = start(&fake, dir.path());

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 
 use controller::{Controller, SharedAddresses, item, members, until};
 use fake::Fake;
-use journal::{Key, Replay};
+use proxy_api::{Key, Replay};
 use push::fleet::FleetChange;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};

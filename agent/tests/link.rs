@@ -17,7 +17,7 @@ use agent::status::Status;
 use arc_swap::ArcSwap;
 use controller::{Controller, SharedAddresses, item, members, until};
 use fake::Fake;
-use journal::Key;
+use proxy_api::Key;
 use push::authority::Authority;
 use push::fleet::FleetChange;
 use push::server_session::{Event, Role};

@@ -6,7 +6,7 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use journal::mutants::{self, Mutant};
+use proxy_api::mutants::{self, Mutant};
 use rustix::fs::{FlockOperation, flock};
 use tokio::sync::watch;
 

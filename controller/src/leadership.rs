@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::mutants::{self, Mutant};
+use proxy_api::mutants::{self, Mutant};
 use push::server_session::Role;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;

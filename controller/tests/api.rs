@@ -17,8 +17,8 @@ use controller::watch::directory::Directory;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
-use journal::Digest;
-use journal::admin::NotLive;
+use proxy_api::Digest;
+use proxy_api::admin::NotLive;
 use push::Version;
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
@@ -353,9 +353,9 @@ async fn after_a_restart_an_empty_folder_is_held_before_anything_is_published() 
 async fn a_resource_that_killed_a_proxy_is_claims_only_until_its_object_changes() {
     let controller = Controller::start(&two());
     controller.until("the first publication", || controller.generation() == 1).await;
-    let key = journal::Key::new("fragment", "Ingress/default/a/a.example");
+    let key = proxy_api::Key::new("fragment", "Ingress/default/a/a.example");
     let body = || controller.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.body(&key).cloned().unwrap());
-    let leaf: Digest = journal::digest::leaf(&key, &body());
+    let leaf: Digest = proxy_api::digest::leaf(&key, &body());
     for agent in ["replica-0", "replica-1"] {
         controller.connect(agent);
         controller.apply(agent, Vec::new());

@@ -20,7 +20,7 @@ fn a_real_api_server_answers_the_script_as_it_was_recorded() -> Result<()> {
     let forget = || plane.forget().map_err(|error| format!("{error:#}"));
     let found = runtime.block_on(run(&mut Client::new(connect, forget))).map_err(|why| anyhow!(why))?;
     if std::env::var_os("UPDATE_ANSWERS").is_some() {
-        let recording = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fake-apiserver/src/script/answers.json");
+        let recording = Path::new(env!("CARGO_MANIFEST_DIR")).join("../e2e/fake-apiserver/src/script/answers.json");
         std::fs::write(recording, write(&found))?;
         return Ok(());
     }

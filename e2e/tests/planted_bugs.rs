@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use e2e::checks::{conversation, edges, identity};
 use e2e::sim::Simulation;
-use journal::mutants::{Mutant, activate, asked};
+use proxy_api::mutants::{Mutant, activate, asked};
 
 /// Seeds of the simulation that a planted bug may survive.
 const SEEDS: u64 = 100;

@@ -8,7 +8,7 @@ use e2e::http_client::Connection;
 use e2e::process::{Options, Up};
 use e2e::shop::{Shop, ingress, ingress_tls, tls_secret};
 use e2e::traffic::scene::{Scene, at_rate, scaled};
-use journal::Replay;
+use proxy_api::Replay;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
@@ -109,7 +109,7 @@ async fn look(up: &Up) -> Result<Final> {
         let volume = up.file().runtime_dir.join(format!("r{replica}"));
         let replay = Replay::of(&fs::read(volume.join("config.jsonl"))?);
         ensure!(replay.corrupt.is_none() && replay.open.is_none(), "a journal with an open end");
-        let body = |(key, stored): (&journal::Key, &journal::Stored)| {
+        let body = |(key, stored): (&proxy_api::Key, &proxy_api::Stored)| {
             let secrets = stored.secrets.iter().map(ToString::to_string).collect();
             (key.to_string(), (stored.body.to_vec(), secrets))
         };

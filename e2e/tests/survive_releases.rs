@@ -11,12 +11,12 @@ use bytes::Bytes;
 use e2e::http_client::Connection;
 use e2e::process::{Options, SOON, Up, program, until};
 use e2e::shop::{Shop, ingress};
-use journal::digest::leaf;
-use journal::members::MemberSet;
-use journal::{Digest, Key, MemberTree, Tree};
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use proto::v1::{AgentMessage, ControllerMessage};
+use proxy_api::digest::leaf;
+use proxy_api::members::MemberSet;
+use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::agent_session::{self, AgentSession, Effect, HelloFacts, Holdings, MembersChange, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Agent, Event, Role, ServerSession};
@@ -445,11 +445,11 @@ fn held(release: &Path) -> Result<Held> {
     let mut sets = BTreeMap::new();
     for set in upstreams["sets"].as_array().into_iter().flatten() {
         let name = set[0].as_str().context("a set without a name")?;
-        let members = ask(&journal::client::upstream_path(name))?["members"].clone();
+        let members = ask(&proxy_api::client::upstream_path(name))?["members"].clone();
         sets.insert(name.to_owned(), serde_json::from_value(members)?);
     }
-    let not_live: Vec<journal::admin::NotLive> = serde_json::from_value(config["not_live"].clone())?;
-    let own = not_live.iter().filter(|entry| !journal::admin::codes::is_environment(&entry.code));
+    let not_live: Vec<proxy_api::admin::NotLive> = serde_json::from_value(config["not_live"].clone())?;
+    let own = not_live.iter().filter(|entry| !proxy_api::admin::codes::is_environment(&entry.code));
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
 
     // Both read the same files.

@@ -12,8 +12,8 @@ use clap::Args;
 use crate::command::{self, cargo};
 use crate::repository;
 
-/// One folder of first inputs for each target; the targets themselves are in fuzz/src.
-const SEEDS: &str = "fuzz/seeds";
+/// One folder of first inputs for each target; the targets themselves are in e2e/fuzz/src.
+const SEEDS: &str = "e2e/fuzz/seeds";
 /// A single input that takes longer than this many seconds is a finding.
 const INPUT_SECONDS_MAX: u64 = 5;
 /// A target that takes more memory than this is a finding.
@@ -52,7 +52,7 @@ fn targets() -> Result<Vec<String>> {
 
 fn build() -> Result<PathBuf> {
     let mut build = cargo(["build", "-p", "fuzz", "--features", "libfuzzer"]);
-    build.env("RUSTC_WORKSPACE_WRAPPER", repository::root().join("fuzz/instrument.sh"));
+    build.env("RUSTC_WORKSPACE_WRAPPER", repository::root().join("e2e/fuzz/instrument.sh"));
     command::succeed(build).context("building the fuzz targets (they need a C++ compiler)")?;
     Ok(repository::target().join("debug/scalws-fuzz"))
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use journal::members::MemberSet;
-use journal::{Key, Record, Stored};
+use proxy_api::members::MemberSet;
+use proxy_api::{Key, Record, Stored};
 
 /// A journal shorter than this is not worth writing anew, in bytes.
 pub(super) const FLOOR: u64 = 64 * 1024;

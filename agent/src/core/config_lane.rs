@@ -8,9 +8,9 @@ mod volume;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use journal::admin::{ConfigAnswer, NotLive};
-use journal::mutants::{self, Mutant};
-use journal::{Digest, Head, Key, Record, Replay, Stored, Tree, digest};
+use proxy_api::admin::{ConfigAnswer, NotLive};
+use proxy_api::mutants::{self, Mutant};
+use proxy_api::{Digest, Head, Key, Record, Replay, Stored, Tree, digest};
 use push::Version;
 use push::agent_session::{Timings, Transfer};
 
@@ -139,7 +139,7 @@ impl ConfigLane {
             // Damage, or no journal yet: a new one that says what could be read.
             lane.compact(out);
         } else if let Some(open) = replay.open {
-            let stored = |put: journal::Put| Stored { body: put.body(text), secrets: put.secrets };
+            let stored = |put: proxy_api::Put| Stored { body: put.body(text), secrets: put.secrets };
             let changes = open.changes.into_iter().map(|c| (c.key, c.put.map(stored)));
             lane.last_commit = open.commit.id;
             lane.work = Some(Work {

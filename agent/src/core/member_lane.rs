@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use journal::members::{MemberSet, MembersReplay};
-use journal::{Digest, MemberTree, Record};
+use proxy_api::members::{MemberSet, MembersReplay};
+use proxy_api::{Digest, MemberTree, Record};
 use push::agent_session::MembersChange;
 
 use super::compaction;

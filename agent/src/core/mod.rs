@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use journal::admin::NotLive;
-use journal::{Digest, Key, MemberTree, Tree};
+use proxy_api::admin::NotLive;
+use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::agent_session::Holdings;
 
 pub use config_lane::ConfigLane;
@@ -117,7 +117,7 @@ impl AgentCore {
     }
 
     /// The members of one set.
-    pub fn member_set(&self, name: &str) -> Option<&journal::members::MemberSet> {
+    pub fn member_set(&self, name: &str) -> Option<&proxy_api::members::MemberSet> {
         self.members.sets().get(name)
     }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use journal::mutants::{self, Mutant};
-use journal::record::{RecordError, check_body};
-use journal::{Digest, Key, Stored, Tree, digest};
+use proxy_api::mutants::{self, Mutant};
+use proxy_api::record::{RecordError, check_body};
+use proxy_api::{Digest, Key, Stored, Tree, digest};
 use push::agent_session::Transfer;
 
 /// Why a transfer cannot be used on what is held.

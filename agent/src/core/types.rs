@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use journal::admin::{ConfigAnswer, NotLive, ReloadAnswer};
-use journal::{Digest, Key};
+use proxy_api::admin::{ConfigAnswer, NotLive, ReloadAnswer};
+use proxy_api::{Digest, Key};
 use push::agent_session::{MembersChange, Timings, Transfer};
 use push::{Prefix, Secret, Version};
 
@@ -151,7 +151,7 @@ pub enum Effect {
         /// Its content.
         content: Bytes,
     },
-    /// Write the configuration journal anew as [`journal::Anew`], beside everything else, however long it takes, and put it
+    /// Write the configuration journal anew as [`proxy_api::Anew`], beside everything else, however long it takes, and put it
     /// in its place. Answer with [`Input::Replaced`]: until then nothing is written to it.
     Compact {
         /// The id of the new journal.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use journal::Compacted;
+use proxy_api::Compacted;
 
 use super::{Driver, Job};
 use crate::core::{File, Input};

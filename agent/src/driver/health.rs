@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use journal::AdminClient;
+use proxy_api::AdminClient;
 use push::agent_session as session;
 use tokio::sync::watch;
 

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use agent::bootstrap::Addresses;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use journal::{Digest, Key};
+use proxy_api::{Digest, Key};
 use push::authority::Authority;
 use push::fleet::{Fleet, FleetChange, Item};
 use push::grpc::accept::Limits;

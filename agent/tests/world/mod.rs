@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use agent::core::{AgentCore, CallError, Effect, File, Input, MemberChange, Report, VolumeImage};
 use bytes::Bytes;
-use journal::admin::{ConfigAnswer, NotLive, ReloadAnswer};
-use journal::members::{MemberSet, MembersReplay};
-use journal::{Anew, Digest, Key, MemberTree, Replay, Tree, digest};
+use proxy_api::admin::{ConfigAnswer, NotLive, ReloadAnswer};
+use proxy_api::members::{MemberSet, MembersReplay};
+use proxy_api::{Anew, Digest, Key, MemberTree, Replay, Tree, digest};
 use push::agent_session::{MembersChange, Timings, Transfer, TransferPut};
 use push::{Prefix, Secret, Version};
 

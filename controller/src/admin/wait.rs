@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_taken_port_is_waited_for_and_an_unsupported_listener_is_not() {
-        let entry = |code: &str| journal::admin::NotLive {
+        let entry = |code: &str| proxy_api::admin::NotLive {
             resource: "listener/tcp/80".to_owned(),
             code: code.to_owned(),
             message: "m".to_owned(),

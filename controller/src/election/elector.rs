@@ -7,7 +7,7 @@
 //! stops by itself when its last successful renewal, counted from when that was sent, is older than the renew deadline, which
 //! is shorter than the lease.
 
-use journal::mutants::{self, Mutant};
+use proxy_api::mutants::{self, Mutant};
 use push::limits;
 
 use super::lease::{Observed, Record};

@@ -126,7 +126,7 @@ mod tests {
     use push::fleet::{FleetChange, Item};
 
     fn publish(fleet: &SharedFleet, body: &'static str) -> Version {
-        let item = Item { key: journal::Key::new("listener", "tcp/80"), body: body.into(), secrets: Vec::new() };
+        let item = Item { key: proxy_api::Key::new("listener", "tcp/80"), body: body.into(), secrets: Vec::new() };
         fleet.publish(FleetChange { puts: vec![item], ..FleetChange::default() }).version
     }
 

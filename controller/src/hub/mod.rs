@@ -16,9 +16,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use config::{ObjectRef, ResourceId};
-use journal::mutants::{self, Mutant};
-use journal::{Digest, Key};
 use k8s_openapi::jiff::Timestamp;
+use proxy_api::mutants::{self, Mutant};
+use proxy_api::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Published};
 use push::grpc::SharedFleet;
 use push::server_session::Role;

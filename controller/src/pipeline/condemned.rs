@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use config::{Envelope, Kind, Name, ObjectRef, Resource, ResourceId, Withheld};
-use journal::{Digest, Key};
+use proxy_api::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Item};
 
 /// The stable word on withheld resources.
@@ -17,11 +17,11 @@ pub fn withhold_in(change: &mut FleetChange, fleet: &Fleet) {
     }
     let mut removes = Vec::new();
     change.puts.retain_mut(|item| {
-        if !fleet.is_condemned(&journal::digest::leaf(&item.key, &item.body)) {
+        if !fleet.is_condemned(&proxy_api::digest::leaf(&item.key, &item.body)) {
             return true;
         }
         match withheld(&item.key, item.body.clone())
-            .filter(|new| !fleet.is_condemned(&journal::digest::leaf(&new.key, &new.body)))
+            .filter(|new| !fleet.is_condemned(&proxy_api::digest::leaf(&new.key, &new.body)))
         {
             Some(new) => {
                 *item = new;

@@ -3,8 +3,8 @@
 use std::sync::{Arc, LazyLock};
 
 use config::{Kind, Resource, ResourceId, SecretDigest};
-use journal::mutants::{self, Mutant};
-use journal::{Digest, Key};
+use proxy_api::mutants::{self, Mutant};
+use proxy_api::{Digest, Key};
 use push::Secret;
 use push::fleet::{FleetChange, Item};
 use push::identity::FleetId;

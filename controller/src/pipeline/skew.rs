@@ -1,6 +1,6 @@
 //! What a controller of a later release might send, for tests of agents and proxies that do not know it.
 
-use journal::Key;
+use proxy_api::Key;
 use push::fleet::{FleetChange, Item};
 
 /// In the name of an object whose fragments get a field that this release does not know.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use journal::Digest;
-use journal::admin::{NotLive, codes};
+use proxy_api::Digest;
+use proxy_api::admin::{NotLive, codes};
 use push::{Version, limits};
 use status::AgentState;
 use translate::FleetName;

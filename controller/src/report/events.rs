@@ -1,6 +1,6 @@
 //! The events of an object: its findings, those of its files, and the verdicts of agents, each said once.
 
-use journal::admin::codes;
+use proxy_api::admin::codes;
 use status::{CertificateStatus, Event, EventType, Expiry};
 use translate::{FleetName, ObjectId, Served, Severity};
 

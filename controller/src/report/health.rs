@@ -143,7 +143,7 @@ pub(super) fn rounded_seconds(age_us: u64) -> u64 {
 mod tests {
     use std::collections::BTreeSet;
 
-    use journal::Digest;
+    use proxy_api::Digest;
     use push::Version;
     use push::fleet::Published;
     use translate::FleetName;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use config::{Kind, PoolName, ResourceId};
-use journal::admin::NotLive;
+use proxy_api::admin::NotLive;
 use status::{AgentState, AtAgent, Liveness, Served, Why};
 use translate::{BackendRef, Draft, FleetName, ObjectId};
 

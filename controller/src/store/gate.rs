@@ -4,7 +4,7 @@
 //! none at all, until somebody confirms it or `--allow-empty` was given. Removals that were seen to happen pass. Of an API server
 //! that is known to be the one of before, no objects of a kind that had fewer than 10 are like any other shrunken list.
 
-use journal::mutants::{self, Mutant};
+use proxy_api::mutants::{self, Mutant};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use translate::{Change, ObjectId};

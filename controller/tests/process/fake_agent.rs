@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use journal::members::MemberSet;
-use journal::{Digest, Key, MemberTree, Tree};
+use proxy_api::members::MemberSet;
+use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::Version;
 use push::agent_session::{AgentSession, Effect, HelloFacts, Holdings, Input, MembersChange, Timings, Transfer};
 use push::grpc::client::{self, Credentials};

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use journal::{Digest, Key, MemberTree};
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::{AgentMessage, Hello, Version};
+use proxy_api::{Digest, Key, MemberTree};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::limits;
 use push::server_session::{Agent, Input, Role, ServerSession};

@@ -8,7 +8,7 @@ use agent::volume::Volume;
 use anyhow::{Result, bail, ensure};
 use http::header::{CONNECTION, HOST};
 use http::{HeaderMap, HeaderName, HeaderValue};
-use journal::Digest;
+use proxy_api::Digest;
 use push::Secret;
 use scalwsd::edge::Authority;
 use scalwsd::headers::{Origin, prepare_request};

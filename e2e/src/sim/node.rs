@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use agent::core::{AgentCore, CallError, Effect, File, Input, MemberChange, Report, VolumeImage};
-use journal::{Digest, Key};
 use proto::v1::{AgentMessage, ControllerMessage};
+use proxy_api::{Digest, Key};
 use push::Version;
 use push::agent_session::{self as session, AgentSession, Timings};
 use push::server_session::{Role, ServerSession};

@@ -8,8 +8,8 @@ use controller::pipeline::{Translator, convert};
 use controller::store::{Before, Gates};
 use controller::watch::Listing;
 use controller::watch::cluster::Out;
-use journal::Key;
-use journal::digest::leaf;
+use proxy_api::Key;
+use proxy_api::digest::leaf;
 use push::fleet::Fleet;
 use translate::{Change, FleetName, Translation};
 

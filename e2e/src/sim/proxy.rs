@@ -6,9 +6,9 @@ use std::sync::Arc;
 use agent::core::{CallError, Effect, File, VolumeImage};
 use bytes::Bytes;
 use config::{Body, Kind, MemberSource, Name, ResourceId, Share, State};
-use journal::admin::{ConfigAnswer, NotLive, ReloadAnswer, codes};
-use journal::members::{MemberSet, MembersReplay};
-use journal::{Anew, Digest, Key, Replay, Tree, digest};
+use proxy_api::admin::{ConfigAnswer, NotLive, ReloadAnswer, codes};
+use proxy_api::members::{MemberSet, MembersReplay};
+use proxy_api::{Anew, Digest, Key, Replay, Tree, digest};
 use push::Version;
 
 use super::manifests::{DEADLY, UNBUILT};

@@ -3,7 +3,7 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use journal::Digest;
+use proxy_api::Digest;
 use push::Version;
 
 /// What one agent holds.

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use journal::members::MemberSet;
-use journal::{Digest, Key, MemberTree, Tree};
+use proxy_api::members::MemberSet;
+use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::Prefix;
 use push::agent_session::{Holdings, MembersChange, Transfer};
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use journal::digest::leaf;
-use journal::{Digest, Key, MemberTree, Tree};
+use proxy_api::digest::leaf;
+use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::agent_session::{self, AgentSession, Close, Effect, HelloFacts, Holdings, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Event, Role, ServerSession};

@@ -17,7 +17,7 @@ pub(crate) async fn say(link: &Link, message: Up) -> Result<()> {
 }
 
 fn no_members() -> Bytes {
-    Bytes::copy_from_slice(&journal::MemberTree::default().root().0)
+    Bytes::copy_from_slice(&proxy_api::MemberTree::default().root().0)
 }
 
 /// Enrols as `agent-NUMBER` and says Hello, with what it runs as in `runs`.
@@ -33,7 +33,7 @@ pub(crate) async fn greet(ground: &Ground, number: usize, runs: Hello) -> Result
 
 /// Acknowledges everything and keeps each trace context. While the test holds the lock, it does not answer.
 pub(crate) async fn acknowledge(mut link: Link, contexts: Arc<Mutex<Vec<String>>>) -> Result<()> {
-    let mut root = Bytes::copy_from_slice(&journal::Tree::default().root().0);
+    let mut root = Bytes::copy_from_slice(&proxy_api::Tree::default().root().0);
     while let Some(message) = link.receive.message().await? {
         contexts.lock().await.extend(Some(message.traceparent).filter(|context| !context.is_empty()));
         let answer = match message.message {

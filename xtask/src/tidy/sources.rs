@@ -76,13 +76,13 @@ mod tests {
 
     #[test]
     fn a_file_that_says_what_it_is_has_no_problem() {
-        assert_eq!(rules("config/src/name.rs", "//! Names.\n\nfn f() {}\n"), []);
+        assert_eq!(rules("crates/config/src/name.rs", "//! Names.\n\nfn f() {}\n"), []);
     }
 
     #[test]
     fn a_file_must_say_what_it_is() {
-        assert_eq!(rules("config/src/name.rs", "//!\nfn f() {}\n").len(), 1);
-        assert_eq!(rules("config/src/name.rs", "fn f() {}\n").len(), 1);
+        assert_eq!(rules("crates/config/src/name.rs", "//!\nfn f() {}\n").len(), 1);
+        assert_eq!(rules("crates/config/src/name.rs", "fn f() {}\n").len(), 1);
     }
 
     #[test]

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use journal::admin::{ConfigAnswer, ReloadAnswer};
-use journal::mutants::{self, Mutant};
-use journal::record::encode_transaction;
-use journal::{Digest, Head, Key, Record, Stored};
+use proxy_api::admin::{ConfigAnswer, ReloadAnswer};
+use proxy_api::mutants::{self, Mutant};
+use proxy_api::record::encode_transaction;
+use proxy_api::{Digest, Head, Key, Record, Stored};
 use push::Version;
 use push::agent_session::{Timings, Transfer};
 

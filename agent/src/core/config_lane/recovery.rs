@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use journal::admin::ReloadAnswer;
-use journal::{Digest, Key, Record, digest};
+use proxy_api::admin::ReloadAnswer;
+use proxy_api::{Digest, Key, Record, digest};
 
 use super::{CONDEMNED, ConfigLane, Phase, leaves, version_of};
 use crate::core::types::{CallError, Effect, Report, refusals};

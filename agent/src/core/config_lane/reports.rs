@@ -1,7 +1,7 @@
 //! What the configuration lane tells the controller.
 
-use journal::Digest;
-use journal::admin::NotLive;
+use proxy_api::Digest;
+use proxy_api::admin::NotLive;
 use push::Version;
 use push::agent_session::Timings;
 

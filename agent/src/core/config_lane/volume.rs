@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use journal::{Digest, Record};
+use proxy_api::{Digest, Record};
 
 use super::{ConfigLane, Phase};
 use crate::core::types::{Effect, File};

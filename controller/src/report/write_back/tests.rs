@@ -4,7 +4,7 @@
 
 use fake_apiserver::http::Running;
 use fake_apiserver::{Fault, Kind, Server, Verb, What};
-use journal::admin::NotLive;
+use proxy_api::admin::NotLive;
 use serde_json::{Value, json};
 use tokio_util::task::AbortOnDropHandle;
 use translate::{FleetName, NamespacedName, ObjectId, Settings};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use agent::core::ScalwsdState;
 use bytes::Bytes;
-use journal::{Digest, Key};
 use proto::v1::ControllerMessage;
+use proxy_api::{Digest, Key};
 use push::Version;
 use push::agent_session::MembersChange;
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use agent::core::{AgentCore, Effect, File, Input, MemberChange, Report, VolumeImage};
 use anyhow::{Context, Result, bail};
-use journal::Digest;
-use journal::admin::{ConfigAnswer, ReloadAnswer};
 use prost::Message;
 use proto::v1::{AgentMessage, ControllerMessage};
+use proxy_api::Digest;
+use proxy_api::admin::{ConfigAnswer, ReloadAnswer};
 use push::agent_session::{self as session, AgentSession, HelloFacts, Timings};
 use push::limits;
 
@@ -119,7 +119,7 @@ impl Agent {
                 }
                 Effect::ReadBack => Input::ReadBack { result: Ok(self.runs.clone()), took_us: 0 },
                 Effect::PutMembers { set, members } => {
-                    let digest = journal::digest::members(&set, members.iter().map(|member| &**member));
+                    let digest = proxy_api::digest::members(&set, members.iter().map(|member| &**member));
                     Input::MembersAnswered(Ok(Some(digest)))
                 }
                 Effect::PatchMembers { set, base, add, remove } => self.patch(&set, base, &add, &remove)?,

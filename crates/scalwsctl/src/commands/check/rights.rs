@@ -1,0 +1,54 @@
+//! Asks the API server whether the controllers may do what they need, whichever roles give it.
+
+use futures_util::future::try_join_all;
+use serde_json::{Value, json};
+
+use crate::client::ClientError;
+use crate::client::cluster::{Cluster, Installation, list, text};
+
+/// What they need. Tests hold both the chart and the controller to this file.
+const NEEDED: &str = include_str!("../../../../../docs/reference/controller-rights.yaml");
+
+/// What they may not do, such as `list, watch secrets`.
+pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Result<Vec<String>, ClientError> {
+    let roles =
+        serde_saphyr::from_multiple::<Value>(NEEDED).map_err(|error| ClientError::Lasting(error.to_string()))?;
+    let mut denied = Vec::new();
+    for (role, rule) in roles.iter().flat_map(|role| list(&role["rules"]).iter().map(move |rule| (role, rule))) {
+        let is_off = |group: &str, flag| rule["apiGroups"][0] == group && installation.flag(flag) == Some("false");
+        if is_off("gateway.networking.k8s.io", "--gateway-api") || is_off("networking.k8s.io", "--ingress") {
+            continue;
+        }
+        for resource in list(&rule["resources"]).iter().map(text) {
+            let verbs = list(&rule["verbs"]).iter().map(text);
+            let reviews = verbs.clone().map(|verb| cluster.allows(review(installation, role, rule, resource, verb)));
+            let answers = verbs.zip(try_join_all(reviews).await?);
+            let refused: Vec<&str> = answers.filter(|(_, is_allowed)| !is_allowed).map(|(verb, _)| verb).collect();
+            if !refused.is_empty() {
+                denied.push(format!("{} {resource}", refused.join(", ")));
+            }
+        }
+    }
+    Ok(denied)
+}
+
+/// The `spec` of a SubjectAccessReview, with the names that this installation has in the place of those of the file.
+fn review(installation: &Installation, role: &Value, rule: &Value, resource: &str, verb: &str) -> Value {
+    let namespace = &installation.namespace;
+    let account = installation.deployment["spec"]["template"]["spec"]["serviceAccountName"].as_str();
+    let name = match resource {
+        _ if rule["resourceNames"].is_null() => None,
+        "secrets" => installation.flag("--authority-secret"),
+        "configmaps" => installation.flag("--trust-configmap"),
+        _ => installation.flag("--lease"),
+    };
+    let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
+    json!({
+        "user": format!("system:serviceaccount:{namespace}:{}", account.unwrap_or("default")),
+        "groups": ["system:authenticated", "system:serviceaccounts", format!("system:serviceaccounts:{namespace}")],
+        "resourceAttributes": {
+            "namespace": (role["kind"] == "Role").then_some(namespace),
+            "group": rule["apiGroups"][0], "resource": resource, "subresource": subresource, "name": name, "verb": verb,
+        },
+    })
+}

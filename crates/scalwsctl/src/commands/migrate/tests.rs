@@ -1,0 +1,338 @@
+//! From objects to the report, without files or a cluster.
+
+use serde_json::{Value, json};
+use translate::annotations::{Treatment, entries, entry};
+use translate::{NamespacedName, ObjectId};
+
+use super::differences::{OF_ALL, OF_ONE};
+use super::report::Report;
+use super::report::Verdict::{self, Differs, NotChecked, Refused, Same};
+use super::{Inventory, MigrateArguments, Nginx, render, trial};
+use crate::output::Paint;
+
+const GUIDE: &str = include_str!("../../../../../docs/guides/migrate-from-ingress-nginx.md");
+
+/// `at` is a host with a path.
+fn ingress(name: &str, at: &str, annotations: &[(&str, &str)]) -> Value {
+    let ((namespace, name), (host, path)) = (name.split_once('/').unwrap(), at.split_at(at.find('/').unwrap()));
+    let annotations = Value::from_iter(
+        annotations.iter().map(|(name, value)| (format!("nginx.ingress.kubernetes.io/{name}"), *value)),
+    );
+    let path = json!({"path": path, "pathType": "Prefix", "backend": backend()});
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+        "metadata": {"namespace": namespace, "name": name, "annotations": annotations},
+        "spec": {"ingressClassName": "nginx", "rules": [{"host": host, "http": {"paths": [path]}}]},
+    })
+}
+
+fn backend() -> Value {
+    json!({"service": {"name": "web", "port": {"name": "http"}}})
+}
+
+fn one(annotations: &[(&str, &str)]) -> Value {
+    ingress("a/one", "h.test/", annotations)
+}
+
+fn with(mut ingress: Value, field: &str, value: Value) -> Value {
+    ingress["spec"][field] = value;
+    ingress
+}
+
+fn config_map(name: &str, data: Value) -> Value {
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": "old", "name": name}, "data": data})
+}
+
+fn workload(name: &str, flags: &str) -> Value {
+    let args = Vec::from_iter(["/nginx-ingress-controller"].into_iter().chain(flags.split_whitespace()));
+    json!({"kind": "Deployment", "metadata": {"namespace": "old", "name": name}, "spec": {"template": {"spec": {"containers": [{"args": args}]}}}})
+}
+
+fn inventory(objects: &[Value]) -> Inventory {
+    let mut inventory = Inventory::default();
+    objects.iter().for_each(|object| inventory.add(object.clone()));
+    inventory
+}
+
+fn judge(inventory: &Inventory, chosen: Option<Value>) -> Report {
+    trial::run(inventory, &Nginx::find(inventory, &MigrateArguments::default()).unwrap(), chosen).unwrap()
+}
+
+fn report(objects: &[Value]) -> Report {
+    judge(&inventory(objects), None)
+}
+
+fn of_keys(data: Value) -> Report {
+    report(&[config_map("ingress-nginx-controller", data), one(&[])])
+}
+
+fn text(report: &Report, wide: bool) -> String {
+    render::text(report, &render::values(report).unwrap(), wide, Paint::plain())
+}
+
+/// The worst that is said about something, of the first Ingress or of the settings.
+fn said(report: &Report, about: &str) -> Option<Verdict> {
+    let remarks = report.objects[0].remarks.iter().chain(&report.settings);
+    remarks.filter(|remark| remark.about == about).map(|remark| remark.verdict).min()
+}
+
+#[test]
+fn every_warning_refusal_and_difference_of_the_table_appears() {
+    let example = |name| entry(name).and_then(|entry| entry.class).map_or("true", |class| class.example);
+    let chosen = json!({"globalAuth": {"url": "http://auth.test/"}});
+    for entry in entries() {
+        let mut given = vec![(entry.name, example(entry.name))];
+        given.extend(match entry.name {
+            "enable-global-auth" => Some((entry.name, "false")),
+            "auth-url" => Some((entry.name, "https://auth.test/")),
+            "denylist-source-range" => Some(("satisfy", "any")),
+            "auth-tls-match-cn" => Some(("auth-tls-verify-client", "optional_no_ca")),
+            _ => None,
+        });
+        let report = judge(&inventory(&[one(&given)]), Some(chosen.clone()));
+        let (verdict, words) = match entry.treatment {
+            Treatment::Honoured(_) if entry.difference.is_empty() => continue,
+            Treatment::Honoured(_) => (None, entry.difference),
+            Treatment::Harmless => (Some(Same), entry.meaning),
+            Treatment::Ignored => (Some(Differs), entry.meaning),
+            Treatment::Snippet | Treatment::Refused => (Some(Refused), entry.meaning),
+        };
+        let shown = Vec::from_iter(text(&report, false).split_whitespace()).join(" ");
+        assert!(shown.contains(words) && said(&report, entry.name).is_some(), "{} is not told of: {shown}", entry.name);
+        assert!(verdict.is_none_or(|verdict| verdict == report.objects[0].verdict), "{}: {shown}", entry.name);
+    }
+}
+
+#[test]
+fn a_difference_is_not_told_where_it_does_not_apply() {
+    for given in [
+        ("backend-protocol", "HTTP"),
+        ("backend-protocol", "grpc"),
+        ("enable-cors", "false"),
+        ("auth-url", "http://auth.test/"),
+    ] {
+        let report = report(&[one(&[given]), ingress("a/two", "h.test/two", &[])]);
+        assert_eq!((said(&report, given.0), report.exit_code(true)), (None, 0), "{}", text(&report, true));
+    }
+}
+
+#[test]
+fn every_difference_without_an_annotation_is_found_and_is_in_the_guide() {
+    let worlds = [
+        ("shared-host", vec![one(&[]), ingress("b/two", "h.test/b", &[])]),
+        ("equal-age", vec![one(&[]), ingress("a/two", "h.test/", &[])]),
+        ("trailing-slash", vec![ingress("a/one", "h.test/foo/", &[])]),
+        (
+            "regex-neighbour",
+            vec![ingress("a/one", "h.test/v1.0", &[]), ingress("a/two", "h.test/b", &[("rewrite-target", "/")])],
+        ),
+        ("default-backend-beside-rules", vec![with(one(&[]), "defaultBackend", backend())]),
+        ("tls-host-without-rule", vec![with(one(&[]), "tls", json!([{"hosts": ["h.test", "i.test"]}]))]),
+        ("shared-service", vec![one(&[]), ingress("a/two", "i.test/", &[("upstream-hash-by", "$host")])]),
+        ("exempt-paths", vec![ingress("a/one", "h.test/.well-known/acme-challenge", &[("use-regex", "true")])]),
+        ("no-class", vec![with(one(&[]), "ingressClassName", Value::Null)]),
+    ];
+    assert_eq!(worlds.len(), OF_ONE.len());
+    for (name, objects) in worlds {
+        let report = report(&objects);
+        let found = OF_ONE.iter().map(|difference| difference.name).filter(|name| said(&report, name).is_some());
+        assert_eq!(Vec::from_iter(found), [name]);
+    }
+    for (name, text) in
+        OF_ONE.iter().map(|one| (one.name, one.text)).chain(OF_ALL.iter().map(|one| (one.name, one.text)))
+    {
+        assert!(GUIDE.contains(&format!("| `{name}` | {text} |")), "the guide does not say this of {name}: {text}");
+    }
+}
+
+#[test]
+fn chosen_settings_decide_what_is_refused() {
+    let shared = inventory(&[one(&[]), ingress("b/two", "h.test/b", &[])]);
+    let code = |tenancy| judge(&shared, Some(json!({"tenancy": tenancy}))).exit_code(false);
+    assert_eq!([code(json!({})), code(json!({"crossNamespacePaths": true}))], [1, 0]);
+    assert_eq!(code(json!({"crossNamespacePaths": true, "typo": 1})), 1);
+    let guarded = inventory(&[one(&[("whitelist-source-range", "10.0.0.0/8")]), ingress("b/two", "h.test/b", &[])]);
+    let report = judge(&guarded, Some(json!({"tenancy": {"crossNamespacePaths": true}})));
+    assert_eq!(report.objects[1].verdict, Refused, "a path that is lost: {}", text(&report, true));
+}
+
+#[test]
+fn what_cannot_be_seen_is_not_checked_and_what_is_known_to_be_missing_refuses() {
+    for form in ["auth-file", "auth-map"] {
+        let given = [
+            ("auth-type", "basic"),
+            ("auth-secret", "users"),
+            ("auth-secret-type", form),
+            ("auth-tls-secret", "a/ca"),
+            ("backend-protocol", "HTTPS"),
+            ("proxy-ssl-secret", "a/ca"),
+            ("custom-headers", "a/more"),
+            ("default-backend", "pages"),
+        ];
+        let mut inventory = inventory(&[with(one(&given), "tls", json!([{"secretName": "pair"}]))]);
+        let report = judge(&inventory, None);
+        let remarks = &report.objects[0].remarks;
+        assert_eq!(remarks.iter().filter(|remark| remark.verdict == NotChecked).count(), 6, "{remarks:#?}");
+        for remark in remarks.iter().filter(|remark| remark.verdict != NotChecked && remark.about != "backend-tls") {
+            assert!(
+                entry(&remark.about).is_some_and(|entry| entry.difference == remark.message),
+                "a stand-in is at fault: {remark:?}"
+            );
+        }
+        inventory.absent.insert(ObjectId::new("Secret", NamespacedName::new("a", "users")));
+        assert_eq!(said(&judge(&inventory, None), "auth-secret"), Some(Refused));
+    }
+}
+
+#[test]
+fn every_ingress_with_a_verified_server_is_named() {
+    let https = ("backend-protocol", "https");
+    for objects in [
+        vec![one(&[https])],
+        vec![one(&[("backend-protocol", "GRPCS"), ("proxy-ssl-verify", "off")])],
+        vec![one(&[https, ("server-snippet", "x")])],
+        vec![one(&[("auth-url", "https://auth.test/")])],
+        vec![one(&[("mirror-target", "https://copy.test/")])],
+        vec![one(&[("canary", "true")]), ingress("a/two", "h.test/", &[https])],
+    ] {
+        let shown = text(&report(&objects), false);
+        assert!(shown.contains("BACKEND TLS\n  Ingress/a/one"), "{shown}");
+    }
+    assert!(text(&report(&[one(&[https])]), false).contains("a certificate for web.a.svc"));
+}
+
+#[test]
+fn every_name_that_the_reference_gives_leads_to_its_setting() {
+    let given = "ssl-redirect=false force-ssl-redirect=true preserve-trailing-slash=true proxy-body-size=2M proxy-connect-timeout=600 \
+        proxy-send-timeout=7 proxy-read-timeout=8 proxy-next-upstream=http_502 proxy-next-upstream-tries=2 proxy-next-upstream-timeout=9 \
+        proxy-request-buffering=off proxy-buffering=on load-balance=round_robin service-upstream=true custom-http-errors=404,503 \
+        whitelist-source-range=10.0.0.0/8 denylist-source-range=10.0.0.1 enable-opentelemetry=true opentelemetry-trust-incoming-span=false \
+        http-redirect-code=301 no-tls-redirect-locations=/a no-auth-locations= limit-req-status-code=429 limit-conn-status-code=429 \
+        block-cidrs=::1 global-auth-url=http://auth.test/ global-auth-method=POST global-auth-signin=https://auth.test/in \
+        global-auth-signin-redirect-param=to global-auth-response-headers=X-User global-allowed-response-headers=X-A,X-B \
+        ssl-reject-handshake=true ssl-protocols=TLSv1.1,TLSv1.3 use-http2=false hsts=false hsts-max-age=5 hsts-include-subdomains=false \
+        hsts-preload=true use-forwarded-headers=false enable-real-ip=true proxy-real-ip-cidr=10.0.0.0/24 forwarded-for-header=X-Client \
+        compute-full-forwarded-for=true enable-underscores-in-headers=true proxy-set-headers=old/more add-headers=old/more \
+        hide-headers=Server log-format-upstream={} disable-access-log=false otlp-collector-host=otel.test otel-service-name=edge \
+        otel-sampler=TraceIdRatioBased otel-sampler-ratio=0.25 use-proxy-protocol=false";
+    let flags = "--configmap=$(POD_NAMESPACE)/own --annotations-prefix x.test --default-ssl-certificate=old/all --default-backend-service=old/pages";
+    let data = Value::from_iter(given.split(' ').map(|pair| pair.split_once('=').unwrap()));
+    let report =
+        report(&[workload("w", flags), config_map("own", data), config_map("more", json!({"X-A": "a"})), one(&[])]);
+    let settings = &report.values["fleet"]["ingress"];
+    for row in translate::objects::settings_markdown().lines().skip(2) {
+        let cells = Vec::from_iter(row.split('|').map(|cell| cell.trim().replace('`', "")));
+        let value = settings.pointer(&format!("/{}", cells[1].replace('.', "/")));
+        for name in cells[5].split_terminator(", ") {
+            assert!(said(&report, name).is_some(), "nothing is said of {name}");
+            assert!(value.is_some() || cells[1] == "proxyProtocol", "{name} does not lead to {}", cells[1]);
+        }
+    }
+    let read = [
+        "/defaults/proxyBodySize",
+        "/defaults/proxyConnectTimeout",
+        "/tracing/sampledPerMillion",
+        "/tls/versions",
+        "/noAuthPaths",
+    ];
+    assert_eq!(json!(read.map(|at| settings.pointer(at))), json!([2_097_152, 75, 250_000, ["TLSv1.3"], []]));
+    assert_eq!(report.exit_code(false), 0, "{}", text(&report, true));
+    let proxied = of_keys(json!({"use-proxy-protocol": "true"})).values;
+    assert_eq!(proxied["fleet"]["ingress"]["proxyProtocol"], json!(["0.0.0.0/0", "::/0"]));
+}
+
+#[test]
+fn a_key_that_is_not_carried_over_is_named_and_fails_if_it_protected() {
+    for (key, value, verdict) in [
+        ("use-forwarded-headers", "true", Refused),
+        ("whitelist-source-range", "10.0.0.0/8,office", Refused),
+        ("block-user-agents", "bot", Refused),
+        ("http-snippet", "x", Refused),
+        ("enable-modsecurity", "true", Refused),
+        ("enable-modsecurity", "false", Same),
+        ("proxy-read-timeout", "60s", Differs),
+        ("use-gzip", "true", Differs),
+        ("of-tomorrow", "1", Differs),
+        ("worker-processes", "4", Same),
+    ] {
+        let report = of_keys(json!({key: value}));
+        assert_eq!(said(&report, key), Some(verdict), "{key}");
+        assert_eq!(
+            [false, true].map(|strict| report.exit_code(strict) == 1),
+            [verdict == Refused, verdict != Same],
+            "{key}"
+        );
+        assert!(!report.values.to_string().contains(".0.0.0/"), "{key}: {}", report.values);
+    }
+}
+
+#[test]
+fn no_secret_and_no_snippet_is_printed() {
+    let keys = json!({
+        "server-snippet": "hunter2", "ssl-session-ticket-key": "hunter2", "of-tomorrow": "hunter2", "proxy-set-headers": "old/more",
+        "global-auth-url": "http://auth.test/?token=hunter2", "global-auth-signin": "https://me:hunter2@auth.test/",
+    });
+    let mut malformed = ingress("a/three", "j.test/", &[]);
+    malformed["metadata"]["annotations"] = json!("server-snippet hunter2");
+    let report = report(&[
+        config_map("ingress-nginx-controller", keys),
+        config_map("more", json!({"X-Api-Key": "hunter2"})),
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "a", "name": "users"}, "stringData": {"auth": "me:hunter2"}}),
+        one(&[("configuration-snippet", "hunter2"), ("auth-url", "http://me:hunter2@auth.test/")]),
+        ingress("a/two", "i.test/", &[("auth-type", "basic"), ("auth-secret", "users")]),
+        malformed,
+    ]);
+    assert_eq!(report.objects.len(), 3);
+    assert!(!json!(report).to_string().contains("hunter2"), "{}", text(&report, true));
+}
+
+#[test]
+fn the_ingresses_are_those_of_one_installation() {
+    let class = |name: &str, controller: &str, default: &str| {
+        let annotations = json!({"ingressclass.kubernetes.io/is-default-class": default});
+        json!({"kind": "IngressClass", "metadata": {"name": name, "annotations": annotations}, "spec": {"controller": controller}})
+    };
+    let of = |name: &str, class: Value| with(ingress(name, "h.test/", &[]), "ingressClassName", class);
+    let mut annotated = of("a/annotated", Value::Null);
+    annotated["metadata"]["annotations"] = json!({"kubernetes.io/ingress.class": "inner"});
+    let inventory = inventory(&[
+        workload("outer", "--configmap=old/outer"),
+        workload("inner", "--configmap=old/inner --controller-class=k8s.io/inner"),
+        class("nginx", "k8s.io/ingress-nginx", "true"),
+        class("inner", "k8s.io/inner", "false"),
+        of("a/field", json!("nginx")),
+        of("a/none", Value::Null),
+        annotated,
+    ]);
+    let taken = |class: &[&str]| {
+        let arguments =
+            MigrateArguments { class: class.iter().map(ToString::to_string).collect(), ..MigrateArguments::default() };
+        let ingresses = Nginx::find(&inventory, &arguments).map(|nginx| nginx.ingresses(&inventory).taken);
+        ingresses.map(|all| Vec::from_iter(all.iter().map(|one| one.key().name.to_string())))
+    };
+    assert!(taken(&[]).unwrap_err().0.contains("--configmap old/inner --class inner, or "));
+    assert_eq!(taken(&["nginx"]).unwrap(), ["field", "none"]);
+    assert_eq!(taken(&["inner"]).unwrap(), ["annotated"]);
+    assert_eq!(report(&[]).exit_code(false), 4, "finding nothing passes");
+}
+
+#[test]
+fn two_thousand_ingresses_fit_on_a_few_screens_and_no_refused_one_is_left_out() {
+    let given = |n: usize| {
+        if n.is_multiple_of(50) { ("server-snippet", "x") } else { [("affinity", "cookie"), ("limit-rps", "5")][n % 2] }
+    };
+    let report =
+        report(&Vec::from_iter((0..2000).map(|n| ingress(&format!("n{n}/web"), &format!("h{n}.test/"), &[given(n)]))));
+    let shown = text(&report, false);
+    assert!(shown.lines().count() < 150 && shown.contains("1000 work the same, 960 differ, 40 refused"), "{shown}");
+    assert!((0..2000).step_by(50).all(|n| shown.contains(&format!("Ingress/n{n}/web"))), "{shown}");
+    assert_eq!(text(&report, true).matches("Ingress/n").count(), 2000);
+}
+
+#[test]
+fn the_guide_shows_what_the_example_gives() {
+    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx");
+    let shown = text(&judge(&Inventory::of_folder(&folder).unwrap(), None), false);
+    let quoted = GUIDE.split("```").nth(1).unwrap();
+    assert!(quoted.lines().count() > 5 && quoted.lines().skip(1).all(|line| shown.contains(line)), "{shown}");
+}

@@ -1,0 +1,80 @@
+//! The reference of the annotations, generated from their table.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use super::table::{Entry, OnBad, TABLE, Treatment, entries};
+use super::variables::VARIABLES;
+
+const INTRODUCTION: &str = "\
+# Annotations
+
+<!-- Generated from crates/translate/src/annotations/table.rs. Change that, then run `cargo xtask docs`. -->
+
+Every annotation of ingress-nginx 1.15, and what it does here. All names begin with `nginx.ingress.kubernetes.io/`. Where no difference is
+given, the meaning is that of ingress-nginx. The owner of a fleet can change [the prefix and many defaults](proxy-fleet.md).
+`scalwsctl migrate` says which of this concerns your Ingresses.
+
+- **Refused** means: the Ingress keeps its hosts and paths, they answer 503, and an Event `Rejected` says why. No older version of it is served.
+- A bad value refuses the Ingress if it is about who gets in or where requests go. Otherwise the default is used, with a Warning.
+- An empty value is as none, unless the table says otherwise.
+- An annotation without the one that it needs has no effect, with a Warning; one that begins with `auth-` refuses.
+- An unknown name has no effect, with a Warning; one that looks like access control refuses.
+";
+
+/// `docs/reference/annotations.md`.
+pub fn reference_markdown() -> String {
+    let mut out = INTRODUCTION.to_owned();
+    for group in TABLE {
+        let _ = write!(out, "\n## {}\n\n", group.title);
+        out.push_str("| name | grammar | default | on a bad value | meaning | difference | since |\n|---|---|---|---|---|---|---|\n");
+        group.entries.iter().for_each(|entry| row(&mut out, &cells(entry)));
+    }
+    out.push_str("\n## Grammar\n\nWords of an ENUM may be in any case. No value may hold a control character; lists may go over several lines.\n\n");
+    out.push_str("| class | allowed | example |\n|---|---|---|\n");
+    let classes = entries().filter_map(|entry| entry.class).filter(|class| !is_spelled_out(class.name));
+    for (name, class) in classes.map(|class| (class.name, class)).collect::<BTreeMap<_, _>>() {
+        row(&mut out, &[name.to_owned(), class.allowed.replace('*', "\\*"), format!("`{}`", class.example)]);
+    }
+    let _ = writeln!(out, "\nThe variables are {VARIABLES}. Any other makes the value a bad one.");
+    out
+}
+
+/// Classes whose bounds differ from annotation to annotation.
+fn is_spelled_out(class: &str) -> bool {
+    class == "ENUM" || class == "INT"
+}
+
+fn cells(entry: &Entry) -> [String; 7] {
+    let grammar = match entry.class {
+        Some(class) if is_spelled_out(class.name) => format!("{}: {}", class.name, class.allowed),
+        Some(class) => format!("[{}](#grammar)", class.name),
+        None => "not read".to_owned(),
+    };
+    let (on_bad, verdict) = match entry.treatment {
+        Treatment::Honoured(OnBad::Default) => ("default", ""),
+        Treatment::Honoured(OnBad::Off) => ("off", ""),
+        Treatment::Honoured(OnBad::Refuse) => ("refused", ""),
+        Treatment::Honoured(OnBad::Guard) => ("refused, also if empty", ""),
+        Treatment::Harmless => ("", "**Not needed**: "),
+        Treatment::Ignored => ("", "**Ignored with a Warning**: "),
+        Treatment::Snippet | Treatment::Refused => ("", "**Refused**: "),
+    };
+    let needs = if entry.needs.is_empty() { String::new() } else { format!("; needs {}", entry.needs) };
+    let default = if entry.default.is_empty() { String::new() } else { format!("`{}`", entry.default) };
+    let meaning = format!("{verdict}{}{needs}", entry.meaning);
+    [
+        format!("`{}`", entry.name),
+        grammar,
+        default,
+        on_bad.to_owned(),
+        meaning,
+        entry.difference.to_owned(),
+        entry.since.to_owned(),
+    ]
+}
+
+fn row(out: &mut String, cells: &[String]) {
+    let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
+    let _ = writeln!(out, "| {} |", cells.join(" | "));
+}
