@@ -38,12 +38,15 @@ pub fn until(limit: Duration, what: &str, mut holds: impl FnMut() -> Result<bool
     }
 }
 
-/// A program of ours, beside the folder of this test's executable (`target/<profile>/deps/`).
+/// Finds one of our binaries in `$SCALWS_BIN_DIR` or, if that is unset, in the `target/<profile>` of this test.
 ///
 /// # Errors
 /// When it has not been built.
 pub fn program(name: &str) -> Result<PathBuf> {
-    let this = std::env::current_exe()?;
+    let this = match std::env::var_os("SCALWS_BIN_DIR") {
+        Some(directory) => PathBuf::from(directory).join(name),
+        None => std::env::current_exe()?,
+    };
     let folders = this.ancestors().skip(1).take(2);
     let found = folders.map(|folder| folder.join(name)).find(|path| path.is_file());
     found.with_context(|| {
