@@ -29,19 +29,19 @@ impl Backoff {
     }
 }
 
-/// The wait after so many failures, in milliseconds, not above `longest`; `dice` is any number.
-pub fn wait_ms(failures: u32, longest: u64, dice: u64) -> u64 {
+/// The wait after so many failures, in milliseconds, not above `longest`; `rng` is any number.
+pub fn wait_ms(failures: u32, longest: u64, rng: u64) -> u64 {
     let (low, high) = match failures {
         0 => FIRST_MS,
         n => (NEXT_MS.0, NEXT_MS.0.saturating_mul(1 << n.min(16)).min(longest)),
     };
-    low + dice % (high.saturating_sub(low) + 1)
+    low + rng % (high.saturating_sub(low) + 1)
 }
 
 /// A wait that the controller asked for, in milliseconds, up to a fifth longer, so that not all come back at once.
-pub fn asked_for_ms(ms: u64, dice: u64) -> u64 {
+pub fn asked_for_ms(ms: u64, rng: u64) -> u64 {
     let ms = ms.min(NEXT_MS.1 * 6);
-    ms + dice % (ms / 5 + 1)
+    ms + rng % (ms / 5 + 1)
 }
 
 #[cfg(test)]
@@ -70,8 +70,8 @@ mod tests {
     #[test]
     fn a_wait_that_was_asked_for_is_kept_and_bounded() {
         for ms in [0, 10, 1_000, u64::MAX] {
-            for dice in [0, 1, 77, u64::MAX] {
-                let (wait, asked) = (asked_for_ms(ms, dice), ms.min(60_000));
+            for rng in [0, 1, 77, u64::MAX] {
+                let (wait, asked) = (asked_for_ms(ms, rng), ms.min(60_000));
                 assert!((asked..=asked * 6 / 5).contains(&wait), "{ms}: {wait}");
             }
         }

@@ -16,13 +16,13 @@ use crate::candidates::host_of;
 pub struct Addresses {
     /// The host as it was given, for hints that name it.
     pub host: String,
-    /// Enrolment.
+    /// Enrollment.
     pub enroll: String,
     /// The stream.
     pub push: String,
 }
 
-/// What an agent enrols with.
+/// What an agent enrolls with.
 pub struct Bootstrapped {
     /// Proves once, or for a short time, which pod this is.
     pub token: Zeroizing<String>,
@@ -36,7 +36,7 @@ impl std::fmt::Debug for Bootstrapped {
     }
 }
 
-/// Why there is nothing to enrol with.
+/// Why there is nothing to enroll with.
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
     /// The other side is gone.

@@ -116,7 +116,7 @@ pub struct Candidates {
 impl Candidates {
     /// Takes these instead of those before; what is known of the ones that stay is kept. The first of all is drawn, so that
     /// agents that start together do not all come to one controller.
-    pub fn replace(&mut self, addresses: Vec<Addresses>, dice: u64) {
+    pub fn replace(&mut self, addresses: Vec<Addresses>, rng: u64) {
         if addresses.len() == self.list.len() && self.list.iter().zip(&addresses).all(|(old, new)| old.address == *new)
         {
             return;
@@ -139,7 +139,7 @@ impl Candidates {
         }
         let find =
             |wanted: Option<Addresses>| self.list.iter().position(|known| Some(&known.address) == wanted.as_ref());
-        let anyone = usize::try_from(dice % self.list.len().max(1) as u64).unwrap_or(0);
+        let anyone = usize::try_from(rng % self.list.len().max(1) as u64).unwrap_or(0);
         let fresh = self.list.iter().position(|known| !known.tried).unwrap_or(anyone);
         let first = planned.is_none();
         let planned = find(planned).unwrap_or(if first { anyone } else { fresh });
@@ -193,12 +193,12 @@ impl Candidates {
     }
 
     /// The attempt, or the stream that came of it, is over. `served`: the candidate had served this agent.
-    pub fn ended(&mut self, now: u64, dice: u64, served: bool, answer: &Answer) {
+    pub fn ended(&mut self, now: u64, rng: u64, served: bool, answer: &Answer) {
         self.beside = None;
-        self.settle(now, dice, served, answer);
+        self.settle(now, rng, served, answer);
     }
 
-    fn settle(&mut self, now: u64, dice: u64, served: bool, answer: &Answer) {
+    fn settle(&mut self, now: u64, rng: u64, served: bool, answer: &Answer) {
         if served {
             self.begin_round();
             self.rounds = 0;
@@ -213,25 +213,25 @@ impl Candidates {
             self.list.iter_mut().for_each(|candidate| candidate.hinted = false);
         }
         match answer {
-            Answer::Failed | Answer::Silent | Answer::Lost => self.go_on(now, dice, 0),
+            Answer::Failed | Answer::Silent | Answer::Lost => self.go_on(now, rng, 0),
             Answer::NotLeader { leader_address, retry_ms } => {
                 if let Some(leader) = leader_address.as_deref().and_then(|hint| self.leader(hint, now)) {
                     self.list[self.current].hinted = true;
-                    self.plan(leader, now, dice % (JITTER_MS + 1));
+                    self.plan(leader, now, rng % (JITTER_MS + 1));
                 } else {
                     self.list.iter_mut().for_each(|candidate| candidate.hinted = false);
-                    let wait = asked_for_ms((*retry_ms).clamp(LEAST_RETRY_MS, LONGEST_ANSWERED_MS), dice);
-                    self.go_on(now, dice, wait);
+                    let wait = asked_for_ms((*retry_ms).clamp(LEAST_RETRY_MS, LONGEST_ANSWERED_MS), rng);
+                    self.go_on(now, rng, wait);
                 }
             }
-            Answer::RetryAfter { ms } => self.come_back(now, dice, asked_for_ms(*ms, dice)),
-            Answer::Superseded => self.come_back(now, dice, asked_for_ms(SUPERSEDED_MS, dice)),
+            Answer::RetryAfter { ms } => self.come_back(now, rng, asked_for_ms(*ms, rng)),
+            Answer::Superseded => self.come_back(now, rng, asked_for_ms(SUPERSEDED_MS, rng)),
         }
     }
 
     /// The candidate that serves, or served, is not sure to lead: plans an attempt at another one. False when there is none.
     /// Its stream stays until another candidate can be reached.
-    pub fn turn_from_current(&mut self, now: u64, dice: u64) -> bool {
+    pub fn turn_from_current(&mut self, now: u64, rng: u64) -> bool {
         if self.list.len() < 2 {
             return false;
         }
@@ -242,13 +242,13 @@ impl Candidates {
         // Nobody may be sure for a while: the agent does not run in circles meanwhile.
         let wait = self.turned_at.map_or(0, |at| at.saturating_add(TURN_MS).saturating_sub(now));
         self.turned_at = Some(now.saturating_add(wait));
-        self.go_on(now, dice, wait);
+        self.go_on(now, rng, wait);
         true
     }
 
     /// A candidate could not be reached while another one's stream, which is not sure, stays.
-    pub fn ended_beside(&mut self, now: u64, dice: u64, answer: &Answer) {
-        self.settle(now, dice, false, answer);
+    pub fn ended_beside(&mut self, now: u64, rng: u64, answer: &Answer) {
+        self.settle(now, rng, false, answer);
     }
 
     /// The look around is over: this candidate's stream is what the next end is about.
@@ -270,26 +270,26 @@ impl Candidates {
     }
 
     /// To the same one again, unless it has asked for that too often.
-    fn come_back(&mut self, now: u64, dice: u64, wait: u64) {
+    fn come_back(&mut self, now: u64, rng: u64, wait: u64) {
         let came_back = self.came_back + 1;
         if came_back > COME_BACK && self.list.len() > 1 {
-            return self.go_on(now, dice, wait);
+            return self.go_on(now, rng, wait);
         }
         self.plan(self.current, now, wait);
         self.came_back = came_back;
     }
 
     /// To the next one of this round, or to the next round.
-    fn go_on(&mut self, now: u64, dice: u64, wait: u64) {
+    fn go_on(&mut self, now: u64, rng: u64, wait: u64) {
         let count = self.list.len();
         let following = || (1..=count).map(|step| (self.current + step) % count).filter(|at| Some(*at) != self.beside);
         let is_shunned = |at: &usize| self.answered && self.list[*at].silent && self.list[*at].failed_lately(now);
         if let Some(next) = following().find(|at| !self.list[*at].tried && !is_shunned(at)) {
-            return self.plan(next, now, wait.max(dice % (JITTER_MS + 1)));
+            return self.plan(next, now, wait.max(rng % (JITTER_MS + 1)));
         }
         let first = following().find(|at| !is_shunned(at)).or_else(|| following().next()).unwrap_or(self.current);
         let longest = if self.answered { LONGEST_ANSWERED_MS } else { LONGEST_MS };
-        let pause = wait_ms(self.rounds, longest, dice);
+        let pause = wait_ms(self.rounds, longest, rng);
         self.begin_round();
         // While a stream stays, a replica is there, and one of them is about to be sure.
         self.answered = self.beside.is_some();

@@ -36,17 +36,17 @@ struct Arguments {
     /// A replica of the controller: an IP address, or a DNS name that stands for all its addresses. May be repeated.
     #[arg(long, value_name = "HOST", requires_all = ["trust", "token"])]
     controller: Vec<String>,
-    /// The port that every replica takes enrolments on.
+    /// The port that every replica takes enrollments on.
     #[arg(long, value_name = "PORT", default_value_t = 9443, requires = "controller", value_parser = clap::value_parser!(u16).range(1..))]
     enroll_port: u16,
     /// The port that every replica pushes on.
     #[arg(long, value_name = "PORT", default_value_t = 9444, requires = "controller", value_parser = clap::value_parser!(u16).range(1..))]
     push_port: u16,
-    /// The certificates of the controllers' authority, PEM (its ca.crt). Read anew at each enrolment.
+    /// The certificates of the controllers' authority, PEM (its ca.crt). Read anew at each enrollment.
     #[arg(long, value_name = "FILE", requires = "controller")]
     trust: Option<PathBuf>,
     /// What proves this agent: the ServiceAccount token that its pod has for the audience scalws.io/agent, or what
-    /// `scalwsctl join-token` printed. Read anew at each enrolment.
+    /// `scalwsctl join-token` printed. Read anew at each enrollment.
     #[arg(long, value_name = "FILE", requires = "controller")]
     token: Option<PathBuf>,
     /// The folder that this agent shares with its scalwsd. It must be memory-backed: it holds private keys.

@@ -284,7 +284,7 @@ impl Driver {
             schema_version: self.schema,
             highest_epoch: facts.highest_epoch,
             applied: facts.applied.map(|(version, _)| version),
-            condemned: facts.condemned,
+            quarantined: facts.quarantined,
             scalwsd_version: self.version.clone(),
             scalwsd_state: facts.scalwsd.as_str().to_owned(),
         })));

@@ -1,4 +1,4 @@
-//! Keeps a stream to a controller: enrols, connects, waits, and comes again.
+//! Keeps a stream to a controller: enrolls, connects, waits, and comes again.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -21,9 +21,9 @@ use crate::status::Status;
 const NOBODY: Duration = Duration::from_millis(100);
 /// How long to wait before another attempt to renew a certificate that still serves.
 const RENEW_RETRY: Duration = Duration::from_secs(30);
-/// How long enrolment may take when a certificate is renewed beside a stream that serves.
+/// How long enrollment may take when a certificate is renewed beside a stream that serves.
 const RENEW: Duration = Duration::from_secs(10);
-/// After so many connections in a row, to each candidate, that failed, the certificate is suspected: enrol anew.
+/// After so many connections in a row, to each candidate, that failed, the certificate is suspected: enroll anew.
 const SUSPECT: usize = 3;
 
 /// An open stream, handed to the driver. It takes the place of the one before.
@@ -72,7 +72,7 @@ struct Identity {
 }
 
 /// The certificate of this agent, in memory only, and the way to a new one.
-struct Enrolment<B> {
+struct Enrollment<B> {
     bootstrap: B,
     status: Arc<Status>,
     identity: Option<Identity>,
@@ -81,11 +81,11 @@ struct Enrolment<B> {
     trust: Option<Vec<CertificateDer<'static>>>,
 }
 
-impl<B: Bootstrap> Enrolment<B> {
+impl<B: Bootstrap> Enrollment<B> {
     /// A certificate that is not due for renewal; the old one when renewing fails and there is one.
     async fn current(&mut self, address: &Addresses, limit: Duration) -> Result<Credentials, LinkError> {
         let due = self.identity.as_ref().is_none_or(|identity| identity.renew_at <= Instant::now());
-        if due && let Err(e) = self.enrol(&address.enroll, limit).await {
+        if due && let Err(e) = self.enroll(&address.enroll, limit).await {
             match &mut self.identity {
                 Some(identity) if !e.is_final() => {
                     tracing::warn!(error = %e, repeats = true, "cannot renew the certificate yet");
@@ -97,11 +97,11 @@ impl<B: Bootstrap> Enrolment<B> {
         self.identity.as_ref().map(|i| i.credentials.clone()).ok_or(LinkError::Client(ClientError::Answer("none came")))
     }
 
-    async fn enrol(&mut self, address: &str, limit: Duration) -> Result<(), LinkError> {
+    async fn enroll(&mut self, address: &str, limit: Duration) -> Result<(), LinkError> {
         let Bootstrapped { token, trust_bundle: given } = self.bootstrap.credentials().await?;
-        let enrolled = timeout(limit, enrol_trusting(address, self.trust.as_deref(), &given, token)).await;
+        let enrolled = timeout(limit, enroll_trusting(address, self.trust.as_deref(), &given, token)).await;
         let credentials =
-            enrolled.map_err(|_| LinkError::TooSlow { what: "enrolment", address: address.to_owned() })??;
+            enrolled.map_err(|_| LinkError::TooSlow { what: "enrollment", address: address.to_owned() })??;
         tracing::info!(renew_after_s = credentials.renew_after.as_secs(), "enrolled");
         self.status.certificate_ends.set(end_of(&credentials));
         let renew_at = Instant::now() + credentials.renew_after;
@@ -118,7 +118,7 @@ impl<B: Bootstrap> Enrolment<B> {
             tokio::time::sleep_until(renew_at).await;
             let mut renewed = false;
             for candidate in candidates {
-                match self.enrol(&candidate.enroll, RENEW).await {
+                match self.enroll(&candidate.enroll, RENEW).await {
                     Ok(()) => renewed = true,
                     Err(LinkError::Bootstrap(e)) if e.is_final() => return e,
                     Err(e) => tracing::warn!(error = %e, repeats = true, "cannot renew the certificate yet"),
@@ -155,9 +155,9 @@ fn end_of(credentials: &Credentials) -> i64 {
     since.and_then(|since| i64::try_from(since.as_secs()).ok()).unwrap_or_default()
 }
 
-/// Enrols with whoever the last answer vouches for, or else the source of tokens, which is read anew each time: it knows of an
+/// Enrolls with whoever the last answer vouches for, or else the source of tokens, which is read anew each time: it knows of an
 /// authority that took the other one's place without an overlap, as when a Secret was restored.
-async fn enrol_trusting(
+async fn enroll_trusting(
     address: &str,
     learnt: Option<&[CertificateDer<'static>]>,
     given: &[CertificateDer<'static>],
@@ -170,7 +170,7 @@ async fn enrol_trusting(
                     controller = address,
                     cause,
                     repeats = true,
-                    "not of the authorities of the last enrolment; trying those given"
+                    "not of the authorities of the last enrollment; trying those given"
                 );
             }
             answer => return answer,
@@ -210,7 +210,7 @@ enum Next {
 
 /// Looks for the leader, one candidate after the other.
 struct Seeker<B> {
-    enrolment: Enrolment<B>,
+    enrollment: Enrollment<B>,
     candidates: Candidates,
     /// Addresses as they were named last, for renewals.
     named: Vec<Addresses>,
@@ -231,7 +231,7 @@ pub async fn keep<B: Bootstrap>(
     status: Arc<Status>,
 ) -> Result<(), BootstrapError> {
     let mut seeker = Seeker {
-        enrolment: Enrolment { bootstrap, status, identity: None, trust: None },
+        enrollment: Enrollment { bootstrap, status, identity: None, trust: None },
         candidates: Candidates::default(),
         named: Vec::new(),
         rng: StdRng::from_os_rng(),
@@ -271,7 +271,7 @@ impl<B: Bootstrap> Seeker<B> {
     async fn attempt(&mut self) -> Result<Option<(Link, u64)>, BootstrapError> {
         self.sleep_until_due().await;
         // Asked for after the wait: a controller that was started again has another port.
-        self.named = self.enrolment.bootstrap.candidates(self.candidates.all_failed()).await?;
+        self.named = self.enrollment.bootstrap.candidates(self.candidates.all_failed()).await?;
         self.candidates.replace(self.named.clone(), self.rng.random());
         let Some(attempt) = self.candidates.next(self.now_ms()) else {
             tokio::time::sleep(NOBODY).await;
@@ -280,8 +280,8 @@ impl<B: Bootstrap> Seeker<B> {
         match self.open(&attempt).await? {
             Ok(link) => Ok(Some((link, attempt.answer_ms))),
             Err(answer) => {
-                let (now, dice) = (self.now_ms(), self.rng.random());
-                self.candidates.ended(now, dice, false, &answer);
+                let (now, rng) = (self.now_ms(), self.rng.random());
+                self.candidates.ended(now, rng, false, &answer);
                 Ok(None)
             }
         }
@@ -289,13 +289,13 @@ impl<B: Bootstrap> Seeker<B> {
 
     /// Opens a stream; counts when that fails, and says how.
     async fn open(&mut self, attempt: &Attempt) -> Result<Result<Link, Answer>, BootstrapError> {
-        match self.enrolment.open(attempt).await {
+        match self.enrollment.open(attempt).await {
             Ok(link) => Ok(Ok(link)),
             Err(LinkError::Bootstrap(e)) if e.is_final() => Err(e),
             Err(e) => {
                 self.failures += 1;
                 if self.failures.is_multiple_of(SUSPECT * self.candidates.len().max(1)) {
-                    self.enrolment.identity = None;
+                    self.enrollment.identity = None;
                 }
                 tracing::warn!(controller = attempt.address.push, error = %e, repeats = true, "no stream");
                 Ok(Err(e.answer()))
@@ -316,11 +316,11 @@ impl<B: Bootstrap> Seeker<B> {
         loop {
             tokio::select! {
                 end = &mut end => return Ok(Next::Ended(end.unwrap_or(lost))),
-                gone = self.enrolment.keep_fresh(&renew_at) => return Err(gone),
+                gone = self.enrollment.keep_fresh(&renew_at) => return Err(gone),
                 () = turns(&mut doubt, true) => {}
             }
-            let (now, dice) = (self.now_ms(), self.rng.random());
-            let several = self.candidates.turn_from_current(now, dice);
+            let (now, rng) = (self.now_ms(), self.rng.random());
+            let several = self.candidates.turn_from_current(now, rng);
             tokio::select! {
                 end = &mut end => {
                     // Back to what it was before the look around.
@@ -344,16 +344,16 @@ impl<B: Bootstrap> Seeker<B> {
             match self.open(&attempt).await? {
                 Ok(link) => return Ok((link, attempt.answer_ms)),
                 Err(answer) => {
-                    let (now, dice) = (self.now_ms(), self.rng.random());
-                    self.candidates.ended_beside(now, dice, &answer);
+                    let (now, rng) = (self.now_ms(), self.rng.random());
+                    self.candidates.ended_beside(now, rng, &answer);
                 }
             }
         }
     }
 
     fn ended(&mut self, end: &Ended) {
-        let (now, dice) = (self.now_ms(), self.rng.random());
-        self.candidates.ended(now, dice, end.served, &end.answer());
+        let (now, rng) = (self.now_ms(), self.rng.random());
+        self.candidates.ended(now, rng, end.served, &end.answer());
         if end.served {
             self.failures = 0;
         }

@@ -24,7 +24,7 @@ const LONGEST: u64 = 64 * 1024;
 pub struct Options {
     /// Addresses, or names that stand for all their addresses.
     pub hosts: Vec<String>,
-    /// The port of enrolment, of all of them.
+    /// The port of enrollment, of all of them.
     pub enroll_port: u16,
     /// The port of the stream, of all of them.
     pub push_port: u16,

@@ -37,7 +37,7 @@ fn authority(signer: &Minted, also: &[&Minted]) -> Authority {
     Authority::from_pem(&certificates, &signer.key_pem).unwrap().with_lifetime(LIFETIME)
 }
 
-/// Reads its trust file at each enrolment.
+/// Reads its trust file at each enrollment.
 struct Files {
     addresses: SharedAddresses,
     trust: Arc<Mutex<String>>,
@@ -122,7 +122,7 @@ async fn an_authority_is_replaced_under_a_stream_and_a_file_that_knows_only_the_
     ] {
         controller.swap(next);
         // One may have begun before.
-        controller.enrols(what, 2).await;
+        controller.enrolls(what, 2).await;
         applies(&controller, what).await;
     }
     lost_none(&controller);
@@ -156,7 +156,7 @@ async fn an_authority_that_nobody_announced_is_taken_from_the_trust_file_with_a_
     applies(&controller, "under the first").await;
     agent.trust.lock().unwrap().clone_from(&second.certificate_pem);
     controller.swap(authority(&second, &[]));
-    controller.enrols("renewed under the second, beside the stream", 2).await;
+    controller.enrolls("renewed under the second, beside the stream", 2).await;
     applies(&controller, "under the second").await;
     lost_none(&controller);
 

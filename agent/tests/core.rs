@@ -79,7 +79,7 @@ fn a_death_before_any_effect_loses_nothing_and_blames_nothing() {
             assert!(world.kill.is_none(), "{death:?} before effect {at} happened");
             let refused: Vec<_> = world.reports.iter().filter(|r| matches!(r, Report::Refused { .. })).collect();
             assert!(refused.is_empty(), "{death:?} before effect {at}: {refused:?}");
-            assert!(world.core.facts().condemned.is_empty(), "{death:?} before effect {at}");
+            assert!(world.core.facts().quarantined.is_empty(), "{death:?} before effect {at}");
         }
     }
 }
@@ -115,7 +115,7 @@ fn a_resource_that_kills_scalwsd_is_found_refused_and_remembered() {
     world.assert_in_step();
     assert_eq!(world.core.facts().applied, Some((Version::new(1, 1), root_of(&good))));
     world.restart_agent();
-    assert_eq!(world.core.facts().condemned, vec![leaf]);
+    assert_eq!(world.core.facts().quarantined, vec![leaf]);
     // The same leaf again never reaches scalwsd.
     world.reports.clear();
     world.push(&bad, (1, 3));
@@ -152,7 +152,7 @@ fn a_death_of_the_agent_while_it_settles_a_poisoned_commit_changes_nothing_about
         }
         assert!(world.kill.is_none());
         assert!(world.scalwsd.deaths <= 2, "effect {at}: {} deaths", world.scalwsd.deaths);
-        assert_eq!(world.core.facts().condemned, vec![leaf], "effect {at}");
+        assert_eq!(world.core.facts().quarantined, vec![leaf], "effect {at}");
         assert_eq!(last_refusal(&world).map(|r| r.1), Some(vec![leaf]), "effect {at}");
         world.assert_in_step();
     }
@@ -175,7 +175,7 @@ fn when_check_finds_nothing_one_more_reload_is_tried_and_then_all_puts_are_named
     blamed.sort_unstable();
     leaves.sort_unstable();
     assert_eq!((code, leaves, transient), (refusals::CRASHED, blamed, false));
-    assert_eq!(world.core.facts().condemned, [], "nothing is proven");
+    assert_eq!(world.core.facts().quarantined, [], "nothing is proven");
     world.assert_in_step();
     // The deaths came from outside: the controller, which knows that others have it live, sends it again.
     world.scalwsd.deadly.clear();
@@ -194,7 +194,7 @@ fn deaths_while_much_is_loaded_blame_nothing_and_it_is_tried_again() {
     }
     world.push(&bad, (1, 1));
     assert_eq!(last_refusal(&world), Some((refusals::DIED, Vec::new(), true)));
-    assert_eq!((world.scalwsd.deaths, world.core.facts().condemned), (2, Vec::new()));
+    assert_eq!((world.scalwsd.deaths, world.core.facts().quarantined), (2, Vec::new()));
     world.scalwsd.deadly.clear();
     world.push(&bad, (1, 1));
     assert_eq!(world.core.facts().root, root_of(&bad));

@@ -1,4 +1,4 @@
-//! Enrolment, stream, volume and `scalwsd` together: a real push server on loopback, a real driver, a fake `scalwsd`.
+//! Enrollment, stream, volume and `scalwsd` together: a real push server on loopback, a real driver, a fake `scalwsd`.
 
 // Helpers fail the test that calls them.
 #![allow(clippy::unwrap_used)]

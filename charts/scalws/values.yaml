@@ -22,7 +22,7 @@ controller:
   # How long the others wait for a leader that does not renew, how long it goes on without renewing, and how often it renews.
   lease: {duration: 15s, renewDeadline: 10s, retryPeriod: 2s}
   # How long an authority is valid that the controllers make (it is replaced in half of that), and a proxy's certificate.
-  authorityLifetime: 8760h
+  caLifetime: 8760h
   certificateLifetime: 24h
   # The namespaces whose objects are read, besides that of the release; those of other fleets too. Empty: all. The rights are for the whole cluster in
   # either case.

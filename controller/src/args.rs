@@ -81,8 +81,8 @@ pub struct Args {
 const EXAMPLES: &str = "\
 Examples:
   One of three replicas in a pod, whose service account has the documented rights; agents are pods of a ProxyFleet:
-    scalws-controller --source cluster --authority-secret scalws/authority --trust-configmap scalws/trust \\
-      --enrolment pod-token --advertise $POD_IP --state /var/lib/scalws --socket /run/scalws/controller.sock
+    scalws-controller --source cluster --ca-secret scalws/authority --ca-configmap scalws/trust \\
+      --enrollment pod-token --advertise $POD_IP --state /var/lib/scalws --socket /run/scalws/controller.sock
 
   The same from outside, on a machine of its own, with other times:
     scalws-controller --source cluster --kubeconfig ~/.kube/config --authority ./authority --listen 192.0.2.1 \\
@@ -93,26 +93,26 @@ Examples:
 #[command(next_help_heading = "As one of several replicas")]
 pub struct ReplicaArgs {
     /// The folder with the authority that all replicas share: ca.crt and ca.key (`scalwsctl authority DIR` makes one). Agents
-    /// enrol with join tokens that it signs (`scalwsctl join-token`).
+    /// enroll with join tokens that it signs (`scalwsctl join-token`).
     #[arg(long, value_name = "DIR")]
     pub authority: Option<PathBuf>,
     /// The Secret with the authority, instead of a folder. It is made when it is not there, and the leader replaces the authority in
     /// time, with both trusted meanwhile.
     #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with_all = ["authority", "supervised"])]
-    pub authority_secret: Option<Named>,
+    pub ca_secret: Option<Named>,
     /// The ConfigMap in which the leader keeps the certificates of the authority (ca.crt) for agents to trust. It keeps
     /// one of the same name in every other namespace with a ProxyFleet.
-    #[arg(long, value_name = "NAMESPACE/NAME", requires = "authority_secret")]
-    pub trust_configmap: Option<Named>,
+    #[arg(long, value_name = "NAMESPACE/NAME", requires = "ca_secret")]
+    pub ca_configmap: Option<Named>,
     /// How long an authority is valid that the controller makes.
-    #[arg(long, value_name = "TIME", default_value = "8760h", requires = "authority_secret", value_parser = lifetime)]
-    pub authority_lifetime: Duration,
+    #[arg(long, value_name = "TIME", default_value = "8760h", requires = "ca_secret", value_parser = lifetime)]
+    pub ca_lifetime: Duration,
     /// How long the certificate of an agent is valid. Agents renew it at half of that.
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = lifetime)]
     pub certificate_lifetime: Duration,
-    /// How an agent proves who it is when it enrols.
-    #[arg(long, value_enum, default_value_t = Enrolment::JoinToken)]
-    pub enrolment: Enrolment,
+    /// How an agent proves who it is when it enrolls.
+    #[arg(long, value_enum, default_value_t = Enrollment::JoinToken)]
+    pub enrollment: Enrollment,
     /// The fleet that serves classes without parameters. It is there without a ProxyFleet too, with the ports of --http and
     /// --https.
     #[arg(long, value_name = "NAMESPACE/NAME", default_value = "scalws/default")]
@@ -120,7 +120,7 @@ pub struct ReplicaArgs {
     /// The address to listen on for agents.
     #[arg(long, value_name = "IP", default_value_t = IpAddr::V4(Ipv4Addr::UNSPECIFIED))]
     pub listen: IpAddr,
-    /// The port for enrolment.
+    /// The port for enrollment.
     #[arg(long, value_name = "PORT", default_value_t = 9443)]
     pub enroll_port: u16,
     /// The port for the push.
@@ -193,7 +193,7 @@ fn time(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "it has to be a whole number with a unit, such as 300ms, 15s, 90m or 24h".to_owned())
 }
 
-/// How long a certificate is valid: an agent can enrol and renew within it, and its end is a date (RFC 5280 has none after the year
+/// How long a certificate is valid: an agent can enroll and renew within it, and its end is a date (RFC 5280 has none after the year
 /// 9999).
 fn lifetime(text: &str) -> Result<Duration, String> {
     let range = Duration::from_secs(10)..=Duration::from_secs(876_000 * 3_600);
@@ -222,7 +222,7 @@ impl Args {
 
 /// How an agent proves who it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Enrolment {
+pub enum Enrollment {
     /// A token that `scalwsctl join-token` made with the authority: it names the agent and its fleet.
     JoinToken,
     /// The token of the service account of its pod, for the audience scalws.io/agent. The API server says which pod it is, and a

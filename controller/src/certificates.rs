@@ -16,7 +16,7 @@ const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// authority that they do not trust any more.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// TLS for both listeners with a fresh certificate, whose end the metrics say: enrolment, push.
+/// TLS for both listeners with a fresh certificate, whose end the metrics say: enrollment, push.
 ///
 /// # Errors
 /// When none can be made.
@@ -25,14 +25,14 @@ pub(crate) fn slots(authority: &Authority, metrics: &Metrics) -> anyhow::Result<
     if let Some(leaf) = own.chain.first() {
         metrics.certificate_ends(validity_of(leaf)?.not_after);
     }
-    Ok((tls::slot(tls::enrolment_server(&own)?), tls::slot(tls::push_server(&own, authority.bundle())?)))
+    Ok((tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, authority.bundle())?)))
 }
 
 /// Replaces the certificate in time, and whom it trusts when the authority changes, for ever. Gives an error when no new one can be
 /// made.
 pub(crate) async fn renew(
     authority: &ArcSwap<Authority>,
-    enrol_tls: &tls::TlsSlot,
+    enroll_tls: &tls::TlsSlot,
     push_tls: &tls::TlsSlot,
     metrics: &Metrics,
 ) -> anyhow::Error {
@@ -44,8 +44,8 @@ pub(crate) async fn renew(
             continue;
         }
         match slots(&present, metrics) {
-            Ok((enrol, push)) => {
-                enrol_tls.store(enrol.load_full());
+            Ok((enroll, push)) => {
+                enroll_tls.store(enroll.load_full());
                 push_tls.store(push.load_full());
                 (made, by) = (now, present);
                 tracing::info!("the controller's certificate was renewed");

@@ -1,6 +1,6 @@
 //! The central controller: watch, store, translate, push, report.
 //!
-//! One thread reads the source, owns the world and publishes ([`pipeline::Worker`]); sessions, enrolment and the local
+//! One thread reads the source, owns the world and publishes ([`pipeline::Worker`]); sessions, enrollment and the local
 //! API run on tokio around the [`hub::Hub`]. Data goes down; only verdicts come back up.
 
 pub mod admin;

@@ -22,7 +22,7 @@ use crate::hub::Hub;
 use crate::report::write_back::StatusMetrics;
 use crate::watch::cluster::{WatchMetrics, WatchStates};
 
-const ENROLMENTS: &str = "Enrolments of agents: `enrolled`; with join tokens `refused`; with tokens of pods the reason: \
+const ENROLLMENTS: &str = "Enrollments of agents: `enrolled`; with join tokens `refused`; with tokens of pods the reason: \
     `not_authenticated`, `audience`, `not_service_account`, `not_pod_bound`, `no_pod`, `pod_ended`, `other_service_account`, \
     `other_node`, `no_workload`, `not_declared`, `ambiguous`, `no_consent`, `throttled` (too many at once) or `unavailable` \
     (no answer of the API server); `authority_unsure` at a replica that did not read the Secret with the authority for so long \
@@ -65,7 +65,7 @@ pub struct Metrics {
     sent: Sent,
     changes: Counter,
     coalesced: Counter,
-    enrolments: Series<Counter, 1>,
+    enrollments: Series<Counter, 1>,
     authority_ends: Gauge,
     certificate_ends: Gauge,
     state_failures: Counter,
@@ -97,9 +97,9 @@ impl Default for Metrics {
                 "Changes that went out together with another one",
                 Counter::default(),
             ),
-            enrolments: table.series("enrolments", ["result"], ENROLMENTS, Counter::default),
+            enrollments: table.series("enrollments", ["result"], ENROLLMENTS, Counter::default),
             authority_ends: table.add(
-                "authority_expiration_timestamp_seconds",
+                "ca_expiration_timestamp_seconds",
                 &[],
                 "When the certificate that signs agents ends, since 1970; 0 while it is not in a Secret",
                 Gauge::default(),
@@ -160,9 +160,9 @@ impl Metrics {
         self.traces.of([result])
     }
 
-    /// Notes an enrolment.
-    pub fn enrolment(&self, result: &'static str) {
-        self.enrolments.of([result]).inc();
+    /// Notes an enrollment.
+    pub fn enrollment(&self, result: &'static str) {
+        self.enrollments.of([result]).inc();
     }
 
     /// Notes that something could not be written into the state directory.

@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use arc_swap::ArcSwap;
 use push::authority::Authority;
 use push::authority_folder;
-use push::grpc::enrol;
+use push::grpc::enroll;
 use push::identity::AgentIdentity;
 use push::join::JoinKey;
 use push::server_session::Role;
@@ -19,12 +19,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use zeroize::Zeroizing;
 
-use crate::args::{Args, Enrolment, ReplicaArgs, SourceKind};
+use crate::args::{Args, Enrollment, ReplicaArgs, SourceKind};
 use crate::authority::{self, Keeper, Lifetimes, Seen};
 use crate::election::{self, Elector, Lease, Standing, Term};
 use crate::epoch::Epochs;
 use crate::hub::Hub;
-use crate::identity::pod_redeemer::PodRedeemer;
+use crate::identity::pod_authenticator::PodAuthenticator;
 use crate::identity::presence::Presence;
 use crate::identity::{Membership, pod_watch, running};
 use crate::leadership::{self, Lead};
@@ -55,10 +55,10 @@ fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
 
 /// The authority, and who takes care of it when it is in a Secret.
 async fn authority(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcSwap<Authority>>, Option<Keeper>)> {
-    let ReplicaArgs { authority_secret, authority: folder, trust_configmap, .. } = replica;
-    let lifetimes = Lifetimes { authority: replica.authority_lifetime, certificate: replica.certificate_lifetime };
-    if let Some(secret) = authority_secret.clone() {
-        let settings = authority::Settings { secret, trust: trust_configmap.clone(), lifetimes };
+    let ReplicaArgs { ca_secret, authority: folder, ca_configmap, .. } = replica;
+    let lifetimes = Lifetimes { authority: replica.ca_lifetime, certificate: replica.certificate_lifetime };
+    if let Some(secret) = ca_secret.clone() {
+        let settings = authority::Settings { secret, trust: ca_configmap.clone(), lifetimes };
         let keeper = Keeper::open(args.api_server.client().await?, settings).await?;
         return Ok((keeper.authority(), Some(keeper)));
     }
@@ -86,9 +86,9 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     // No epoch before the Lease gives one.
     let service = Service::start(args, 0).await?;
     service.hub.set_role(Role::Standby);
-    let (enrol, push) =
+    let (enroll, push) =
         (bind(replica.listen, replica.enroll_port).await?, bind(replica.listen, replica.push_port).await?);
-    tracing::info!(identity = settings.identity, enroll = %enrol.local_addr()?, push = %push.local_addr()?, "controller started");
+    tracing::info!(identity = settings.identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
 
     let client = args.api_server.client().await?;
     let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
@@ -126,23 +126,23 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     };
     let election =
         tokio::spawn(election::run(elector, lease, Arc::clone(&term), standing, reports, step_down, release.clone()));
-    let (proof, membership, pods) = match replica.enrolment {
-        Enrolment::JoinToken => {
+    let (proof, membership, pods) = match replica.enrollment {
+        Enrollment::JoinToken => {
             let authority = Arc::clone(&authority);
-            (Proof::Join(TokenRedeemer { authority, hub: Arc::clone(&service.hub) }), None, None)
+            (Proof::Join(TokenAuthenticator { authority, hub: Arc::clone(&service.hub) }), None, None)
         }
-        Enrolment::PodToken => {
+        Enrollment::PodToken => {
             let (presence, declared) = (Arc::new(Presence::default()), service.hub.declared());
             // Connections of its own: of those that others left idle each may be dead.
             let own = args.api_server.connections().await?;
             let pods = pod_watch::follow(own, declared.clone(), Arc::clone(&presence));
-            let redeemer = PodRedeemer::new(client, Arc::clone(&presence), Arc::clone(&service.hub));
-            let rosters = running::tell_rosters(Arc::clone(&presence), Arc::clone(&service.hub));
+            let authenticator = PodAuthenticator::new(client, Arc::clone(&presence), Arc::clone(&service.hub));
+            let rosters = running::tell_expected_pods(Arc::clone(&presence), Arc::clone(&service.hub));
             let pods = AbortOnDropHandle::new(tokio::spawn(futures_util::future::join(pods, rosters)));
-            (Proof::Pod(Box::new(redeemer)), Some(Membership::new(declared, presence)), Some(pods))
+            (Proof::Pod(Box::new(authenticator)), Some(Membership::new(declared, presence)), Some(pods))
         }
     };
-    let redeemer = Redeemer { proof, seen: keeper.as_ref().map(Keeper::seen), hub: Arc::clone(&service.hub) };
+    let authenticator = Authenticator { proof, seen: keeper.as_ref().map(Keeper::seen), hub: Arc::clone(&service.hub) };
     let keeper = keeper.map(|keeper| {
         let kept = keeper.keep(role.subscribe(), Arc::clone(&term), Arc::clone(&service.hub));
         AbortOnDropHandle::new(tokio::spawn(kept))
@@ -159,7 +159,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         Ok(why)
     };
     let lead = Lead { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) };
-    let ran = service.run(authority, redeemer, (enrol, push), lead, membership, ended).await;
+    let ran = service.run(authority, authenticator, (enroll, push), lead, membership, ended).await;
     drop((pods, statuses, keeper));
     ran
 }
@@ -198,40 +198,40 @@ fn identity() -> String {
 
 /// How agents prove who they are.
 enum Proof {
-    Join(TokenRedeemer),
-    Pod(Box<PodRedeemer>),
+    Join(TokenAuthenticator),
+    Pod(Box<PodAuthenticator>),
 }
 
 /// Asks for the proof, unless what we would sign may be worth nothing to the other replicas.
-struct Redeemer {
+struct Authenticator {
     proof: Proof,
     /// Of an authority in a Secret.
     seen: Option<Arc<Seen>>,
     hub: Arc<Hub>,
 }
 
-impl enrol::Redeemer for Redeemer {
+impl enroll::Authenticator for Authenticator {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         if self.seen.as_ref().is_some_and(|seen| !seen.may_sign()) {
             // What is wrong with the Secret is said by who looks at it.
-            tracing::debug!("an enrolment was refused: another authority may sign by now");
-            self.hub.metrics().enrolment("authority_unsure");
+            tracing::debug!("an enrollment was refused: another authority may sign by now");
+            self.hub.metrics().enrollment("authority_unsure");
             return None;
         }
         match &self.proof {
-            Proof::Join(redeemer) => redeemer.redeem(token).await,
-            Proof::Pod(redeemer) => redeemer.redeem(token).await,
+            Proof::Join(authenticator) => authenticator.redeem(token).await,
+            Proof::Pod(authenticator) => authenticator.redeem(token).await,
         }
     }
 }
 
 /// Checks join tokens.
-struct TokenRedeemer {
+struct TokenAuthenticator {
     authority: Arc<ArcSwap<Authority>>,
     hub: Arc<Hub>,
 }
 
-impl enrol::Redeemer for TokenRedeemer {
+impl enroll::Authenticator for TokenAuthenticator {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let now = SystemTime::UNIX_EPOCH.elapsed().map_or(u64::MAX, |since| since.as_secs());
         let agent = match JoinKey::of(&self.authority.load()).verify(&token, now) {
@@ -241,7 +241,7 @@ impl enrol::Redeemer for TokenRedeemer {
                 None
             }
         };
-        self.hub.metrics().enrolment(if agent.is_some() { "enrolled" } else { "refused" });
+        self.hub.metrics().enrollment(if agent.is_some() { "enrolled" } else { "refused" });
         agent
     }
 }
@@ -249,12 +249,12 @@ impl enrol::Redeemer for TokenRedeemer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use push::grpc::enrol::Redeemer as _;
+    use push::grpc::enroll::Authenticator as _;
     use push::identity::FleetId;
     use push::join::Claims;
 
     #[tokio::test]
-    async fn a_replica_that_does_not_know_who_signs_now_enrols_nobody() {
+    async fn a_replica_that_does_not_know_who_signs_now_enrolls_nobody() {
         let (now, day) = (SystemTime::now(), Duration::from_secs(24 * 3600));
         let minted = Authority::mint("test", now, day).unwrap();
         let authority = Authority::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap();
@@ -265,9 +265,9 @@ mod tests {
         for (hours, enrolled) in [(0, true), (5, true), (7, false), (48, false)] {
             let lifetimes = Lifetimes { authority: day * 365, certificate: day };
             let seen = Seen::new(now - Duration::from_secs(hours * 3600), lifetimes);
-            let proof = Proof::Join(TokenRedeemer { authority: Arc::clone(&authority), hub: Arc::clone(&hub) });
-            let redeemer = Redeemer { proof, seen: Some(Arc::new(seen)), hub: Arc::clone(&hub) };
-            let redeemed = redeemer.redeem(token.clone()).await;
+            let proof = Proof::Join(TokenAuthenticator { authority: Arc::clone(&authority), hub: Arc::clone(&hub) });
+            let authenticator = Authenticator { proof, seen: Some(Arc::new(seen)), hub: Arc::clone(&hub) };
+            let redeemed = authenticator.redeem(token.clone()).await;
             assert_eq!(redeemed, enrolled.then(|| agent.clone()), "{hours} h after the last look at the Secret");
         }
     }

@@ -38,10 +38,10 @@ fn start(args: &Args) -> anyhow::Result<()> {
     if args.supervised {
         return supervised::run(args);
     }
-    if args.replica.authority.is_none() && args.replica.authority_secret.is_none() {
+    if args.replica.authority.is_none() && args.replica.ca_secret.is_none() {
         bail!(
             "nothing proves who an agent is: give --authority DIR (`scalwsctl authority DIR` makes one) or in a cluster \
-             --authority-secret NAMESPACE/NAME, or let `scalwsctl up` start the controller for a folder of manifests"
+             --ca-secret NAMESPACE/NAME, or let `scalwsctl up` start the controller for a folder of manifests"
         );
     }
     replica::run(args)

@@ -8,7 +8,7 @@ use anyhow::{Context, anyhow};
 use arc_swap::ArcSwap;
 use futures_util::future::OptionFuture;
 use push::authority::Authority;
-use push::grpc::{accept, enrol, server};
+use push::grpc::{accept, enroll, server};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -49,7 +49,7 @@ impl Service {
         crate::timeline::export::start(&args.traces, &hub)?;
         if !args.expect_agent.is_empty() {
             let serving = |name: &String| (name.clone(), ProxyPod { node: String::new(), ready: true });
-            hub.set_roster(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
+            hub.set_expected_pods(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
         }
         let source = Source::open(args, hub.metrics().watch_states()).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
@@ -73,21 +73,21 @@ impl Service {
         Ok(Service { hub, worker: handle, worker_end, memory, socket, probes, status, args: args.clone() })
     }
 
-    /// Serves on these listeners (enrolment, push) until `ended` gives the reason to stop, or a part ends, which is a fault.
+    /// Serves on these listeners (enrollment, push) until `ended` gives the reason to stop, or a part ends, which is a fault.
     ///
     /// # Errors
     /// Why it could not go on.
-    pub(crate) async fn run<R: enrol::Redeemer>(
+    pub(crate) async fn run<R: enroll::Authenticator>(
         self,
         authority: Arc<ArcSwap<Authority>>,
-        redeemer: R,
-        (enrol_listener, push_listener): (TcpListener, TcpListener),
+        authenticator: R,
+        (enroll_listener, push_listener): (TcpListener, TcpListener),
         lead: Lead,
         membership: Option<Membership>,
         ended: impl Future<Output = anyhow::Result<&'static str>>,
     ) -> anyhow::Result<()> {
         let Service { hub, worker, worker_end, memory, socket, probes, status, args } = self;
-        let (enrol_tls, push_tls) = certificates::slots(&authority.load(), hub.metrics())?;
+        let (enroll_tls, push_tls) = certificates::slots(&authority.load(), hub.metrics())?;
         let api = admin::Api {
             hub: Arc::clone(&hub),
             worker,
@@ -101,13 +101,13 @@ impl Service {
         let asked =
             OptionFuture::from(status.map(|listener| admin::serve_status(listener, args.supervised, api.clone())));
         let stop = CancellationToken::new();
-        let enrolment = enrol::serve(
-            enrol_listener,
-            Arc::clone(&enrol_tls),
+        let enrollment = enroll::serve(
+            enroll_listener,
+            Arc::clone(&enroll_tls),
             accept::Limits::default(),
-            enrol::Rate::default(),
+            enroll::Rate::default(),
             Arc::clone(&authority),
-            redeemer,
+            authenticator,
             stop.clone().cancelled_owned(),
         );
         let sessions = Arc::new(Sessions::new(Arc::clone(&hub), lead, membership));
@@ -126,14 +126,14 @@ impl Service {
                 Ok(Err(error)) => Err(anyhow!(error).context("the pipeline")),
                 Err(_) => Err(anyhow!("the pipeline broke")),
             },
-            end = enrolment => Err(end.err().map_or_else(|| anyhow!("enrolment ended"), anyhow::Error::from)),
+            end = enrollment => Err(end.err().map_or_else(|| anyhow!("enrollment ended"), anyhow::Error::from)),
             end = push => Err(end.err().map_or_else(|| anyhow!("the push ended"), anyhow::Error::from)),
             () = admin::serve(socket, api) => Err(anyhow!("the local API ended")),
             never = hub.keep_reviewing() => match never {},
             Some(()) = asked => Err(anyhow!("the listener for the status ended")),
             Some(()) = probed => Err(anyhow!("the listener for probes ended")),
             () = statuses => Err(anyhow!("the status writer ended")),
-            error = certificates::renew(&authority, &enrol_tls, &push_tls, hub.metrics()) => Err(error),
+            error = certificates::renew(&authority, &enroll_tls, &push_tls, hub.metrics()) => Err(error),
         };
         stop.cancel();
         // A file that is left behind is replaced at the next start.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use push::authority::Authority;
-use push::grpc::enrol;
+use push::grpc::enroll;
 use push::identity::{AgentIdentity, FleetId};
 use push::server_session::Role;
 use tokio::net::TcpListener;
@@ -20,7 +20,7 @@ use crate::args::Args;
 use crate::election::Term;
 use crate::epoch::{Counter, Epochs};
 use crate::hub::Hub;
-use crate::identity::descriptor::{AuthorityPem, Descriptor};
+use crate::identity::descriptor::{CaPem, Descriptor};
 use crate::leadership::Lead;
 use crate::process;
 use crate::service::Service;
@@ -46,7 +46,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 
 async fn serve(
     args: &Args,
-    authority: AuthorityPem,
+    authority: CaPem,
     descriptor: Arc<Descriptor>,
     input_ended: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
@@ -61,12 +61,12 @@ async fn serve(
     let epoch = counter.raise(0).context("the epoch")?;
     let service = Service::start(args, epoch).await?;
     let loopback = || TcpListener::bind(("127.0.0.1", 0));
-    let enrol = loopback().await.context("no port for enrolment")?;
+    let enroll = loopback().await.context("no port for enrollment")?;
     let push = loopback().await.context("no port for the push")?;
-    descriptor.announce(enrol.local_addr()?.to_string(), push.local_addr()?.to_string()).context("standard output")?;
+    descriptor.announce(enroll.local_addr()?.to_string(), push.local_addr()?.to_string()).context("standard output")?;
     tracing::info!(epoch, "controller started");
 
-    let redeemer = SupervisorRedeemer { descriptor, hub: Arc::clone(&service.hub) };
+    let authenticator = SupervisorAuthenticator { descriptor, hub: Arc::clone(&service.hub) };
     // Without a cluster there is no other controller.
     service.hub.metrics().leading(true);
     let lead = Lead {
@@ -82,16 +82,16 @@ async fn serve(
             () = input_ended => "the supervisor is gone",
         }
     };
-    service.run(authority, redeemer, (enrol, push), lead, None, async { Ok(ended.await) }).await
+    service.run(authority, authenticator, (enroll, push), lead, None, async { Ok(ended.await) }).await
 }
 
 /// Asks the supervisor whose token it is.
-struct SupervisorRedeemer {
+struct SupervisorAuthenticator {
     descriptor: Arc<Descriptor>,
     hub: Arc<Hub>,
 }
 
-impl enrol::Redeemer for SupervisorRedeemer {
+impl enroll::Authenticator for SupervisorAuthenticator {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let answer = tokio::time::timeout(REDEEM, self.descriptor.redeem(&token)).await;
         let agent = match answer {
@@ -111,7 +111,7 @@ impl enrol::Redeemer for SupervisorRedeemer {
                 None
             }
         };
-        self.hub.metrics().enrolment(if agent.is_some() { "enrolled" } else { "refused" });
+        self.hub.metrics().enrollment(if agent.is_some() { "enrolled" } else { "refused" });
         agent
     }
 }

@@ -360,30 +360,30 @@ async fn a_resource_that_killed_a_proxy_is_claims_only_until_its_object_changes(
         controller.connect(agent);
         controller.apply(agent, Vec::new());
     }
-    assert!(controller.hub.condemn(&fleet(), "replica-1", &[leaf]));
+    assert!(controller.hub.quarantine(&fleet(), "replica-1", &[leaf]));
     assert_eq!(controller.generation(), 2);
     for agent in ["replica-0", "replica-1"] {
         controller.apply(agent, Vec::new());
     }
-    assert!(String::from_utf8_lossy(&body()).contains("\"withheld\""));
+    assert!(String::from_utf8_lossy(&body()).contains("\"disabled\""));
     assert!(controller.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.may_push()));
     let a = controller.object("Ingress/default/a").await;
-    assert!(events(&a).contains(&("Warning".to_owned(), "Condemned".to_owned())), "{a}");
+    assert!(events(&a).contains(&("Warning".to_owned(), "Quarantined".to_owned())), "{a}");
     // Both run what was sent, and requests get 503 from both: the status says what requests see.
     assert_eq!(a["served"], "refused", "{a}");
     assert_eq!(a["liveness"], json!({ "live": 0, "of": 2, "lagging": ["replica-0", "replica-1"] }));
     assert!(a.to_string().contains("stopped a proxy (replica-1) and all answer it with 503"), "{a}");
     let other = controller.object("Ingress/default/b").await;
     assert_eq!((&other["served"], &other["liveness"]["live"]), (&json!("full"), &json!(2)), "{other}");
-    assert!(!controller.hub.condemn(&fleet(), "replica-1", &[leaf]), "said twice, done once");
+    assert!(!controller.hub.quarantine(&fleet(), "replica-1", &[leaf]), "said twice, done once");
     controller.place("a.yaml", &ingress("a", "other.example"));
     controller.until("another version", || controller.generation() == 3).await;
     let a = controller.object("Ingress/default/a").await;
-    assert!(!events(&a).iter().any(|(_, reason)| reason == "Condemned"), "{a}");
+    assert!(!events(&a).iter().any(|(_, reason)| reason == "Quarantined"), "{a}");
     assert_eq!(a["served"], "full", "{a}");
     controller.place("a.yaml", &ingress("a", "a.example"));
     controller.until("the same bytes again", || controller.generation() == 4).await;
-    assert!(String::from_utf8_lossy(&body()).contains("\"withheld\""), "they stay condemned");
+    assert!(String::from_utf8_lossy(&body()).contains("\"disabled\""), "they stay quarantined");
 }
 
 #[tokio::test(flavor = "multi_thread")]

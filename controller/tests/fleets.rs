@@ -151,7 +151,7 @@ async fn a_fleet_comes_with_its_object_is_served_and_goes_with_it() {
     let gone = AgentNews::Gone { session: 1, why: "told".to_owned(), silent: false };
     controller.hub.news(&edge, "edge-0", gone);
     assert_eq!(controller.fleets(), ["scalws/default"], "what is said of a fleet that ended makes none");
-    assert!(!controller.hub.condemn(&edge, "edge-0", &[]));
+    assert!(!controller.hub.quarantine(&edge, "edge-0", &[]));
     assert!(!controller.metrics().contains("proxies/edge"), "{}", controller.metrics());
     assert_eq!(controller.version(&default), before, "nothing of another fleet changed");
 

@@ -16,13 +16,13 @@ rules:
 - apiGroups: [""] # what routes lead to and where fleets are reached, certificates, authorities of backends, labels of namespaces
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
-- apiGroups: [""] # --enrolment pod-token: whether an agent's pod is there, and goes on to be; no more than its metadata is watched
+- apiGroups: [""] # --enrollment pod-token: whether an agent's pod is there, and goes on to be; no more than its metadata is watched
   resources: [pods]
   verbs: [get, list, watch]
-- apiGroups: [apps] # --enrolment pod-token: from a pod by its owners to the workload that a ProxyFleet declares
+- apiGroups: [apps] # --enrollment pod-token: from a pod by its owners to the workload that a ProxyFleet declares
   resources: [replicasets, deployments, daemonsets, statefulsets]
   verbs: [get]
-- apiGroups: [authentication.k8s.io] # --enrolment pod-token: whose token an agent presents
+- apiGroups: [authentication.k8s.io] # --enrollment pod-token: whose token an agent presents
   resources: [tokenreviews]
   verbs: [create]
 - apiGroups: [discovery.k8s.io] # the addresses that requests go to
@@ -68,14 +68,14 @@ rules:
 - apiGroups: [coordination.k8s.io] # a name cannot be asked of what is not there yet
   resources: [leases]
   verbs: [create]
-- apiGroups: [""] # --authority-secret
+- apiGroups: [""] # --ca-secret
   resources: [secrets]
   resourceNames: [authority]
   verbs: [get, update]
 - apiGroups: [""] # the same, once
   resources: [secrets]
   verbs: [create]
-- apiGroups: [""] # --trust-configmap; the same rule in each other namespace with a ProxyFleet
+- apiGroups: [""] # --ca-configmap; the same rule in each other namespace with a ProxyFleet
   resources: [configmaps]
   resourceNames: [trust]
   verbs: [get, create, patch]

@@ -148,7 +148,7 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
     let mut words = trace.within().into_iter();
     let mut command = Command::new(words.next().context("no program")?);
     command.args(words).arg(program("scalws-controller")?);
-    command.args(["--source", "cluster", "--kubeconfig", &at("kubeconfig"), "--authority-secret", "scalws/authority"]);
+    command.args(["--source", "cluster", "--kubeconfig", &at("kubeconfig"), "--ca-secret", "scalws/authority"]);
     command.args(["--state", &at("state"), "--socket", &at("c.sock"), "--listen", "127.0.0.1", "--enroll-port", "0"]);
     command
         .args(["--push-port", "0", "--http", "8080", "--https", "8443"])

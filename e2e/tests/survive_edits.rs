@@ -20,23 +20,23 @@ const RATE: u32 = 50;
 const SLOTS: u32 = 12;
 
 /// Writes, changes or deletes one object.
-fn edit(shop: &Shop, dice: &mut StdRng, secrets: &[(String, String)]) -> Result<()> {
-    let slot = dice.random_range(0..SLOTS);
-    let kind = ["ingress", "service", "slice", "secret"][dice.random_range(0..4)];
+fn edit(shop: &Shop, rng: &mut StdRng, secrets: &[(String, String)]) -> Result<()> {
+    let slot = rng.random_range(0..SLOTS);
+    let kind = ["ingress", "service", "slice", "secret"][rng.random_range(0..4)];
     let file = format!("shop/edit-{kind}-{slot}.yaml");
-    if dice.random_range(0..4) == 0 {
+    if rng.random_range(0..4) == 0 {
         // It may not be there.
         let _ = shop.remove(&file);
         return Ok(());
     }
     let host = format!("edit-{slot}.example.com");
     let name = format!("edit-{slot}");
-    let own = format!("edit-{}", dice.random_range(0..SLOTS));
+    let own = format!("edit-{}", rng.random_range(0..SLOTS));
     let text = match kind {
         "ingress" => {
             let (service, port) =
-                [("web", 80), ("assets", 8080), (own.as_str(), 80), ("missing", 80)][dice.random_range(0..4)];
-            match dice.random_range(0..3) {
+                [("web", 80), ("assets", 8080), (own.as_str(), 80), ("missing", 80)][rng.random_range(0..4)];
+            match rng.random_range(0..3) {
                 0 => ingress_tls("shop", &name, &host, service, port, &name),
                 1 => ingress("shop", &name, &host, service, port),
                 _ => ingress("shop", &name, &host, service, port).replace("path: /", "path: /deep"),
@@ -45,28 +45,28 @@ fn edit(shop: &Shop, dice: &mut StdRng, secrets: &[(String, String)]) -> Result<
         "service" => format!(
             "apiVersion: v1\nkind: Service\nmetadata: {{name: {name}, namespace: shop}}\nspec: {{ports: [{{port: 80, \
              targetPort: {}}}]}}\n",
-            19_200 + dice.random_range(0..3)
+            19_200 + rng.random_range(0..3)
         ),
         "slice" => {
             // None of them is a loopback address, which would open an echo server.
-            let endpoints: Vec<String> = (0..dice.random_range(0..6))
+            let endpoints: Vec<String> = (0..rng.random_range(0..6))
                 .map(|_| {
-                    let (last, ready) = (dice.random_range(1..9), dice.random_range(0..3) > 0);
+                    let (last, ready) = (rng.random_range(1..9), rng.random_range(0..3) > 0);
                     format!("{{addresses: [192.0.2.{last}], conditions: {{ready: {ready}}}}}")
                 })
                 .collect();
             format!(
                 "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\nmetadata: {{name: {name}-1, namespace: shop, labels: \
                  {{kubernetes.io/service-name: {name}}}}}\naddressType: IPv4\nports: [{{port: {}}}]\nendpoints: [{}]\n",
-                19_200 + dice.random_range(0..3),
+                19_200 + rng.random_range(0..3),
                 endpoints.join(", ")
             )
         }
         _ => {
             // Two for each host, and sometimes one that is for another host.
-            let other = dice.random_range(0..secrets.len());
-            let own = usize::try_from(slot)? * 2 + dice.random_range(0..2);
-            let (_, text) = &secrets[if dice.random_range(0..5) == 0 { other } else { own }];
+            let other = rng.random_range(0..secrets.len());
+            let own = usize::try_from(slot)? * 2 + rng.random_range(0..2);
+            let (_, text) = &secrets[if rng.random_range(0..5) == 0 { other } else { own }];
             text.replace("name: any", &format!("name: {name}"))
         }
     };
@@ -129,12 +129,12 @@ async fn look(up: &Up) -> Result<Final> {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_edits_disturb_nobody_and_end_where_a_cold_start_ends() -> Result<()> {
     let scene = Scene::start(Shop::copy()?, &Options::default(), |_, _| Vec::new())?;
-    let mut dice = StdRng::seed_from_u64(SEED);
+    let mut rng = StdRng::seed_from_u64(SEED);
     let secret = |n: u32| tls_secret("shop", "any", &format!("edit-{}.example.com", n / 2));
     let secrets = (0..SLOTS * 2).map(secret).collect::<Result<Vec<_>>>()?;
     let edits = scaled(250, 10_000);
     scene.traffic.doing("random edits");
-    let late = at_rate(RATE, edits, |_| edit(&scene.shop, &mut dice, &secrets))?;
+    let late = at_rate(RATE, edits, |_| edit(&scene.shop, &mut rng, &secrets))?;
     scene.up.wait()?;
     scene.traffic.doing("after the edits");
     scene.answered(50)?;

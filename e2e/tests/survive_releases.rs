@@ -401,7 +401,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 /// Has the programs of this build make a volume of the example, with a resource that is not live, and keeps it.
 fn record_volume(into: &Path) -> Result<()> {
     let shop = Shop::copy()?;
-    shop.write("shop/withheld.yaml", &ingress("shop", "withheld", "withheld.example.com", "nobody", 80))?;
+    shop.write("shop/disabled.yaml", &ingress("shop", "disabled", "disabled.example.com", "nobody", 80))?;
     let options = Options { replicas: 1, http: PORTS.0, https: PORTS.1, ..Options::default() };
     let up = Up::start(&shop.manifests(), &shop.state(), &options)?;
     up.wait()?;

@@ -88,10 +88,10 @@ fn slack(what: &str, level: f64) -> f64 {
 }
 
 /// A route with a certificate of its own comes, or changes.
-fn edit(scene: &Scene, slot: u32, dice: &mut StdRng) -> Result<()> {
+fn edit(scene: &Scene, slot: u32, rng: &mut StdRng) -> Result<()> {
     let (object, host) = (format!("soak-{slot}"), format!("soak-{slot}.example.com"));
     let (_, secret) = tls_secret("shop", &object, &host)?;
-    let (service, port) = [("web", 80), ("assets", 8080)][dice.random_range(0..2)];
+    let (service, port) = [("web", 80), ("assets", 8080)][rng.random_range(0..2)];
     let route = ingress_tls("shop", &object, &host, service, port, &object);
     scene.shop.write(&format!("shop/{object}.yaml"), &format!("{secret}---\n{route}"))
 }
@@ -123,15 +123,15 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
     let hand_deaths = Deaths::watch(scene.up.file().pid, "scalwsd", hands.began());
     let web = scene.shop.read("shop/web.yaml")?;
     let (began, length) = (Instant::now(), Duration::from_secs(seconds));
-    let mut dice = StdRng::seed_from_u64(SEED);
+    let mut rng = StdRng::seed_from_u64(SEED);
     let (mut series, mut events) = (Series::new(), BTreeMap::<&str, usize>::new());
-    // Each of them once, then as the dice say.
+    // Each of them once, then as the rng say.
     for round in 0.. {
         if began.elapsed() >= length && round >= EVENTS {
             break;
         }
         let late = round >= EVENTS && began.elapsed() > length / 2;
-        let event = if round < EVENTS { round } else { dice.random_range(0..EVENTS) };
+        let event = if round < EVENTS { round } else { rng.random_range(0..EVENTS) };
         let (name, victim) = match event {
             0 => ("edits", None),
             1 => ("rotations", None),
@@ -174,17 +174,17 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
             (CUT, _) => {
                 let Some(link) = &link else { continue };
                 link.cut(true);
-                edit(&scene, dice.random_range(0..20), &mut dice)?;
+                edit(&scene, rng.random_range(0..20), &mut rng)?;
                 // From less than the agent notices to more.
-                scene.answered(if round < EVENTS { 200 } else { dice.random_range(100..4_000) })?;
+                scene.answered(if round < EVENTS { 200 } else { rng.random_range(100..4_000) })?;
                 link.cut(false);
             }
             (DESCRIPTORS, _) => {
                 let (program, argument) =
-                    [("scalws-controller", ""), ("scalws-agent", "replica-1")][dice.random_range(0..2)];
+                    [("scalws-controller", ""), ("scalws-agent", "replica-1")][rng.random_range(0..2)];
                 let process = scene.up.find(program, argument)?;
                 allow_more(&process, Some(0))?;
-                edit(&scene, dice.random_range(0..20), &mut dice)?;
+                edit(&scene, rng.random_range(0..20), &mut rng)?;
                 scene.answered(100)?;
                 allow_more(&process, None)?;
             }
@@ -198,7 +198,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
                 trusted.newest_only();
             }
             _ => {
-                at_rate(50, 25, |_| edit(&scene, dice.random_range(0..20), &mut dice))?;
+                at_rate(50, 25, |_| edit(&scene, rng.random_range(0..20), &mut rng))?;
             }
         }
         scene.up.wait().with_context(|| format!("after {name}"))?;

@@ -169,12 +169,12 @@ impl Scene {
         let [fleet, lease, authority, trust] =
             ["default", "scalws-controller", "scalws-authority", "scalws-trust"].map(|name| format!("{HOME}/{name}"));
         let arguments = [
-            ["--enrolment", "pod-token"],
+            ["--enrollment", "pod-token"],
             ["--listen", own],
             ["--fleet", &fleet],
             ["--lease", &lease],
-            ["--authority-secret", &authority],
-            ["--trust-configmap", &trust],
+            ["--ca-secret", &authority],
+            ["--ca-configmap", &trust],
             ["--certificate-lifetime", &certificate],
         ];
         let runtime = self.runtime.handle();

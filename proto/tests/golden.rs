@@ -61,7 +61,7 @@ fn messages_are_encoded_as_they_always_were() {
         applied: version,
         applied_root: Bytes::from_static(b"r"),
         member_root: Bytes::from_static(b"m"),
-        condemned: vec![Bytes::from_static(b"c")],
+        quarantined: vec![Bytes::from_static(b"c")],
         scalwsd_version: "v".to_owned(),
         scalwsd_state: "s".to_owned(),
     });

@@ -261,7 +261,7 @@ proptest! {
         let mut candidates = Candidates::default();
         candidates.replace((0..count).map(address).collect(), steps[0].1);
         let (mut now, mut at_all, mut seen) = (0, Vec::new(), vec![0; count]);
-        for ((answer, served), dice, took) in steps {
+        for ((answer, served), rng, took) in steps {
             let due = candidates.due();
             prop_assert!(due <= now + 72_000, "waits {} ms", due - now);
             now = now.max(due);
@@ -277,7 +277,7 @@ proptest! {
                 prop_assert!(now - last <= longest, "{n} had no turn for {} ms", now - last);
             }
             now += took;
-            candidates.ended(now, dice, served, &answer);
+            candidates.ended(now, rng, served, &answer);
         }
         let most = ATTEMPTS_PER_SECOND.max(count);
         for window in at_all.windows(most + 1) {

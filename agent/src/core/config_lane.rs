@@ -17,8 +17,8 @@ use push::agent_session::{Timings, Transfer};
 use super::compaction;
 use super::types::{Effect, ScalwsdState};
 
-/// Leaves that are remembered as condemned.
-const CONDEMNED: usize = 64;
+/// Leaves that are remembered as quarantined.
+const QUARANTINED: usize = 64;
 
 /// A commit that is written and not accepted.
 #[derive(Debug)]
@@ -77,9 +77,9 @@ pub struct ConfigLane {
     absent: BTreeSet<Key>,
     keys: BTreeSet<Digest>,
     /// Leaves that proved deadly, the newest first.
-    condemned: Vec<Digest>,
+    quarantined: Vec<Digest>,
     /// They are not on the volume as they are here.
-    condemned_unwritten: bool,
+    quarantined_unwritten: bool,
     highest_epoch: u64,
     recorded_epoch: u64,
     last_commit: u64,
@@ -117,8 +117,8 @@ impl ConfigLane {
             tree: replay.tree,
             absent: BTreeSet::new(),
             keys,
-            condemned: replay.condemned.into_iter().collect(),
-            condemned_unwritten: false,
+            quarantined: replay.quarantined.into_iter().collect(),
+            quarantined_unwritten: false,
             highest_epoch: replay.highest_epoch,
             recorded_epoch: replay.highest_epoch,
             last_commit: replay.head.map_or(0, |h| h.commit),
@@ -196,8 +196,8 @@ impl ConfigLane {
         &self.tree
     }
 
-    pub(super) fn condemned(&self) -> &[Digest] {
-        &self.condemned
+    pub(super) fn quarantined(&self) -> &[Digest] {
+        &self.quarantined
     }
 
     pub(super) fn keys(&self) -> &BTreeSet<Digest> {

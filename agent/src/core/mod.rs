@@ -106,7 +106,7 @@ impl AgentCore {
             applied: self.config.applied(),
             root: self.config.tree().root(),
             member_root: self.members.tree().root(),
-            condemned: self.config.condemned().to_vec(),
+            quarantined: self.config.quarantined().to_vec(),
             scalwsd: self.config.scalwsd_state(),
         }
     }

@@ -350,7 +350,7 @@ pub struct Facts {
     /// The member root.
     pub member_root: Digest,
     /// Leaves on which `scalwsd` died.
-    pub condemned: Vec<Digest>,
+    pub quarantined: Vec<Digest>,
     /// How `scalwsd` is.
     pub scalwsd: ScalwsdState,
 }

@@ -1,4 +1,4 @@
-//! A controller as an agent sees it: enrolment and push listener on loopback, in a runtime of its own.
+//! A controller as an agent sees it: enrollment and push listener on loopback, in a runtime of its own.
 
 // Only tests use it, each a part of it.
 #![allow(missing_docs, unreachable_pub, dead_code, clippy::unwrap_used)]
@@ -15,9 +15,9 @@ use proxy_api::{Digest, Key};
 use push::authority::Authority;
 use push::fleet::{Fleet, FleetChange, Item};
 use push::grpc::accept::Limits;
-use push::grpc::enrol::{Rate, Redeemer};
+use push::grpc::enroll::{Authenticator, Rate};
 use push::grpc::server::{Hub, Welcome};
-use push::grpc::{SharedFleet, enrol, server, tls};
+use push::grpc::{SharedFleet, enroll, server, tls};
 use push::identity::{AgentIdentity, FleetId};
 use push::join::JoinKey;
 use push::server_session::{Event, Role};
@@ -50,7 +50,7 @@ pub fn identity() -> AgentIdentity {
     AgentIdentity::new(FleetId::new("scalws", "default"), "replica-0", "uid-0").unwrap()
 }
 
-impl Redeemer for Tokens {
+impl Authenticator for Tokens {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
         self.1.fetch_add(1, Ordering::SeqCst);
@@ -89,7 +89,7 @@ impl Hub for TestHub {
 fn slots(authority: &Authority) -> [tls::TlsSlot; 2] {
     let (now, lifetime) = (SystemTime::now(), Duration::from_secs(600));
     let own = authority.server_identity(tls::CONTROLLER_NAME, now, lifetime).unwrap();
-    [tls::slot(tls::push_server(&own, authority.bundle()).unwrap()), tls::slot(tls::enrolment_server(&own).unwrap())]
+    [tls::slot(tls::push_server(&own, authority.bundle()).unwrap()), tls::slot(tls::enrollment_server(&own).unwrap())]
 }
 
 /// A controller as an agent sees it; dropped, it is gone.
@@ -99,7 +99,7 @@ pub struct Controller {
     /// How many times somebody enrolled.
     enrolled: Arc<AtomicUsize>,
     authority: Arc<ArcSwap<Authority>>,
-    /// Of push and enrolment.
+    /// Of push and enrollment.
     slots: [tls::TlsSlot; 2],
     /// While it is there, the only thread of the runtime waits for it.
     silenced: Option<std::sync::mpsc::Sender<()>>,
@@ -129,7 +129,7 @@ impl Controller {
             events: Mutex::default(),
         });
         let slots = slots(&authority.load());
-        let [push_tls, enrol_tls] = slots.clone();
+        let [push_tls, enroll_tls] = slots.clone();
         let enrolled = Arc::new(AtomicUsize::new(0));
         let (counted, held) = (enrolled.clone(), authority.clone());
         let bind = || {
@@ -151,7 +151,7 @@ impl Controller {
             let enroll = TcpListener::from_std(enroll).unwrap();
             let (limits, rate) = (Limits::default(), Rate::default());
             let tokens = Tokens(JoinKey::of(&authority.load()), counted);
-            enrol::serve(enroll, enrol_tls, limits, rate, authority, tokens, std::future::pending()).await.unwrap();
+            enroll::serve(enroll, enroll_tls, limits, rate, authority, tokens, std::future::pending()).await.unwrap();
         });
         Controller { hub, addresses: here, enrolled, authority: held, slots, silenced: None, runtime: Some(runtime) }
     }
@@ -165,7 +165,7 @@ impl Controller {
     }
 
     /// Until somebody has enrolled so many times more.
-    pub async fn enrols(&self, what: &str, times: usize) {
+    pub async fn enrolls(&self, what: &str, times: usize) {
         let enough = self.enrolled.load(Ordering::SeqCst) + times;
         until(what, || self.enrolled.load(Ordering::SeqCst) >= enough).await;
     }

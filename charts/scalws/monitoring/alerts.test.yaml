@@ -84,20 +84,20 @@ tests:
 - name: only what the leader holds counts
   interval: 1m
   input_series:
-  - {series: 'scalws_controller_held{pod="a"}', values: 1x3 0}
+  - {series: 'scalws_controller_updates_paused{pod="a"}', values: 1x3 0}
   - {series: 'scalws_controller_leader{pod="a"}', values: 1x4}
-  - {series: 'scalws_controller_held{pod="b"}', values: 1x4}
+  - {series: 'scalws_controller_updates_paused{pod="b"}', values: 1x4}
   - {series: 'scalws_controller_leader{pod="b"}', values: 0x4}
   alert_rule_test:
-  - {alertname: ScalwsChangesHeld, eval_time: 1m, exp_alerts: []}
-  - alertname: ScalwsChangesHeld
+  - {alertname: ScalwsUpdatesPaused, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsUpdatesPaused
     eval_time: 2m
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
         summary: So many objects vanished at once that the controller holds changes back.
         description: If that was meant, run `scalwsctl confirm`.
-  - {alertname: ScalwsChangesHeld, eval_time: 4m, exp_alerts: []}
+  - {alertname: ScalwsUpdatesPaused, eval_time: 4m, exp_alerts: []}
 - name: a kind fails again and again, and one that the cluster lacks is no fault
   interval: 1m
   input_series:
@@ -161,18 +161,18 @@ tests:
 - name: the authority is replaced late, and 0 is no date
   interval: 1m
   input_series:
-  - {series: 'scalws_controller_authority_expiration_timestamp_seconds{pod="a"}', values: 1200000x6 31536000}
-  - {series: 'scalws_controller_authority_expiration_timestamp_seconds{pod="b"}', values: 0x7}
+  - {series: 'scalws_controller_ca_expiration_timestamp_seconds{pod="a"}', values: 1200000x6 31536000}
+  - {series: 'scalws_controller_ca_expiration_timestamp_seconds{pod="b"}', values: 0x7}
   alert_rule_test:
-  - {alertname: ScalwsAuthorityExpiring, eval_time: 4m, exp_alerts: []}
-  - alertname: ScalwsAuthorityExpiring
+  - {alertname: ScalwsCAExpiring, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsCAExpiring
     eval_time: 5m
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
         summary: The authority that signs proxies was not replaced.
         description: When it ends, so do all pushes. The log of the leader says why.
-  - {alertname: ScalwsAuthorityExpiring, eval_time: 7m, exp_alerts: []}
+  - {alertname: ScalwsCAExpiring, eval_time: 7m, exp_alerts: []}
 - name: a tenth of the requests fails, and a fleet with hardly any is left alone
   interval: 1m
   input_series:

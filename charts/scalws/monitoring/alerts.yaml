@@ -32,8 +32,8 @@ groups:
     annotations:
       summary: No controller leads, or the leader is not scraped.
       description: Proxies serve what they had, and new ones wait. Run `scalwsctl check`.
-  - alert: ScalwsChangesHeld
-    expr: max(scalws_controller_held and scalws_controller_leader == 1) > 0
+  - alert: ScalwsUpdatesPaused
+    expr: max(scalws_controller_updates_paused and scalws_controller_leader == 1) > 0
     for: 2m
     labels: {severity: critical}
     annotations:
@@ -65,8 +65,8 @@ groups:
       summary: The certificate of {{ or $labels.pod $labels.instance }} was not renewed.
       description: When it ends, so do pushes. The log of that pod says why.
   # Two weeks. It lasts a year by default, and is replaced at half of that.
-  - alert: ScalwsAuthorityExpiring
-    expr: min(scalws_controller_authority_expiration_timestamp_seconds > 0) - time() < 1209600
+  - alert: ScalwsCAExpiring
+    expr: min(scalws_controller_ca_expiration_timestamp_seconds > 0) - time() < 1209600
     for: 5m
     labels: {severity: warning}
     annotations:

@@ -19,7 +19,7 @@ spec:
       app.kubernetes.io/component: controller
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: enrolment}, {port: push}, {port: metrics}]
+  - ports: [{port: enrollment}, {port: push}, {port: metrics}]
 ---
 # Source: scalws/templates/network.yaml
 # Proxies take requests, probes and scrapes. They reach every pod and whatever routes lead to.
@@ -118,7 +118,7 @@ rules:
 - apiGroups: [""]
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
-# Whether a proxy's pod is there at enrolment, and goes on to be.
+# Whether a proxy's pod is there at enrollment, and goes on to be.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
@@ -285,7 +285,7 @@ spec:
     app.kubernetes.io/instance: scalws
     app.kubernetes.io/component: controller
   ports:
-  - {name: enrolment, port: 9443, targetPort: enrolment}
+  - {name: enrollment, port: 9443, targetPort: enrollment}
   - {name: push, port: 9444, targetPort: push}
   - {name: metrics, port: 9445, targetPort: metrics}
 ---
@@ -356,11 +356,11 @@ spec:
         imagePullPolicy: IfNotPresent
         args:
         - --source=cluster
-        - --authority-secret=scalws-system/scalws-authority
-        - --trust-configmap=scalws-system/scalws-trust
-        - --authority-lifetime=8760h
+        - --ca-secret=scalws-system/scalws-authority
+        - --ca-configmap=scalws-system/scalws-trust
+        - --ca-lifetime=8760h
         - --certificate-lifetime=24h
-        - --enrolment=pod-token
+        - --enrollment=pod-token
         - --fleet=scalws-system/default
         - --lease=scalws-system/scalws-controller
         - --lease-duration=15s
@@ -377,7 +377,7 @@ spec:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         ports:
-        - {name: enrolment, containerPort: 9443}
+        - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
         # Ready is who could take over: everything has been listed once.

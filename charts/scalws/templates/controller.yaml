@@ -35,11 +35,11 @@ spec:
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args:
         - --source=cluster
-        - --authority-secret={{ .Release.Namespace }}/{{ include "scalws.name" . }}-authority
-        - --trust-configmap={{ .Release.Namespace }}/{{ include "scalws.name" . }}-trust
-        - --authority-lifetime={{ .Values.controller.authorityLifetime }}
+        - --ca-secret={{ .Release.Namespace }}/{{ include "scalws.name" . }}-authority
+        - --ca-configmap={{ .Release.Namespace }}/{{ include "scalws.name" . }}-trust
+        - --ca-lifetime={{ .Values.controller.caLifetime }}
         - --certificate-lifetime={{ .Values.controller.certificateLifetime }}
-        - --enrolment=pod-token
+        - --enrollment=pod-token
         - --fleet={{ .Release.Namespace }}/{{ .Values.fleet.name }}
         - --lease={{ .Release.Namespace }}/{{ include "scalws.name" . }}-controller
         - --lease-duration={{ .Values.controller.lease.duration }}
@@ -75,7 +75,7 @@ spec:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         ports:
-        - {name: enrolment, containerPort: 9443}
+        - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
         # Ready is who could take over: everything has been listed once.
@@ -127,7 +127,7 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "scalws.controllerSelector" . | nindent 4 }}
   ports:
-  - {name: enrolment, port: 9443, targetPort: enrolment}
+  - {name: enrollment, port: 9443, targetPort: enrollment}
   - {name: push, port: 9444, targetPort: push}
   - {name: metrics, port: 9445, targetPort: metrics}
 ---

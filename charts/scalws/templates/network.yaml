@@ -12,7 +12,7 @@ spec:
     matchLabels: {{- include "scalws.controllerSelector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{port: enrolment}, {port: push}, {port: metrics}]
+  - ports: [{port: enrollment}, {port: push}, {port: metrics}]
 ---
 {{ end -}}
 # Proxies take requests, probes and scrapes. They reach every pod and whatever routes lead to.

@@ -24,7 +24,7 @@ rules:
 - apiGroups: [""]
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
-# Whether a proxy's pod is there at enrolment, and goes on to be.
+# Whether a proxy's pod is there at enrollment, and goes on to be.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]

@@ -9,7 +9,7 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
-use push::authority::{Authority, AuthorityError, bundle_from_pem, bundle_to_pem, validity_of};
+use push::authority::{Authority, CaError, bundle_from_pem, bundle_to_pem, validity_of};
 use push::authority_folder::{CERTIFICATE, KEY};
 use zeroize::{Zeroize as _, Zeroizing};
 
@@ -28,7 +28,7 @@ pub(super) enum ContentsError {
     #[error("it has no key {0} with text in it")]
     Missing(&'static str),
     #[error("{0} cannot be used: {1}")]
-    Unusable(&'static str, AuthorityError),
+    Unusable(&'static str, CaError),
 }
 
 /// An authority with all that is needed to replace it.
@@ -48,7 +48,7 @@ impl std::fmt::Debug for Contents {
 
 impl Contents {
     /// A new authority, alone.
-    pub(super) fn mint(now: SystemTime, lifetime: Duration) -> Result<Contents, AuthorityError> {
+    pub(super) fn mint(now: SystemTime, lifetime: Duration) -> Result<Contents, CaError> {
         let minted = Authority::mint(NAME, now, lifetime)?;
         Ok(Contents { certificates: minted.certificate_pem, key: minted.key_pem, next_key: None, signs_since: None })
     }

@@ -56,7 +56,7 @@ impl Settings {
         let Lifetimes { authority, certificate } = self.lifetimes;
         if certificate * 8 > authority {
             bail!(
-                "--certificate-lifetime {certificate:?} has to be at most an eighth of --authority-lifetime {authority:?}: an \
+                "--certificate-lifetime {certificate:?} has to be at most an eighth of --ca-lifetime {authority:?}: an \
                  authority is replaced in half of its life, and each step of that takes as long as a certificate"
             );
         }
@@ -105,14 +105,14 @@ impl Keeper {
     pub(crate) async fn open(client: Client, settings: Settings) -> anyhow::Result<Keeper> {
         settings.check()?;
         let Named { namespace, name } = settings.secret.clone();
-        let what = || format!("--authority-secret {namespace}/{name}");
+        let what = || format!("--ca-secret {namespace}/{name}");
         let api: Api<Secret> = Api::namespaced(client.clone(), &namespace);
         for tries_left in (0..TRIES).rev() {
             let contents = match within(api.get_opt(&name)).await.with_context(what)? {
                 Some(mut secret) => Contents::read(&mut secret).with_context(|| {
                     format!(
-                        "{}: mend the Secret; for a new authority, with which every agent enrols anew, stop all controllers and \
-                         delete it and the ConfigMap of --trust-configmap",
+                        "{}: mend the Secret; for a new authority, with which every agent enrolls anew, stop all controllers and \
+                         delete it and the ConfigMap of --ca-configmap",
                         what()
                     )
                 })?,

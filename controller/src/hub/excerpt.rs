@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use config::{
-    Body, Domain, Envelope, FragmentName, HostName, Kind, ListenerName, Loaded, MemberSource, Name, PoolBody, Resource,
-    ResourceId, State, Withheld,
+    Body, Disabled, Domain, Envelope, FragmentName, HostName, Kind, ListenerName, Loaded, MemberSource, Name, PoolBody,
+    Resource, ResourceId, State,
 };
 use push::grpc::SharedFleet;
 use status::Excerpt;
@@ -97,8 +97,8 @@ fn shown(Loaded { id, origin, claims, state, .. }: Loaded) -> Resource {
             redact(&mut body);
             return Envelope::with_body(id, origin, claims, &body);
         }
-        State::NotLive { code, message } => Withheld { code: code.to_owned(), message },
-        State::Withheld(reason) => reason,
+        State::NotLive { code, message } => Disabled { code: code.to_owned(), message },
+        State::Disabled(reason) => reason,
     };
     Envelope::without_body(id, origin, claims, reason)
 }

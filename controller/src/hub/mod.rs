@@ -32,9 +32,9 @@ use fleets::Fleets;
 use crate::authority::Told;
 use crate::identity::declared::Declared;
 use crate::metrics::Metrics;
-use crate::pipeline::{Target, condemned, convert};
+use crate::pipeline::{Target, convert, quarantined};
 use crate::report::certificates::{self, Dates};
-use crate::report::{AgentNews, FleetReport, Report, Roster};
+use crate::report::{AgentNews, ExpectedPods, FleetReport, Report};
 use crate::timeline::{FleetLine, Passage, Timeline};
 use crate::watch::directory::FileFinding;
 
@@ -173,8 +173,8 @@ impl Hub {
     }
 
     /// Notes which pods a fleet has.
-    pub fn set_roster(&self, fleet: &FleetName, roster: Roster) {
-        self.tell(|report| report.set_roster(fleet, roster, self.now_us()));
+    pub fn set_expected_pods(&self, fleet: &FleetName, roster: ExpectedPods) {
+        self.tell(|report| report.set_expected_pods(fleet, roster, self.now_us()));
     }
 
     /// Lets the report see time pass.
@@ -282,30 +282,30 @@ impl Hub {
     /// `moved` hears of each lane that changed, before any session can.
     fn step(&self, fleet: &SharedFleet, mut change: FleetChange, moved: impl FnMut(Position)) -> Step {
         let touched = change.puts.iter().map(|item| &item.key).chain(&change.removes).cloned().collect();
-        let (published, condemned) = fleet.with(|fleet| {
-            condemned::withhold_in(&mut change, fleet);
+        let (published, quarantined) = fleet.with(|fleet| {
+            quarantined::withhold_in(&mut change, fleet);
             // As long as nothing ever stopped a proxy, the bodies need not be read for it.
-            let condemned = if fleet.condemns() { condemned::origins(&change) } else { BTreeMap::new() };
+            let quarantined = if fleet.quarantines() { quarantined::origins(&change) } else { BTreeMap::new() };
             let lanes = |fleet: &Fleet| {
                 [Position::Configuration(fleet.version()), Position::Members(fleet.members().version())]
             };
             let before = lanes(fleet);
             let published = fleet.publish(change);
             lanes(fleet).into_iter().filter(|position| !before.contains(position)).for_each(moved);
-            (published, condemned)
+            (published, quarantined)
         });
         fleet.wake();
-        Step { at_us: self.now_us(), published, touched, condemned }
+        Step { at_us: self.now_us(), published, touched, quarantined }
     }
 
     /// Takes resources that killed the proxy of this agent out of the desired state. Gives whether it changed.
-    pub fn condemn(&self, name: &FleetName, agent: &str, leaves: &[Digest]) -> bool {
+    pub fn quarantine(&self, name: &FleetName, agent: &str, leaves: &[Digest]) -> bool {
         let Some(fleet) = self.fleets.get(name) else { return false };
         if mutants::active(Mutant::PoisonIsNotSetAside) {
             return false;
         }
         self.tell(|report| {
-            let change = fleet.with(|fleet| condemned::condemn(fleet, leaves));
+            let change = fleet.with(|fleet| quarantined::quarantine(fleet, leaves));
             if fleet.with(|fleet| fleet.is_ended()) {
                 return false;
             }
@@ -392,22 +392,22 @@ struct Step {
     at_us: u64,
     published: Published,
     touched: Vec<Key>,
-    condemned: BTreeMap<String, BTreeSet<ObjectRef>>,
+    quarantined: BTreeMap<String, BTreeSet<ObjectRef>>,
 }
 
 fn note(report: &mut Report, name: &FleetName, step: Step, objects: BTreeSet<ObjectId>) {
-    let Step { at_us, published, touched, condemned } = step;
+    let Step { at_us, published, touched, quarantined } = step;
     if !published.missing_secrets.is_empty() {
         tracing::error!(fleet = %name, secrets = ?published.missing_secrets, "resources name secrets that nobody gave");
     }
     // A fleet ends under this lock, so it is there.
     let Some(fleet) = report.fleet_mut(name) else { return };
-    if !fleet.condemned.is_empty() {
-        touched.iter().for_each(|resource| drop(fleet.condemned.remove(&resource.to_string())));
+    if !fleet.quarantined.is_empty() {
+        touched.iter().for_each(|resource| drop(fleet.quarantined.remove(&resource.to_string())));
     }
-    fleet.condemned.extend(condemned);
-    let FleetReport { condemned, stopped, .. } = fleet;
-    stopped.retain(|resource, _| condemned.contains_key(resource));
+    fleet.quarantined.extend(quarantined);
+    let FleetReport { quarantined, stopped, .. } = fleet;
+    stopped.retain(|resource, _| quarantined.contains_key(resource));
     report.published(name, &published, at_us, objects);
     tracing::debug!(fleet = %name, version = %published.version, root = %published.root.short(), "published");
 }

@@ -133,8 +133,8 @@ impl SessionHub for Sessions {
                 tracing::error!(agent = name, fleet = %fleet, epoch, repeats = true, "an agent reports an epoch that is not to be believed");
             }
             Event::Welcomed => tell(AgentNews::Welcomed { session }),
-            Event::Condemned { leaves, .. } => {
-                self.hub.condemn(fleet, name, &leaves);
+            Event::Quarantined { leaves, .. } => {
+                self.hub.quarantine(fleet, name, &leaves);
             }
             Event::Applied { version, root, not_live, .. } => {
                 tell(AgentNews::Applied { version, root, not_live });

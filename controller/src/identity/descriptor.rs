@@ -17,16 +17,16 @@ use super::lines::Lines;
 const WAITING: usize = 1024;
 
 /// The authority that signs for the controller and its agents. It lives in memory only.
-pub struct AuthorityPem {
+pub struct CaPem {
     /// The certificate in PEM; further ones are trusted too.
     pub certificate: String,
     /// The key in PEM, PKCS#8.
     pub key: Zeroizing<String>,
 }
 
-impl std::fmt::Debug for AuthorityPem {
+impl std::fmt::Debug for CaPem {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("AuthorityPem").field("certificate", &self.certificate).finish_non_exhaustive()
+        f.debug_struct("CaPem").field("certificate", &self.certificate).finish_non_exhaustive()
     }
 }
 
@@ -112,14 +112,14 @@ impl Descriptor {
         input: F,
         out: Box<dyn Write + Send>,
         on_end: impl FnOnce() + Send + 'static,
-    ) -> io::Result<(AuthorityPem, Arc<Descriptor>)> {
+    ) -> io::Result<(CaPem, Arc<Descriptor>)> {
         let mut lines = Lines::new(input);
         let wrong = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
         let first = lines.next()?.ok_or_else(|| wrong("the input ended before the authority came"))?;
         let Ok(FromSupervisor::Authority { ca_certificate_pem, ca_key_pem }) = serde_json::from_slice(&first) else {
             return Err(wrong("the first line of the input is not an authority"));
         };
-        let authority = AuthorityPem { certificate: ca_certificate_pem, key: ca_key_pem };
+        let authority = CaPem { certificate: ca_certificate_pem, key: ca_key_pem };
         let descriptor = Arc::new(Descriptor { out: Mutex::new(out), waiting: Mutex::default() });
         let reader = Arc::clone(&descriptor);
         std::thread::Builder::new().name("descriptor".to_owned()).spawn(move || {

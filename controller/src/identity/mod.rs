@@ -6,7 +6,7 @@ pub mod declared;
 pub mod descriptor;
 mod lines;
 mod membership;
-pub(crate) mod pod_redeemer;
+pub(crate) mod pod_authenticator;
 pub(crate) mod pod_watch;
 pub mod presence;
 pub mod running;

@@ -8,9 +8,9 @@ use tokio::sync::Notify;
 
 use super::declared::Workload;
 use super::running::Running;
-use crate::report::Roster;
+use crate::report::ExpectedPods;
 
-/// A pod that the API server showed us at enrolment counts as there for so long, even if the watch has not shown it yet: longer than a
+/// A pod that the API server showed us at enrollment counts as there for so long, even if the watch has not shown it yet: longer than a
 /// watch on a dead connection is waited for, and with the time between two questions who may stay less than 10 s.
 const VOUCHED: Duration = Duration::from_secs(7);
 
@@ -73,7 +73,7 @@ impl Presence {
     }
 
     /// The running pods of a workload.
-    pub(super) fn roster(&self, namespace: &str, workload: &Workload) -> Roster {
+    pub(super) fn roster(&self, namespace: &str, workload: &Workload) -> ExpectedPods {
         let known = self.lock();
         let running = known.pods.get(namespace).into_iter().flat_map(HashMap::values).flatten();
         running

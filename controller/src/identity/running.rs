@@ -47,7 +47,7 @@ impl Running {
 }
 
 /// Tells the hub which pods each fleet has, for ever.
-pub(crate) async fn tell_rosters(presence: Arc<Presence>, hub: Arc<Hub>) {
+pub(crate) async fn tell_expected_pods(presence: Arc<Presence>, hub: Arc<Hub>) {
     let (mut declared, mut told) = (hub.declared(), BTreeMap::new());
     loop {
         let now = Arc::clone(&declared.borrow());
@@ -56,7 +56,7 @@ pub(crate) async fn tell_rosters(presence: Arc<Presence>, hub: Arc<Hub>) {
             let workload = declaration.workload.as_ref().filter(|_| declaration.consented);
             let roster = workload.map(|workload| presence.roster(&fleet.namespace, workload)).unwrap_or_default();
             if told.get(fleet) != Some(&roster) {
-                hub.set_roster(fleet, roster.clone());
+                hub.set_expected_pods(fleet, roster.clone());
                 told.insert(fleet.clone(), roster);
             }
         }

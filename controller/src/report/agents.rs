@@ -204,7 +204,8 @@ fn forget_some(agents: &mut BTreeMap<String, Agent>, standing: &Standing) {
 impl Report {
     /// Takes in news of an agent.
     pub fn news(&mut self, name: &FleetName, agent_name: &str, now_us: u64, news: AgentNews) {
-        let Some(super::FleetReport { agents, standing, generations, has_roster, .. }) = self.fleets.get_mut(name)
+        let Some(super::FleetReport { agents, standing, generations, has_expected_pods, .. }) =
+            self.fleets.get_mut(name)
         else {
             return;
         };
@@ -256,7 +257,7 @@ impl Report {
                     }
                     (agent.connected, agent.has_stream) = (false, false);
                     restand(standing, stood, agent);
-                    if !*has_roster {
+                    if !*has_expected_pods {
                         forget_some(agents, standing);
                     } else if agent.pod.is_none() {
                         agents.remove(agent_name);

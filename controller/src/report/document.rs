@@ -38,7 +38,7 @@ impl Report {
         let mut others: BTreeSet<ObjectId> = self.faults.iter().chain(self.files_about.keys()).cloned().collect();
         for (name, fleet) in &self.fleets {
             let listed = fleet.agents.values().flat_map(|agent| agent.not_live.keys().take(TROUBLES));
-            let dead: BTreeSet<&String> = listed.chain(fleet.condemned.keys()).collect();
+            let dead: BTreeSet<&String> = listed.chain(fleet.quarantined.keys()).collect();
             others.extend(dead.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
         }
         others.extend(self.users_of_expired().cloned());
@@ -191,7 +191,7 @@ impl Report {
             return if self.in_force.contains_key(object) { Served::NotOurs } else { Served::Refused };
         };
         let is_dead = |(fleet, id): &(FleetName, config::ResourceId)| {
-            self.fleets.get(fleet).is_some_and(|fleet| fleet.is_condemned(id))
+            self.fleets.get(fleet).is_some_and(|fleet| fleet.is_quarantined(id))
         };
         let is_hurt = draft.resources.iter().any(is_dead);
         let mut routes = draft.resources.iter().filter(|(_, id)| id.kind == config::Kind::Fragment);

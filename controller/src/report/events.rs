@@ -15,7 +15,7 @@ const NO_ADDRESS: &str = "NoAddress";
 /// A proxy cannot serve a resource of the object.
 const NOT_LIVE: &str = "NotLive";
 /// A resource of the object killed a proxy.
-const CONDEMNED: &str = "Condemned";
+const QUARANTINED: &str = "Quarantined";
 /// The object is served with a certificate whose time is over.
 const EXPIRED: &str = "CertificateExpired";
 /// The controller itself failed on the object.
@@ -95,14 +95,14 @@ impl Report {
         let warning = |reason: &str, message| Event { kind: EventType::Warning, reason: reason.to_owned(), message };
         for (fleet, id) in &draft.resources {
             let Some(fleet) = self.fleets.get(fleet) else { continue };
-            if fleet.condemned.is_empty() && fleet.agents.values().all(|agent| agent.not_live.is_empty()) {
+            if fleet.quarantined.is_empty() && fleet.agents.values().all(|agent| agent.not_live.is_empty()) {
                 continue;
             }
             let resource = id.to_string();
-            if fleet.condemned.contains_key(&resource) {
+            if fleet.quarantined.contains_key(&resource) {
                 let whose = fleet.stopped.get(&resource).map(|agent| format!(" ({agent})")).unwrap_or_default();
                 events.push(warning(
-                    CONDEMNED,
+                    QUARANTINED,
                     format!("{resource} stopped a proxy{whose} and all answer it with 503 until the object changes"),
                 ));
                 continue;
@@ -140,7 +140,7 @@ mod tests {
     fn the_reference_explains_every_reason_and_no_other() {
         let (_, table) = include_str!("../../../docs/reference/events.md").split_once("## Reasons").unwrap();
         let explained = table.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-        let own = [LIVE, PARTLY_LIVE, NO_ADDRESS, NOT_LIVE, CONDEMNED, EXPIRED, FAULT, UNREADABLE];
+        let own = [LIVE, PARTLY_LIVE, NO_ADDRESS, NOT_LIVE, QUARANTINED, EXPIRED, FAULT, UNREADABLE];
         let reasons: BTreeSet<_> = translate::reasons::ALL.iter().copied().chain(own).collect();
         assert_eq!(explained.collect::<BTreeSet<_>>(), reasons);
     }

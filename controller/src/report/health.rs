@@ -214,13 +214,13 @@ mod tests {
     #[test]
     fn an_agent_is_missed_as_long_as_its_pod_runs_even_if_it_never_came() {
         let mut report = current();
-        report.set_roster(&fleet(), [("never".to_owned(), ProxyPod::default())].into(), 0);
+        report.set_expected_pods(&fleet(), [("never".to_owned(), ProxyPod::default())].into(), 0);
         assert_eq!(states(&report, 0), [AgentState::Current, AgentState::Absent], "a pod that is ending still serves");
         report.news(&fleet(), "a", 0, AgentNews::Gone { session: 1, why: "ended".to_owned(), silent: false });
         assert_eq!(states(&report, 0), [AgentState::Absent]);
         report.review(2 * MISSED_US);
         assert_eq!(states(&report, 2 * MISSED_US), [AgentState::Absent]);
-        report.set_roster(&fleet(), [].into(), 0);
+        report.set_expected_pods(&fleet(), [].into(), 0);
         assert_eq!(states(&report, 0), []);
     }
 }

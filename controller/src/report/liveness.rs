@@ -32,7 +32,7 @@ struct Needs<'a> {
     sets: Vec<String>,
     member_version: u64,
     /// Why no agent serves it, whatever it has.
-    withheld: Option<&'static str>,
+    disabled: Option<&'static str>,
 }
 
 /// A verdict of a proxy as a sentence.
@@ -83,7 +83,7 @@ impl Needs<'_> {
     /// Why an agent does not have the object live.
     fn lack(&self, agent: &Agent, now_us: u64) -> Option<String> {
         let applied = self.fleet.applied_by(agent);
-        if let Some(why) = self.withheld.or_else(|| agent.out_of_touch(now_us)) {
+        if let Some(why) = self.disabled.or_else(|| agent.out_of_touch(now_us)) {
             Some(why.to_owned())
         } else if let Some(why) = self.refusal(agent) {
             Some(why)
@@ -106,7 +106,7 @@ impl Report {
             let generation = generations.chain(fleet.redrafted.get(object).copied()).max().unwrap_or(1);
             let sets: Vec<_> = pools(draft).map(|pool| translate::set_name(&pool).to_string()).collect();
             let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
-            let withheld = if draft.served == translate::Served::Refused {
+            let disabled = if draft.served == translate::Served::Refused {
                 Some("the controller refused it")
             } else if self.is_superseded(object) {
                 Some("its newest version cannot be used, and the one before is served")
@@ -115,10 +115,10 @@ impl Report {
             } else {
                 resources
                     .iter()
-                    .any(|id| fleet.is_condemned(id))
+                    .any(|id| fleet.is_quarantined(id))
                     .then_some("it stopped a proxy, and all answer it with 503")
             };
-            Some(Needs { name, fleet, resources, generation, sets, member_version, withheld })
+            Some(Needs { name, fleet, resources, generation, sets, member_version, disabled })
         })
     }
 
@@ -154,7 +154,7 @@ impl Report {
         let Some(fleet) = self.fleets.get(name) else { return Vec::new() };
         let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
         let resources = resources.iter().collect();
-        let needs = Needs { name, fleet, resources, generation, sets, member_version, withheld: None };
+        let needs = Needs { name, fleet, resources, generation, sets, member_version, disabled: None };
         let agents = fleet.agents.iter().map(|(name, agent)| {
             // One that is behind may have all of them, and besides a route that was taken away.
             let is_behind = matches!(fleet.state_of(agent, now_us), AgentState::Lagging | AgentState::Refused);

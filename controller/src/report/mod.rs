@@ -29,7 +29,7 @@ pub use agents::{Agent, AgentNews, Refusal};
 pub(crate) use document::TROUBLES;
 pub use liveness::Desired;
 use marks::Marks;
-pub use roster::{ProxyPod, Roster};
+pub use roster::{ExpectedPods, ProxyPod};
 pub use stream::Stream;
 
 use crate::authority::Told;
@@ -52,7 +52,7 @@ pub struct FleetReport {
     /// Where the connected ones of them stand.
     standing: agents::Standing,
     /// Resources that killed a proxy and are claims only, by `kind/name`.
-    pub condemned: BTreeMap<String, BTreeSet<ObjectRef>>,
+    pub quarantined: BTreeMap<String, BTreeSet<ObjectRef>>,
     /// Of those, whose proxy they stopped.
     pub stopped: BTreeMap<String, String>,
     /// For each generation that not every agent has: the objects that it changed.
@@ -65,14 +65,14 @@ pub struct FleetReport {
     /// a path because another object went.
     redrafted: HashMap<ObjectId, u64>,
     /// Whether it is known which pods it has.
-    has_roster: bool,
+    has_expected_pods: bool,
 }
 
 impl FleetReport {
     /// Whether a resource killed a proxy and is claims only.
-    fn is_condemned(&self, id: &ResourceId) -> bool {
+    fn is_quarantined(&self, id: &ResourceId) -> bool {
         // Mostly none is, and then its name need not be written out.
-        !self.condemned.is_empty() && self.condemned.contains_key(&id.to_string())
+        !self.quarantined.is_empty() && self.quarantined.contains_key(&id.to_string())
     }
 }
 

@@ -16,7 +16,7 @@ pub struct ProxyPod {
 }
 
 /// The pods of a fleet, by name.
-pub type Roster = BTreeMap<String, ProxyPod>;
+pub type ExpectedPods = BTreeMap<String, ProxyPod>;
 
 impl Agent {
     /// The node of its pod; empty where none is known.
@@ -27,9 +27,9 @@ impl Agent {
 
 impl Report {
     /// These are the pods of a fleet. Who has neither a pod nor a stream is not missed any more.
-    pub fn set_roster(&mut self, name: &FleetName, mut roster: Roster, now_us: u64) {
+    pub fn set_expected_pods(&mut self, name: &FleetName, mut roster: ExpectedPods, now_us: u64) {
         let Some(fleet) = self.fleet_mut(name) else { return };
-        fleet.has_roster = true;
+        fleet.has_expected_pods = true;
         fleet.agents.retain(|name, agent| {
             agent.pod = roster.remove(name);
             agent.has_stream || agent.pod.is_some()

@@ -14,11 +14,11 @@ pub(crate) fn check_envelope(name: &TypedName, envelope: &Envelope) -> Result<()
         return Err("v: schema versions count from 1".to_owned());
     }
     check_origin(&envelope.origin)?;
-    if let Some(withheld) = &envelope.withheld {
-        if !is_token(&withheld.code) || withheld.code.len() > 64 {
-            return Err(format!("withheld.code: {:?} is not a word", withheld.code));
+    if let Some(disabled) = &envelope.disabled {
+        if !is_token(&disabled.code) || disabled.code.len() > 64 {
+            return Err(format!("disabled.code: {:?} is not a word", disabled.code));
         }
-        bounded("withheld.message", &withheld.message, MATCH_TEXT_BYTES_MAX)?;
+        bounded("disabled.message", &disabled.message, MATCH_TEXT_BYTES_MAX)?;
     }
     if let (TypedName::Fragment(fragment), Some(claims)) = (name, &envelope.claims) {
         if fragment.domain != claims.host {

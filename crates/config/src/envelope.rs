@@ -41,8 +41,8 @@ pub struct Claims {
 /// Why a resource travels without its body: its claims stay and answer 503.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Withheld {
-    /// A stable word for programs, such as `AnnotationRefused` or `Condemned`.
+pub struct Disabled {
+    /// A stable word for programs, such as `AnnotationRefused` or `Quarantined`.
     pub code: String,
     /// A sentence for people.
     pub message: String,
@@ -63,7 +63,7 @@ pub struct Envelope {
     pub claims: Option<Claims>,
     /// Set instead of `body`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub withheld: Option<Withheld>,
+    pub disabled: Option<Disabled>,
     /// The body, unread. See [`Body`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<serde_json::Value>")]
@@ -99,8 +99,8 @@ impl Envelope {
         if envelope.claims.is_some() != (id.kind == Kind::Fragment) {
             return Err(fail("exactly the fragments carry claims".to_owned()));
         }
-        if envelope.body.is_some() == envelope.withheld.is_some() {
-            return Err(fail("exactly one of body and withheld must be there".to_owned()));
+        if envelope.body.is_some() == envelope.disabled.is_some() {
+            return Err(fail("exactly one of body and disabled must be there".to_owned()));
         }
         Ok(envelope)
     }
@@ -109,23 +109,23 @@ impl Envelope {
     ///
     /// # Errors
     /// When the bytes are not an envelope.
-    pub fn withhold(resource: &Resource, reason: Withheld) -> Result<Resource, EnvelopeError> {
+    pub fn withhold(resource: &Resource, reason: Disabled) -> Result<Resource, EnvelopeError> {
         let mut envelope = Envelope::decode(&resource.id, &resource.bytes)?;
         envelope.body = None;
-        envelope.withheld = Some(reason);
+        envelope.disabled = Some(reason);
         Ok(envelope.encode(resource.id.clone(), Vec::new()))
     }
 
     /// A resource with this body.
     pub fn with_body(id: ResourceId, origin: Vec<ObjectRef>, claims: Option<Claims>, body: &Body) -> Resource {
         let raw = RawValue::from_string(body.to_json()).expect("a body that was just written is JSON");
-        let envelope = Envelope { v: body.version(), origin, claims, withheld: None, body: Some(raw) };
+        let envelope = Envelope { v: body.version(), origin, claims, disabled: None, body: Some(raw) };
         envelope.encode(id, body.secrets())
     }
 
-    /// A resource that is withheld.
-    pub fn without_body(id: ResourceId, origin: Vec<ObjectRef>, claims: Option<Claims>, reason: Withheld) -> Resource {
-        Envelope { v: 1, origin, claims, withheld: Some(reason), body: None }.encode(id, Vec::new())
+    /// A resource that is disabled.
+    pub fn without_body(id: ResourceId, origin: Vec<ObjectRef>, claims: Option<Claims>, reason: Disabled) -> Resource {
+        Envelope { v: 1, origin, claims, disabled: Some(reason), body: None }.encode(id, Vec::new())
     }
 
     fn encode(&self, id: ResourceId, secrets: Vec<crate::SecretDigest>) -> Resource {

@@ -39,7 +39,7 @@ pub use certificate::Leaf;
 pub use check_claims::{check_claims, check_match};
 
 pub use domain::{Domain, DomainError};
-pub use envelope::{Claims, Envelope, EnvelopeError, ObjectRef, Withheld};
+pub use envelope::{Claims, Disabled, Envelope, EnvelopeError, ObjectRef};
 pub use forwarding::{
     Affinity, BODY_BYTES_DEFAULT, Balancing, Canary, CanaryHeader, CanaryRule, ErrorPages, ForwardOptions, Mirror,
     Replace, Retry, SameSite,

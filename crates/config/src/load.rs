@@ -4,7 +4,7 @@ use crate::check_body::check_body;
 use crate::check_claims::check_envelope;
 use crate::limits::{BODY_BYTES_MAX, MESSAGE_CHARS_MAX, RESOURCE_BYTES_MAX, SCHEMA_VERSION};
 use crate::text::tame;
-use crate::{Body, Claims, Envelope, EnvelopeError, ObjectRef, ResourceId, TypedName, Withheld};
+use crate::{Body, Claims, Disabled, Envelope, EnvelopeError, ObjectRef, ResourceId, TypedName};
 
 /// A resource that was read. Its claims hold whatever its state is.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,7 +35,7 @@ pub enum State {
         message: String,
     },
     /// The translator sent claims only; requests that they win answer 503.
-    Withheld(Withheld),
+    Disabled(Disabled),
 }
 
 /// The body is against a rule.
@@ -53,9 +53,9 @@ pub fn load(id: ResourceId, bytes: &[u8]) -> Result<Loaded, EnvelopeError> {
         Ok(read) => read,
         Err(why) => return Err(EnvelopeError { why: tame(&why, MESSAGE_CHARS_MAX), id }),
     };
-    let Envelope { v, origin, claims, withheld, body } = envelope;
-    let state = match (withheld, body) {
-        (Some(withheld), _) => State::Withheld(withheld),
+    let Envelope { v, origin, claims, disabled, body } = envelope;
+    let state = match (disabled, body) {
+        (Some(disabled), _) => State::Disabled(disabled),
         (None, Some(body)) => read_body(&name, claims.as_ref(), v, body.get()),
         // `Envelope::decode` lets exactly one of the two through.
         (None, None) => not_live(CODE_INVALID, "the body is missing"),

@@ -97,7 +97,7 @@ impl Reader<'_> {
                 Ok(())
             }
             State::NotLive { message, .. } => Err(format!(": {message}")),
-            State::Withheld(withheld) => Err(format!(": {}", withheld.message)),
+            State::Disabled(disabled) => Err(format!(": {}", disabled.message)),
         }
     }
 

@@ -217,15 +217,15 @@ fn pools_certificates_and_policies() {
 }
 
 #[test]
-fn a_withheld_resource_keeps_its_claims_and_says_why() {
-    let reason = Withheld { code: "AnnotationRefused".into(), message: "the annotation x is not known".into() };
+fn a_disabled_resource_keeps_its_claims_and_says_why() {
+    let reason = Disabled { code: "AnnotationRefused".into(), message: "the annotation x is not known".into() };
     let id = ResourceId { kind: Kind::Fragment, name: fragment_name() };
     let resource = Envelope::without_body(id.clone(), origin(), Some(claims(vec![])), reason.clone());
     let wanted = concat!(
         r#"{"origin":[{"kind":"Ingress","namespace":"demo","name":"shop"}],"#,
         r#""claims":{"listeners":["tcp/80"],"host":"shop.io","matches":[]},"#,
-        r#""withheld":{"code":"AnnotationRefused","message":"the annotation x is not known"}}"#
+        r#""disabled":{"code":"AnnotationRefused","message":"the annotation x is not known"}}"#
     );
     assert_eq!(std::str::from_utf8(&resource.bytes), Ok(wanted));
-    assert_eq!(load(id, &resource.bytes).expect("the envelope is right").state, State::Withheld(reason));
+    assert_eq!(load(id, &resource.bytes).expect("the envelope is right").state, State::Disabled(reason));
 }

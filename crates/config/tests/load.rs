@@ -52,12 +52,12 @@ fn a_broken_envelope_is_an_error_that_names_the_resource() {
         (Kind::Listener, "tcp/80", "", "not a JSON object"),
         (Kind::Listener, "tcp/80", "[]", "not a JSON object"),
         (Kind::Listener, "tcp/80", "{\"body\":\n{\"protocol\":\"http\"}}", "control byte at offset 8"),
-        (Kind::Listener, "tcp/80", "{}", "exactly one of body and withheld"),
-        (Kind::Listener, "tcp/80", r#"{"body":{},"withheld":{"code":"A","message":"b"}}"#, "exactly one of"),
+        (Kind::Listener, "tcp/80", "{}", "exactly one of body and disabled"),
+        (Kind::Listener, "tcp/80", r#"{"body":{},"disabled":{"code":"A","message":"b"}}"#, "exactly one of"),
         (Kind::Listener, "tcp/80", r#"{"body":{},"body":{}}"#, "duplicate field"),
         (Kind::Listener, "tcp/80", r#"{"v":0,"body":{}}"#, "count from 1"),
         (Kind::Listener, "tcp/80", r#"{"body":{},"more":1}"#, "unknown field"),
-        (Kind::Listener, "tcp/80", r#"{"withheld":{"code":"no word","message":"b"}}"#, "is not a word"),
+        (Kind::Listener, "tcp/80", r#"{"disabled":{"code":"no word","message":"b"}}"#, "is not a word"),
         (
             Kind::Listener,
             "tcp/80",
@@ -236,7 +236,7 @@ fn bounds_hold_at_the_bound_and_one_above() {
     let matches = |count: usize| {
         let matches = vec![PREFIX; count].join(",");
         format!(
-            r#"{{"claims":{{"listeners":[],"host":"shop.io","matches":[{matches}]}},"withheld":{{"code":"A","message":""}}}}"#
+            r#"{{"claims":{{"listeners":[],"host":"shop.io","matches":[{matches}]}},"disabled":{{"code":"A","message":""}}}}"#
         )
     };
     let load = |count| load(id(Kind::Fragment, name_of(Kind::Fragment)), matches(count).as_bytes());
@@ -405,12 +405,12 @@ proptest! {
             .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), matches });
         let mut resource = Envelope::with_body(id.clone(), origin.clone(), claims.clone(), &body);
         if withhold {
-            let reason = Withheld { code: "Condemned".into(), message: "it killed a proxy".into() };
+            let reason = Disabled { code: "Quarantined".into(), message: "it killed a proxy".into() };
             resource = Envelope::withhold(&resource, reason).expect("the envelope is right");
         }
         let envelope = Envelope::decode(&id, &resource.bytes).expect("what was written is read");
         prop_assert_eq!((envelope.claims, envelope.origin), (claims, origin));
-        prop_assert_eq!(envelope.withheld.is_some(), withhold);
+        prop_assert_eq!(envelope.disabled.is_some(), withhold);
         if let Some(raw) = envelope.body {
             prop_assert_eq!(Body::from_json(id.kind, raw.get()), Ok(body));
         }

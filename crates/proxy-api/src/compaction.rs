@@ -48,9 +48,9 @@ impl Anew<'_> {
         if outline.highest_epoch > 0 {
             Record::Epoch { highest: outline.highest_epoch }.encode_into(&mut anew.first);
         }
-        if !outline.condemned.is_empty() {
-            let leaves = outline.condemned.into_iter().collect();
-            Record::Condemned { leaves }.encode_into(&mut anew.first);
+        if !outline.quarantined.is_empty() {
+            let leaves = outline.quarantined.into_iter().collect();
+            Record::Quarantined { leaves }.encode_into(&mut anew.first);
         }
         let Some(head) = outline.head else { return Ok(anew) };
         let mut places: Vec<(&Key, Place)> = outline.tree.places().collect();

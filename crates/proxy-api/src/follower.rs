@@ -311,7 +311,7 @@ impl Follower {
                 }
                 Some(Event::Committed) if machine.open().is_some_and(|open| open.commit.id == commit) => break,
                 Some(Event::Committed) | None => {}
-                Some(Event::Journal(_) | Event::Epoch(_) | Event::Condemned(_)) => {
+                Some(Event::Journal(_) | Event::Epoch(_) | Event::Quarantined(_)) => {
                     staged.settled_offset = base + to as u64;
                 }
             }
@@ -348,7 +348,7 @@ impl Follower {
             }
             match Record::decode(line).ok()? {
                 Record::Commit(head) => break ((head, start.unwrap_or(from), from), to),
-                Record::Epoch { .. } | Record::Condemned { .. } if start.is_none() => {}
+                Record::Epoch { .. } | Record::Quarantined { .. } if start.is_none() => {}
                 _ => return None,
             }
         };

@@ -70,7 +70,7 @@ pub enum Record {
         id: u64,
     },
     /// Leaves on which `scalwsd` died: the whole list, which replaces the one before.
-    Condemned {
+    Quarantined {
         /// Sorted.
         leaves: Vec<Digest>,
     },
@@ -126,7 +126,7 @@ enum Line<'a> {
     Accepted {
         id: u64,
     },
-    Condemned {
+    Quarantined {
         leaves: Vec<Digest>,
     },
     Set {
@@ -240,7 +240,7 @@ impl Record {
             Record::Commit(commit) => write_line(&Line::Commit(*commit), out),
             Record::Try { commit, start } => write_line(&Line::Try { commit: *commit, start: start.into() }, out),
             Record::Accepted { id } => write_line(&Line::Accepted { id: *id }, out),
-            Record::Condemned { leaves } => write_line(&Line::Condemned { leaves: leaves.clone() }, out),
+            Record::Quarantined { leaves } => write_line(&Line::Quarantined { leaves: leaves.clone() }, out),
             Record::Set { name, members, digest } => {
                 let members = members.iter().map(|m| Cow::from(&**m)).collect();
                 write_line(&Line::Set { name: Cow::from(&**name), members, digest: *digest }, out);
@@ -292,7 +292,7 @@ impl Read<'_> {
             Line::Commit(commit) => Record::Commit(commit),
             Line::Try { commit, start } => Record::Try { commit, start: start.into_owned() },
             Line::Accepted { id } => Record::Accepted { id },
-            Line::Condemned { leaves } => Record::Condemned { leaves },
+            Line::Quarantined { leaves } => Record::Quarantined { leaves },
             Line::Set { name, members, digest } => {
                 let members = members.iter().map(|m| Arc::from(&**m)).collect();
                 Record::Set { name: Arc::from(&*name), members, digest }

@@ -56,7 +56,7 @@ pub struct Replay {
     /// The highest epoch that was recorded.
     pub highest_epoch: u64,
     /// Leaves on which `scalwsd` died.
-    pub condemned: BTreeSet<Digest>,
+    pub quarantined: BTreeSet<Digest>,
     /// The last accepted transaction.
     pub head: Option<Head>,
     /// The state after it.
@@ -76,13 +76,13 @@ impl Replay {
     /// Reads the bytes of a journal. Never fails: what cannot be read ends the journal there.
     pub fn of(text: &[u8]) -> Replay {
         let outline = Outline::read(text);
-        let Outline { journal, highest_epoch, condemned, head, tree, secrets, settled, open, corrupt } = outline;
+        let Outline { journal, highest_epoch, quarantined, head, tree, secrets, settled, open, corrupt } = outline;
         let mut resources: BTreeMap<Key, Stored> = BTreeMap::new();
         for (key, place) in tree.places() {
             let secrets = secrets.get(key).cloned().unwrap_or_default();
             resources.insert(key.clone(), Stored { body: body_at(text, place), secrets });
         }
-        let mut replay = Replay { journal, highest_epoch, condemned, head, resources, tree, settled, open, corrupt };
+        let mut replay = Replay { journal, highest_epoch, quarantined, head, resources, tree, settled, open, corrupt };
         if mutants::active(Mutant::CommitCountsAsAccepted) {
             replay.take_open_as_accepted(text);
         }
@@ -140,8 +140,8 @@ pub struct Outline {
     pub journal: Option<String>,
     /// As in [`Replay::highest_epoch`].
     pub highest_epoch: u64,
-    /// As in [`Replay::condemned`].
-    pub condemned: BTreeSet<Digest>,
+    /// As in [`Replay::quarantined`].
+    pub quarantined: BTreeSet<Digest>,
     /// As in [`Replay::head`].
     pub head: Option<Head>,
     /// The digests of the state after it, and where its bodies stand.
@@ -189,7 +189,7 @@ impl Outline {
             Event::Committed => return Ok(()),
             Event::Journal(id) => self.journal = Some(id),
             Event::Epoch(highest) => self.highest_epoch = self.highest_epoch.max(highest),
-            Event::Condemned(leaves) => self.condemned = leaves.into_iter().collect(),
+            Event::Quarantined(leaves) => self.quarantined = leaves.into_iter().collect(),
             Event::Accepted(transaction) => self.accept(transaction)?,
         }
         self.settled = end;

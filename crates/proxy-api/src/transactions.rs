@@ -72,7 +72,7 @@ pub(crate) enum Event {
     /// The first record.
     Journal(String),
     Epoch(u64),
-    Condemned(Vec<Digest>),
+    Quarantined(Vec<Digest>),
     /// A commit whose checksum fits is open: it counts once `accepted` follows.
     Committed,
     Accepted(Transaction),
@@ -140,9 +140,9 @@ impl Machine {
                 self.void();
                 Ok(Some(Event::Epoch(highest)))
             }
-            Record::Condemned { leaves } => {
+            Record::Quarantined { leaves } => {
                 self.void();
-                Ok(Some(Event::Condemned(leaves)))
+                Ok(Some(Event::Quarantined(leaves)))
             }
             // Read above.
             Record::Put { .. } => Ok(None),

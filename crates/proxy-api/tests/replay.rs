@@ -127,7 +127,7 @@ proptest! {
             Record::Remove { key },
             Record::Try { commit: n, start: start.clone() },
             Record::Accepted { id: n },
-            Record::Condemned { leaves: vec![digest] },
+            Record::Quarantined { leaves: vec![digest] },
             Record::Set { name: name.as_str().into(), members: vec!["10.0.0.1:80".into()].into(), digest },
             Record::Drop { name: name.as_str().into() },
         ] {
@@ -223,7 +223,7 @@ fn a_commit_followed_by_anything_but_its_tries_and_accepted_never_happened() {
     assert_eq!((bodies(&open), open.settled), (accepted.bodies.clone(), settled));
     for next in [
         Record::Epoch { highest: 9 },
-        Record::Condemned { leaves: vec![Digest([1; 32])] },
+        Record::Quarantined { leaves: vec![Digest([1; 32])] },
         Record::Remove { key: Key::new("pool", "x") },
     ] {
         let mut text = text.clone();
@@ -237,14 +237,14 @@ fn a_commit_followed_by_anything_but_its_tries_and_accepted_never_happened() {
 }
 
 #[test]
-fn an_epoch_and_condemned_leaves_survive_without_a_transaction() {
+fn an_epoch_and_quarantined_leaves_survive_without_a_transaction() {
     let mut text = head();
     text.extend(line(Record::Epoch { highest: 7 }));
-    text.extend(line(Record::Condemned { leaves: vec![Digest([1; 32]), Digest([2; 32])] }));
-    text.extend(line(Record::Condemned { leaves: vec![Digest([2; 32])] }));
+    text.extend(line(Record::Quarantined { leaves: vec![Digest([1; 32]), Digest([2; 32])] }));
+    text.extend(line(Record::Quarantined { leaves: vec![Digest([2; 32])] }));
     let replay = Replay::of(&text);
     assert_eq!(replay.highest_epoch, 7);
-    assert_eq!(replay.condemned.into_iter().collect::<Vec<_>>(), vec![Digest([2; 32])]);
+    assert_eq!(replay.quarantined.into_iter().collect::<Vec<_>>(), vec![Digest([2; 32])]);
     assert_eq!(replay.settled as usize, text.len());
 }
 

@@ -29,7 +29,7 @@ const LONGEST_CSR: usize = 4_096;
 
 /// Why the authority cannot work.
 #[derive(Debug, thiserror::Error)]
-pub enum AuthorityError {
+pub enum CaError {
     /// The certificate or key of the authority cannot be used.
     #[error("the authority's {0} cannot be used")]
     Material(&'static str),
@@ -75,7 +75,7 @@ impl ServerIdentity {
     }
 }
 
-/// What enrolment gives back.
+/// What enrollment gives back.
 pub struct Signed {
     /// The chain, leaf first.
     pub chain: Vec<CertificateDer<'static>>,
@@ -99,32 +99,31 @@ impl std::fmt::Debug for Authority {
 
 impl Authority {
     /// Makes a new P-256 authority in memory.
-    pub fn mint(name: &str, now: SystemTime, lifetime: Duration) -> Result<Minted, AuthorityError> {
-        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| AuthorityError::Sign)?;
+    pub fn mint(name: &str, now: SystemTime, lifetime: Duration) -> Result<Minted, CaError> {
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| CaError::Sign)?;
         let mut params = validity(now, lifetime);
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let certificate = params.self_signed(&key).map_err(|_| AuthorityError::Sign)?;
+        let certificate = params.self_signed(&key).map_err(|_| CaError::Sign)?;
         Ok(Minted { certificate_pem: certificate.pem(), key_pem: Zeroizing::new(key.serialize_pem()) })
     }
 
     /// Reads an authority. The PEM text may hold several certificates: the first is the one that signs, all are trusted,
     /// so that agents trust old and new while an authority is replaced.
-    pub fn from_pem(certificates: &str, key: &str) -> Result<Authority, AuthorityError> {
+    pub fn from_pem(certificates: &str, key: &str) -> Result<Authority, CaError> {
         let bundle = bundle_from_pem(certificates)?;
-        let certificate = bundle.first().cloned().ok_or(AuthorityError::Material("certificate"))?;
-        let key = KeyPair::from_pem(key).map_err(|_| AuthorityError::Material("key"))?;
+        let certificate = bundle.first().cloned().ok_or(CaError::Material("certificate"))?;
+        let key = KeyPair::from_pem(key).map_err(|_| CaError::Material("key"))?;
         let (_, parsed) =
-            x509_parser::parse_x509_certificate(&certificate).map_err(|_| AuthorityError::Material("certificate"))?;
+            x509_parser::parse_x509_certificate(&certificate).map_err(|_| CaError::Material("certificate"))?;
         if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
-            return Err(AuthorityError::Material("key: it does not belong to the certificate"));
+            return Err(CaError::Material("key: it does not belong to the certificate"));
         }
         if !parsed.is_ca() {
-            return Err(AuthorityError::Material("certificate: it is not an authority's"));
+            return Err(CaError::Material("certificate: it is not an authority's"));
         }
-        let issuer =
-            Issuer::from_ca_cert_der(&certificate, key).map_err(|_| AuthorityError::Material("certificate"))?;
+        let issuer = Issuer::from_ca_cert_der(&certificate, key).map_err(|_| CaError::Material("certificate"))?;
         Ok(Authority { issuer, certificate, bundle, lifetime: LIFETIME })
     }
 
@@ -161,20 +160,15 @@ impl Authority {
     }
 
     /// A certificate for the controller's own listeners, for server authentication only, with a new key.
-    pub fn server_identity(
-        &self,
-        name: &str,
-        now: SystemTime,
-        lifetime: Duration,
-    ) -> Result<ServerIdentity, AuthorityError> {
-        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| AuthorityError::Sign)?;
+    pub fn server_identity(&self, name: &str, now: SystemTime, lifetime: Duration) -> Result<ServerIdentity, CaError> {
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| CaError::Sign)?;
         let mut params = validity(now, lifetime);
-        let dns = name.try_into().map_err(|_| AuthorityError::Sign)?;
+        let dns = name.try_into().map_err(|_| CaError::Sign)?;
         params.subject_alt_names = vec![SanType::DnsName(dns)];
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         params.use_authority_key_identifier_extension = true;
-        let leaf = params.signed_by(&key, &self.issuer).map_err(|_| AuthorityError::Sign)?;
+        let leaf = params.signed_by(&key, &self.issuer).map_err(|_| CaError::Sign)?;
         Ok(ServerIdentity { chain: vec![leaf.into()], key: Zeroizing::new(key.serialize_der()) })
     }
 
@@ -190,10 +184,10 @@ impl Authority {
 }
 
 /// The authorities in a PEM text, in order; an error if there is none or one cannot be read.
-pub fn bundle_from_pem(pem: &str) -> Result<Vec<CertificateDer<'static>>, AuthorityError> {
+pub fn bundle_from_pem(pem: &str) -> Result<Vec<CertificateDer<'static>>, CaError> {
     let bundle: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-    let bundle = bundle.map_err(|_| AuthorityError::Material("certificate"))?;
-    if bundle.is_empty() { Err(AuthorityError::Material("certificate")) } else { Ok(bundle) }
+    let bundle = bundle.map_err(|_| CaError::Material("certificate"))?;
+    if bundle.is_empty() { Err(CaError::Material("certificate")) } else { Ok(bundle) }
 }
 
 /// Certificates as PEM text, in order (RFC 7468).
@@ -219,8 +213,8 @@ pub struct Validity {
 ///
 /// # Errors
 /// When it cannot be read.
-pub fn validity_of(certificate: &CertificateDer<'_>) -> Result<Validity, AuthorityError> {
-    let unusable = || AuthorityError::Material("certificate");
+pub fn validity_of(certificate: &CertificateDer<'_>) -> Result<Validity, CaError> {
+    let unusable = || CaError::Material("certificate");
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).map_err(|_| unusable())?;
     let at = |seconds: i64| {
         let seconds = u64::try_from(seconds).ok()?;
@@ -233,11 +227,11 @@ pub fn validity_of(certificate: &CertificateDer<'_>) -> Result<Validity, Authori
 }
 
 /// A new P-256 key and a request to sign it; nothing but the key is in the request.
-pub fn key_and_request() -> Result<(Zeroizing<Vec<u8>>, Vec<u8>), AuthorityError> {
-    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| AuthorityError::Sign)?;
+pub fn key_and_request() -> Result<(Zeroizing<Vec<u8>>, Vec<u8>), CaError> {
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| CaError::Sign)?;
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
-    let request = params.serialize_request(&key).map_err(|_| AuthorityError::Sign)?;
+    let request = params.serialize_request(&key).map_err(|_| CaError::Sign)?;
     Ok((Zeroizing::new(key.serialize_der()), request.der().to_vec()))
 }
 

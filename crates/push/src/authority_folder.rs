@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use zeroize::Zeroizing;
 
-use crate::authority::{Authority, AuthorityError};
+use crate::authority::{Authority, CaError};
 
 /// The certificate, PEM. Further ones in it are trusted too; the first one signs.
 pub const CERTIFICATE: &str = "ca.crt";
@@ -56,7 +56,7 @@ pub enum FolderError {
         /// The folder.
         path: PathBuf,
         /// What is wrong.
-        cause: AuthorityError,
+        cause: CaError,
     },
 }
 

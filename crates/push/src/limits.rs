@@ -50,8 +50,8 @@ pub const EPOCH_MS: u64 = 5_000;
 pub const EPOCH_JUMP: u64 = 1 << 20;
 /// Member messages that may be without an acknowledgement.
 pub const MEMBER_WINDOW: u64 = 256;
-/// Condemned leaves that a Hello may list, and refused leaves of one verdict.
-pub const CONDEMNED: usize = 64;
+/// Quarantined leaves that a Hello may list, and refused leaves of one verdict.
+pub const QUARANTINED: usize = 64;
 /// Entries of one not_live list.
 pub const NOT_LIVE: usize = 10_000;
 /// The longest message text of a verdict, in bytes; longer ones are cut.

@@ -14,7 +14,7 @@ fn run(seed: u64, agents: usize, faults: Faults, publications: u64, size: u64) -
     let mut world = World::new(seed, agents, faults);
     for _ in 0..publications {
         world.publish_something(30, size);
-        for _ in 0..world.dice.below(60) {
+        for _ in 0..world.rng.below(60) {
             world.turn();
         }
     }

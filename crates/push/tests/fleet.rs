@@ -1,4 +1,4 @@
-//! The desired state of a fleet: generations, differences, what is shared, what is condemned.
+//! The desired state of a fleet: generations, differences, what is shared, what is quarantined.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::BTreeMap;
@@ -162,18 +162,18 @@ fn a_secret_travels_with_the_first_body_that_names_it_and_goes_with_the_last() {
 }
 
 #[test]
-fn no_push_starts_while_a_condemned_leaf_is_desired() {
+fn no_push_starts_while_a_quarantined_leaf_is_desired() {
     let mut fleet = Fleet::new(1);
     fleet.publish(puts(vec![put("a", "1"), put("b", "1")]));
     assert!(fleet.may_push());
     let leaf = fleet.tree().get(&key("a")).unwrap();
-    assert_eq!(fleet.condemn(&[leaf]), [key("a")]);
+    assert_eq!(fleet.quarantine(&[leaf]), [key("a")]);
     assert!(!fleet.may_push());
-    assert_eq!(fleet.condemn(&[leaf]), [key("a")], "told again, the same answer");
+    assert_eq!(fleet.quarantine(&[leaf]), [key("a")], "told again, the same answer");
     fleet.publish(puts(vec![put("a", "claims only")]));
     assert!(fleet.may_push());
     fleet.publish(puts(vec![put("a", "1")]));
-    assert!(!fleet.may_push(), "the same bytes are condemned for good");
+    assert!(!fleet.may_push(), "the same bytes are quarantined for good");
     fleet.publish(removes(&["a"]));
     assert!(fleet.may_push());
 }

@@ -24,7 +24,7 @@ use push::grpc::accept::Limits;
 use push::grpc::client::{self, Credentials, Link};
 use push::grpc::server::{self, Hub, Welcome};
 use push::grpc::tls::{self, CONTROLLER_NAME, TlsSlot};
-use push::grpc::{SharedFleet, enrol};
+use push::grpc::{SharedFleet, enroll};
 use push::identity::{AgentIdentity, FleetId};
 use push::server_session::{Event, Role};
 use rustls_pki_types::CertificateDer;
@@ -71,7 +71,7 @@ impl Hub for TestHub {
 /// Takes each of these tokens once.
 struct Tokens(Mutex<Vec<String>>);
 
-impl enrol::Redeemer for Tokens {
+impl enroll::Authenticator for Tokens {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let mut tokens = self.0.lock().unwrap();
         let at = tokens.iter().position(|known| *known == *token)?;
@@ -94,20 +94,20 @@ struct Controller {
     hub: Arc<TestHub>,
     authority: Arc<ArcSwap<Authority>>,
     push: SocketAddr,
-    enrol: SocketAddr,
+    enroll: SocketAddr,
     push_tls: TlsSlot,
 }
 
 impl Controller {
     async fn start(tokens: &[&str]) -> Controller {
-        Controller::start_with(tokens, Limits::default(), enrol::Rate::default()).await
+        Controller::start_with(tokens, Limits::default(), enroll::Rate::default()).await
     }
 
-    async fn start_with(tokens: &[&str], limits: Limits, rate: enrol::Rate) -> Controller {
+    async fn start_with(tokens: &[&str], limits: Limits, rate: enroll::Rate) -> Controller {
         let (authority, ..) = mint();
         let own = authority.server_identity(CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600)).unwrap();
         let push_tls = tls::slot(tls::push_server(&own, authority.bundle()).unwrap());
-        let enrol_tls = tls::slot(tls::enrolment_server(&own).unwrap());
+        let enroll_tls = tls::slot(tls::enrollment_server(&own).unwrap());
         let authority = Arc::new(ArcSwap::from_pointee(authority));
         let fleet = SharedFleet::new(Fleet::new(1));
         let hub = Arc::new(TestHub {
@@ -116,9 +116,9 @@ impl Controller {
             lapsed: AtomicBool::new(false),
             events: Mutex::default(),
         });
-        let (push, enrol) =
+        let (push, enroll) =
             (TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
-        let (push_at, enrol_at) = (push.local_addr().unwrap(), enrol.local_addr().unwrap());
+        let (push_at, enroll_at) = (push.local_addr().unwrap(), enroll.local_addr().unwrap());
         tokio::spawn(server::serve(
             push,
             Arc::clone(&push_tls),
@@ -127,16 +127,16 @@ impl Controller {
             std::future::pending(),
         ));
         let tokens = Tokens(Mutex::new(tokens.iter().map(|token| (*token).to_owned()).collect()));
-        tokio::spawn(enrol::serve(
-            enrol,
-            enrol_tls,
+        tokio::spawn(enroll::serve(
+            enroll,
+            enroll_tls,
             limits,
             rate,
             Arc::clone(&authority),
             tokens,
             std::future::pending(),
         ));
-        Controller { hub, authority, push: push_at, enrol: enrol_at, push_tls }
+        Controller { hub, authority, push: push_at, enroll: enroll_at, push_tls }
     }
 
     fn trust(&self) -> Vec<CertificateDer<'static>> {
@@ -249,12 +249,12 @@ impl TestAgent {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_enrols_connects_and_follows_every_publication() {
+async fn an_agent_enrolls_connects_and_follows_every_publication() {
     let controller = Controller::start(&["token-1"]).await;
     let first = controller.publish("a", "{\"n\":1}");
     let token = Zeroizing::new("token-1".to_owned());
     let enrolled =
-        within("enrol", client::enroll(&controller.enrol.to_string(), &controller.trust(), token)).await.unwrap();
+        within("enroll", client::enroll(&controller.enroll.to_string(), &controller.trust(), token)).await.unwrap();
     assert_eq!(enrolled.trust_bundle, controller.trust());
     assert_eq!(AgentIdentity::from_certificate(&enrolled.chain[0]).unwrap().uid, "uid-1");
     assert_eq!(enrolled.renew_after, Duration::from_secs(12 * 3600));
@@ -463,20 +463,20 @@ async fn no_method_answers_without_live_credentials_of_a_declared_fleet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_enrolment_listener_answers_one_method_and_a_token_works_once() {
+async fn the_enrollment_listener_answers_one_method_and_a_token_works_once() {
     let controller = Controller::start(&["once"]).await;
     for method in methods().iter().filter(|method| !method.ends_with("/Enroll")) {
         let config = tls::client(&controller.trust(), None).unwrap();
-        let channel = client::channel(&controller.enrol.to_string(), config).await.unwrap();
+        let channel = client::channel(&controller.enroll.to_string(), config).await.unwrap();
         let status = within(method, call(channel, method)).await.unwrap_err();
         assert_eq!(status.message(), "not permitted", "{method}");
     }
-    let (address, trust) = (controller.enrol.to_string(), controller.trust());
+    let (address, trust) = (controller.enroll.to_string(), controller.trust());
     let attempt = |token: &str| {
         let (address, trust, token) = (address.clone(), trust.clone(), Zeroizing::new(token.to_owned()));
-        async move { within("enrol", client::enroll(&address, &trust, token)).await.map_err(|error| error.to_string()) }
+        async move { within("enroll", client::enroll(&address, &trust, token)).await.map_err(|error| error.to_string()) }
     };
-    let refused = "the controller refused: enrolment refused";
+    let refused = "the controller refused: enrollment refused";
     assert_eq!(attempt("wrong").await.unwrap_err(), refused);
     assert_eq!(attempt("").await.unwrap_err(), refused);
     assert!(attempt("once").await.is_ok());
@@ -484,7 +484,7 @@ async fn the_enrolment_listener_answers_one_method_and_a_token_works_once() {
     // Nonsense in place of a signing request does not spend a token.
     let config = tls::client(&trust, None).unwrap();
     let channel = client::channel(&address, config).await.unwrap();
-    let mut raw = proto::v1::enrolment_client::EnrolmentClient::new(channel);
+    let mut raw = proto::v1::enrollment_client::EnrollmentClient::new(channel);
     let request = EnrollRequest { csr: Bytes::from_static(b"nonsense"), token: "x".to_owned() };
     assert_eq!(raw.enroll(request).await.unwrap_err().message(), "the signing request cannot be used");
     // Whoever is not the controller learns no token.
@@ -494,23 +494,24 @@ async fn the_enrolment_listener_answers_one_method_and_a_token_works_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn enrolment_is_limited_by_source() {
-    let rate = enrol::Rate { burst: 3, per_second: 0 };
+async fn enrollment_is_limited_by_source() {
+    let rate = enroll::Rate { burst: 3, per_second: 0 };
     let controller = Controller::start_with(&[], Limits::default(), rate).await;
     let mut answers = Vec::new();
     for _ in 0..5 {
         let token = Zeroizing::new("x".to_owned());
-        let attempt = client::enroll(&controller.enrol.to_string(), &controller.trust(), token).await;
+        let attempt = client::enroll(&controller.enroll.to_string(), &controller.trust(), token).await;
         answers.push(attempt.unwrap_err().to_string());
     }
-    let (refused, limited) = ("the controller refused: enrolment refused", "the controller refused: too many attempts");
+    let (refused, limited) =
+        ("the controller refused: enrollment refused", "the controller refused: too many attempts");
     assert_eq!(answers, [refused, refused, refused, limited, limited]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_peer_that_does_not_finish_its_handshake_is_cut_off() {
     let limits = Limits { handshake: Duration::from_millis(50), ..Limits::default() };
-    let controller = Controller::start_with(&[], limits, enrol::Rate::default()).await;
+    let controller = Controller::start_with(&[], limits, enroll::Rate::default()).await;
     let mut silent = tokio::net::TcpStream::connect(controller.push).await.unwrap();
     let mut byte = [0];
     let read = within("cut", tokio::io::AsyncReadExt::read(&mut silent, &mut byte)).await;
@@ -520,7 +521,7 @@ async fn a_peer_that_does_not_finish_its_handshake_is_cut_off() {
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_of_one_source_are_bounded() {
     let limits = Limits { per_source: 2, ..Limits::default() };
-    let controller = Controller::start_with(&[], limits, enrol::Rate::default()).await;
+    let controller = Controller::start_with(&[], limits, enroll::Rate::default()).await;
     controller.publish("a", "1");
     let _first = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     let second = TestAgent::connect(&controller, &controller.good("uid-2")).await;

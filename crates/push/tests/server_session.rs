@@ -445,8 +445,8 @@ fn a_leaf_that_killed_scalwsd_is_not_pushed_again_as_it_was() {
     talk.say();
     let leaf = talk.fleet.tree().get(&Key::new("fragment", "a")).unwrap();
     talk.refuse("crashed", true, &[leaf]);
-    let condemned = Event::Condemned { leaves: vec![leaf], keys: vec![Key::new("fragment", "a")] };
-    assert!(talk.events.contains(&condemned));
+    let quarantined = Event::Quarantined { leaves: vec![leaf], keys: vec![Key::new("fragment", "a")] };
+    assert!(talk.events.contains(&quarantined));
     assert!(
         talk.events.iter().any(|event| matches!(event, Event::Refused { transient: false, .. })),
         "never transient"
@@ -460,21 +460,21 @@ fn a_leaf_that_killed_scalwsd_is_not_pushed_again_as_it_was() {
 
 /// What kills one `scalwsd` and no other came from outside, or is that one's own fault.
 #[test]
-fn what_another_agent_has_live_is_not_condemned_and_is_tried_again() {
+fn what_another_agent_has_live_is_not_quarantined_and_is_tried_again() {
     for said_in_hello in [false, true] {
         let mut talk = Talk::new(put("a", "1"));
         let leaf = talk.fleet.tree().get(&Key::new("fragment", "a")).unwrap();
         let root = talk.fleet.root();
         talk.fleet.agent_runs(&"other".into(), &root, std::iter::empty());
         if said_in_hello {
-            talk.hear(Up::Hello(Hello { condemned: vec![raw(leaf)], ..hello() }));
+            talk.hear(Up::Hello(Hello { quarantined: vec![raw(leaf)], ..hello() }));
         } else {
             talk.hear(Up::Hello(hello()));
         }
         talk.say();
         talk.refuse("crashed", false, &[leaf]);
-        assert!(!talk.events.iter().any(|event| matches!(event, Event::Condemned { .. })), "{:?}", talk.events);
-        assert!(talk.fleet.may_push() && !talk.fleet.is_condemned(&leaf));
+        assert!(!talk.events.iter().any(|event| matches!(event, Event::Quarantined { .. })), "{:?}", talk.events);
+        assert!(talk.fleet.may_push() && !talk.fleet.is_quarantined(&leaf));
         let again = |event: &Event| matches!(event, Event::Refused { transient: true, message, .. } if message.contains("other proxies"));
         assert!(talk.events.iter().any(again), "{:?}", talk.events);
         let mut timers = 0;
@@ -489,7 +489,7 @@ fn what_another_agent_has_live_is_not_condemned_and_is_tried_again() {
 }
 
 #[test]
-fn what_no_other_agent_has_live_is_condemned() {
+fn what_no_other_agent_has_live_is_quarantined() {
     let name = "fragment/a".to_owned();
     type Before = fn(&mut Talk, String);
     let cases: [(&str, Before); 4] = [
@@ -516,17 +516,17 @@ fn what_no_other_agent_has_live_is_condemned() {
         talk.hear(Up::Hello(hello()));
         talk.say();
         talk.refuse("crashed", false, &[leaf]);
-        assert!(talk.fleet.is_condemned(&leaf), "{what}");
+        assert!(talk.fleet.is_quarantined(&leaf), "{what}");
     }
 }
 
 #[test]
-fn hello_condemns_for_the_whole_fleet() {
+fn hello_quarantines_for_the_whole_fleet() {
     let mut talk = Talk::new(put("a", "1"));
     let leaf = talk.fleet.tree().get(&Key::new("fragment", "a")).unwrap();
-    talk.hear(Up::Hello(Hello { condemned: vec![raw(leaf)], ..hello() }));
+    talk.hear(Up::Hello(Hello { quarantined: vec![raw(leaf)], ..hello() }));
     assert_eq!(talk.names(), ["Welcome"]);
-    assert!(talk.events.iter().any(|event| matches!(event, Event::Condemned { .. })));
+    assert!(talk.events.iter().any(|event| matches!(event, Event::Quarantined { .. })));
     talk.fleet.publish(put("a", "claims only"));
     assert!(talk.names().contains(&"Begin"));
 }

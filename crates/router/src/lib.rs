@@ -24,7 +24,7 @@ mod shared_map;
 mod table;
 mod trust;
 
-pub use authority::{AuthorityError, authority};
+pub use authority::{CaError, authority};
 pub use canary::{CanaryRule, Leg};
 pub use config::{Captures, PathError, normalise};
 pub use facts::Facts;

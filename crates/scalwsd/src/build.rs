@@ -46,7 +46,7 @@ impl Builder {
             config::State::Live(body) => (Some(body), None),
             config::State::NotLive { code, message } => (None, Some(Fault { code, message })),
             // The translator has told the owner already; what it sent is live as it is.
-            config::State::Withheld(_) => (None, None),
+            config::State::Disabled(_) => (None, None),
         };
         let built = match (name, body) {
             (TypedName::Listener(name), Some(Body::Listener(body))) => {

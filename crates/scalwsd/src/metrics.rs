@@ -53,11 +53,11 @@ pub struct Metrics {
     /// Connections to members that could not be made.
     pub connect_errors: Counter,
     /// Answers that members began and did not end.
-    pub answers_cut: Counter,
+    pub responses_aborted: Counter,
     /// Lines of the access log that were lost because its reader was too slow.
-    pub log_lines_lost: Counter,
+    pub log_lines_dropped: Counter,
     /// Spans that were lost because their collector was too slow or took none.
-    pub spans_lost: Counter,
+    pub spans_dropped: Counter,
     /// Reloads that were done.
     pub reloads: Counter,
     /// Reloads that were refused as a whole.
@@ -139,9 +139,13 @@ impl Metrics {
             rejected: counter(r, "requests_rejected", "Requests refused because they could mean two things"),
             retries: counter(r, "upstream_retries", "Tries beyond the first"),
             connect_errors: counter(r, "upstream_connect_errors", "Connections to members that could not be made"),
-            answers_cut: counter(r, "upstream_answers_cut", "Answers that members began and did not end"),
-            log_lines_lost: counter(r, "access_log_lines_lost", "Lines lost because the log's reader was too slow"),
-            spans_lost: counter(r, "spans_lost", "Spans lost because their collector was too slow or took none"),
+            responses_aborted: counter(r, "upstream_responses_aborted", "Answers that members began and did not end"),
+            log_lines_dropped: counter(
+                r,
+                "access_log_lines_dropped",
+                "Lines lost because the log's reader was too slow",
+            ),
+            spans_dropped: counter(r, "spans_dropped", "Spans lost because their collector was too slow or took none"),
             reloads: reload_results.get_or_create_owned(&Result { result: "done" }),
             reloads_refused: reload_results.get_or_create_owned(&Result { result: "refused" }),
             resources: gauge(r, "resources", "Resources that are loaded"),

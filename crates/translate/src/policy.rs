@@ -1,7 +1,7 @@
 //! Policies: those of a fleet, which all its Ingresses share, and which of them a route names.
 
 use config::{
-    Body, Envelope, ExternalAuth, Kind, ObjectRef, PolicyBody, PolicyName, ResourceId, Satisfy, State, Withheld,
+    Body, Disabled, Envelope, ExternalAuth, Kind, ObjectRef, PolicyBody, PolicyName, ResourceId, Satisfy, State,
 };
 
 use crate::annotations::{Access, External};
@@ -41,9 +41,9 @@ impl Policy {
     }
 
     /// One that is never live, so that its routes answer 503.
-    fn withheld(origin: &ObjectRef, variant: &str, why: &str) -> Policy {
+    fn disabled(origin: &ObjectRef, variant: &str, why: &str) -> Policy {
         let (name, id) = names(origin, variant);
-        let reason = Withheld { code: "SettingRefused".to_owned(), message: config::text::tame(why, 200) };
+        let reason = Disabled { code: "SettingRefused".to_owned(), message: config::text::tame(why, 200) };
         let mut held = Held::default();
         held.resource(Envelope::without_body(id, vec![origin.clone()], None, reason));
         Policy { name, held }
@@ -72,7 +72,7 @@ impl FleetPolicies {
         let origin = ObjectRef { kind: "ProxyFleet".to_owned(), namespace, name };
         let make = |variant, body, held| {
             let made = Policy::new(&origin, variant, body, held);
-            made.unwrap_or_else(|why| Some(Policy::withheld(&origin, variant, &why)))
+            made.unwrap_or_else(|why| Some(Policy::disabled(&origin, variant, &why)))
         };
         let lists = |variant, deny: &[_], allow: &[_]| {
             let (deny, allow) = (deny.to_vec(), (!allow.is_empty()).then(|| allow.to_vec()));

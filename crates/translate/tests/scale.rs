@@ -176,12 +176,12 @@ fn a_path_too_long_to_travel_is_claimed_from_above_and_answers_503() {
 }
 
 #[test]
-fn an_ingress_with_too_many_paths_is_withheld_and_claims_its_host() {
+fn an_ingress_with_too_many_paths_is_disabled_and_claims_its_host() {
     let paths: Vec<String> = (0..10_001).map(|i| format!("/{i}")).collect();
     let (_, loaded) = big(&paths[..10_000]);
     assert!(matches!(loaded.state, State::Live(_)), "as many as travel are served");
     let (translation, loaded) = big(&paths);
-    let State::Withheld(reason) = &loaded.state else { panic!("one too many is live") };
+    let State::Disabled(reason) = &loaded.state else { panic!("one too many is live") };
     assert_eq!(reason.code, "TooLarge");
     assert_eq!(loaded.claims.unwrap().matches[0].path, config::PathMatch::Prefix("/".to_owned()));
     let draft = translation.drafts.iter().find(|(object, _)| &*object.key().name == "big").unwrap().1;

@@ -134,7 +134,7 @@ fn route(path: &PathMatch, action: Option<&config::RouteAction>) -> String {
         PathMatch::Prefix(path) => format!("prefix {path}"),
         PathMatch::Regex(path) => format!("regex {path}"),
     };
-    let Some(action) = action else { return format!("{path} -> withheld") };
+    let Some(action) = action else { return format!("{path} -> disabled") };
     let target = match &action.action {
         Action::Respond(status) => status.to_string(),
         Action::Redirect(_) | Action::RedirectTo { .. } => "redirect".to_owned(),
@@ -161,7 +161,7 @@ fn summary(translation: &Translation) -> Map<String, Value> {
             let loaded = config::load(resource.id.clone(), &resource.bytes).unwrap();
             let body = match &loaded.state {
                 State::Live(body) => serde_json::from_str(&body.to_json()).unwrap(),
-                _ => json!("withheld"),
+                _ => json!("disabled"),
             };
             bodies.insert(resource.id.to_string(), body);
             match (&loaded.name, &loaded.state) {
@@ -204,7 +204,7 @@ fn summary(translation: &Translation) -> Map<String, Value> {
         }
     }
     for ((host, _), (route, action)) in routes {
-        let action = if action.is_null() { json!("withheld") } else { action };
+        let action = if action.is_null() { json!("disabled") } else { action };
         actions.entry(format!("{host} {}", route.split(" -> ").next().unwrap())).or_insert(action);
         let list = hosts.entry(host).or_default().entry("routes").or_insert_with(|| json!([]));
         list.as_array_mut().unwrap().push(json!(route));

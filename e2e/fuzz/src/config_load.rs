@@ -1,6 +1,6 @@
 //! Envelope and body of a resource: whatever arrives, loading ends, and withholding keeps the claims.
 
-use config::{Envelope, Kind, Name, Resource, ResourceId, State, Withheld, load};
+use config::{Disabled, Envelope, Kind, Name, Resource, ResourceId, State, load};
 
 /// A well-formed name for each kind, so that mutation reaches the bodies.
 const NAMES: [(Kind, &str); 6] = [
@@ -33,9 +33,9 @@ pub(crate) fn run(data: &[u8]) {
         assert!(!message.chars().any(char::is_control), "a message for people has no control characters: {message:?}");
     }
     let resource = Resource { id: id.clone(), bytes: bytes.to_vec().into(), secrets: Vec::new() };
-    let reason = Withheld { code: "Condemned".to_owned(), message: "it was refused".to_owned() };
-    let withheld = Envelope::withhold(&resource, reason.clone()).expect("what loads can be withheld");
-    let again = load(id, &withheld.bytes).expect("what is withheld loads");
+    let reason = Disabled { code: "Quarantined".to_owned(), message: "it was refused".to_owned() };
+    let disabled = Envelope::withhold(&resource, reason.clone()).expect("what loads can be disabled");
+    let again = load(id, &disabled.bytes).expect("what is disabled loads");
     assert_eq!(again.claims, loaded.claims, "the claims stay");
-    assert_eq!(again.state, State::Withheld(reason));
+    assert_eq!(again.state, State::Disabled(reason));
 }

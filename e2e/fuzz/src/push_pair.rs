@@ -128,9 +128,9 @@ impl Pair {
                     self.fleet.raise_epoch(epoch.saturating_add(1));
                     todo.extend(self.server.step(self.now, Input::FleetChanged, &mut self.fleet));
                 }
-                Event::Condemned { keys, .. } => {
+                Event::Quarantined { keys, .. } => {
                     self.changes += 1;
-                    let body = Bytes::from(format!("{{\"withheld\":{}}}", self.changes));
+                    let body = Bytes::from(format!("{{\"disabled\":{}}}", self.changes));
                     let put = |key: &Key| Item { key: key.clone(), body: body.clone(), secrets: Vec::new() };
                     let change = FleetChange { puts: keys.iter().map(put).collect(), ..FleetChange::default() };
                     self.published.insert(self.fleet.publish(change).root);

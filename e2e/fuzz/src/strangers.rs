@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
 use prost::Message;
-use proto::v1::enrolment_client::EnrolmentClient;
+use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::push_client::PushClient;
 use proto::v1::{AgentMessage, EnrollRequest};
 use push::authority::{Authority, key_and_request};
@@ -15,7 +15,7 @@ use push::fleet::Fleet;
 use push::grpc::accept::Limits;
 use push::grpc::server::{self, Hub, Welcome};
 use push::grpc::tls::{self, CONTROLLER_NAME};
-use push::grpc::{SharedFleet, client, enrol};
+use push::grpc::{SharedFleet, client, enroll};
 use push::identity::{AgentIdentity, FleetId};
 use push::join::JoinKey;
 use push::server_session::{Event, Role};
@@ -49,7 +49,7 @@ struct Listener {
 
 struct Scene {
     runtime: Runtime,
-    /// Enrolment, then push.
+    /// Enrollment, then push.
     listeners: [Listener; 2],
     /// What a client says first.
     hello: Vec<u8>,
@@ -71,9 +71,9 @@ impl Hub for OneFleet {
     fn event(&self, _: &AgentIdentity, (): &(), _: u64, _: Event) {}
 }
 
-struct Redeemer(JoinKey);
+struct Authenticator(JoinKey);
 
-impl enrol::Redeemer for Redeemer {
+impl enroll::Authenticator for Authenticator {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         if *token == TOKEN { Some(identity()) } else { self.0.verify(&token, 0).ok() }
     }
@@ -103,31 +103,31 @@ impl Scene {
         let (key, request) = key_and_request()?;
         let agent = authority.sign(&request, &identity(), now)?.chain;
         let trust = authority.bundle().to_vec();
-        let (to_enrol, to_push) = (tls::client(&trust, None)?, tls::client(&trust, Some((&agent, &key)))?);
-        let (enrol, push) = (TcpListener::bind("127.0.0.1:0").await?, TcpListener::bind("127.0.0.1:0").await?);
-        let at = [enrol.local_addr()?, push.local_addr()?];
-        let slots = (tls::slot(tls::enrolment_server(&own)?), tls::slot(tls::push_server(&own, &trust)?));
+        let (to_enroll, to_push) = (tls::client(&trust, None)?, tls::client(&trust, Some((&agent, &key)))?);
+        let (enroll, push) = (TcpListener::bind("127.0.0.1:0").await?, TcpListener::bind("127.0.0.1:0").await?);
+        let at = [enroll.local_addr()?, push.local_addr()?];
+        let slots = (tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, &trust)?));
         let hub = Arc::new(OneFleet(SharedFleet::new(Fleet::new(1)), watch::Sender::new(Role::Leading)));
         tokio::spawn(server::serve(push, slots.1, Limits::default(), hub, std::future::pending()));
-        let redeemer = Redeemer(JoinKey::of(&authority));
-        let rate = enrol::Rate { burst: u32::MAX, per_second: u32::MAX };
+        let authenticator = Authenticator(JoinKey::of(&authority));
+        let rate = enroll::Rate { burst: u32::MAX, per_second: u32::MAX };
         let authority = Arc::new(ArcSwap::from_pointee(authority));
-        tokio::spawn(enrol::serve(
-            enrol,
+        tokio::spawn(enroll::serve(
+            enroll,
             slots.0,
             Limits::default(),
             rate,
             authority,
-            redeemer,
+            authenticator,
             std::future::pending(),
         ));
         let mut hello = Vec::new();
-        ClientConnection::new(Arc::new(to_enrol.clone()), name())?.write_tls(&mut hello)?;
+        ClientConnection::new(Arc::new(to_enroll.clone()), name())?.write_tls(&mut hello)?;
         let listener = async |at: SocketAddr, config: ClientConfig| {
             let channel = client::channel(&at.to_string(), config.clone()).await?;
             Ok::<_, client::ClientError>(Listener { at, config: Arc::new(config), channel })
         };
-        Ok(([listener(at[0], to_enrol).await?, listener(at[1], to_push).await?], hello))
+        Ok(([listener(at[0], to_enroll).await?, listener(at[1], to_push).await?], hello))
     }
 }
 
@@ -143,8 +143,8 @@ async fn say(mut io: impl AsyncRead + AsyncWrite + Unpin, bytes: &[u8]) {
     }
 }
 
-async fn first_message(enrols: bool, channel: Channel, data: &[u8]) {
-    if !enrols {
+async fn first_message(enrolls: bool, channel: Channel, data: &[u8]) {
+    if !enrolls {
         let Ok(message) = AgentMessage::decode(data) else { return };
         let only = futures_util::stream::iter([message]);
         if let Ok(answer) = PushClient::new(channel).sync(only).await {
@@ -155,7 +155,7 @@ async fn first_message(enrols: bool, channel: Channel, data: &[u8]) {
     }
     let Ok(message) = EnrollRequest::decode(data) else { return };
     let is_good = message.token == TOKEN;
-    if let Ok(answer) = EnrolmentClient::new(channel).enroll(message).await {
+    if let Ok(answer) = EnrollmentClient::new(channel).enroll(message).await {
         assert!(is_good, "somebody enrolled without a token");
         let chain = answer.into_inner().chain;
         let leaf = chain.first().map(|leaf| CertificateDer::from(leaf.to_vec())).expect("a certificate");
@@ -167,8 +167,8 @@ async fn first_message(enrols: bool, channel: Channel, data: &[u8]) {
 pub(crate) fn run(data: &[u8]) {
     let Some((choice, rest)) = data.split_first() else { return };
     let scene = &*SCENE;
-    let enrols = choice.is_multiple_of(2);
-    let Listener { at, config, channel } = &scene.listeners[usize::from(!enrols)];
+    let enrolls = choice.is_multiple_of(2);
+    let Listener { at, config, channel } = &scene.listeners[usize::from(!enrolls)];
     let talk = async {
         let connect = async || TcpStream::connect(at).await.expect("the listener is there");
         match choice / 2 % 4 {
@@ -185,7 +185,7 @@ pub(crate) fn run(data: &[u8]) {
                 let connected = TlsConnector::from(Arc::clone(config)).connect(name(), connect().await).await;
                 say(connected.expect("a handshake as it should be"), rest).await;
             }
-            _ => first_message(enrols, channel.clone(), rest).await,
+            _ => first_message(enrolls, channel.clone(), rest).await,
         }
     };
     let ended = scene.runtime.block_on(async { tokio::time::timeout(LIMIT, talk).await });

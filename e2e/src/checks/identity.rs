@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as ToAgent;
-use proto::v1::enrolment_client::EnrolmentClient;
+use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::push_client::PushClient;
 use proto::v1::{AgentMessage, EnrollRequest, Hello};
 use proxy_api::{Key, MemberTree};
@@ -21,7 +21,7 @@ use push::grpc::accept::Limits;
 use push::grpc::client;
 use push::grpc::server::{self, Hub, Welcome};
 use push::grpc::tls::{self, CONTROLLER_NAME};
-use push::grpc::{SharedFleet, enrol};
+use push::grpc::{SharedFleet, enroll};
 use push::identity::{AgentIdentity, FleetId};
 use push::server_session::{Event, Role};
 use rcgen::{CertificateParams, KeyPair, SanType};
@@ -42,7 +42,7 @@ const FIXED: [&str; 3] = ["no credentials", "not permitted", "the certificate ha
 /// Methods of the two services, and some that other servers have.
 const METHODS: [&str; 7] = [
     "/scalws.push.v1.Push/Sync",
-    "/scalws.push.v1.Enrolment/Enroll",
+    "/scalws.push.v1.Enrollment/Enroll",
     "/scalws.push.v1.Push/Fetch",
     "/envoy.service.discovery.v3.SecretDiscoveryService/FetchSecrets",
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
@@ -76,7 +76,7 @@ impl Hub for Fleets {
 /// Knows one token, of an agent of the second fleet.
 struct OneToken;
 
-impl enrol::Redeemer for OneToken {
+impl enroll::Authenticator for OneToken {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         if *token == "token" { identity(FLEETS[1]).ok() } else { None }
     }
@@ -100,7 +100,7 @@ fn signed(authority: &Authority, agent: &AgentIdentity, now: SystemTime) -> Resu
 struct Controller {
     authority: Arc<ArcSwap<Authority>>,
     push: SocketAddr,
-    enrol: SocketAddr,
+    enroll: SocketAddr,
 }
 
 impl Controller {
@@ -108,7 +108,7 @@ impl Controller {
         let authority = mint()?;
         let own = authority.server_identity(CONTROLLER_NAME, SystemTime::now(), DAY)?;
         let push_tls = tls::slot(tls::push_server(&own, authority.bundle())?);
-        let enrol_tls = tls::slot(tls::enrolment_server(&own)?);
+        let enroll_tls = tls::slot(tls::enrollment_server(&own)?);
         let authority = Arc::new(ArcSwap::from_pointee(authority));
         let fleets = FLEETS.map(|name| {
             let fleet = SharedFleet::new(Fleet::new(1));
@@ -118,13 +118,13 @@ impl Controller {
             (FleetId::new("scalws", name), fleet)
         });
         let hub = Arc::new(Fleets { fleets: fleets.into(), role: watch::Sender::new(Role::Leading) });
-        let (push, enrol) = (TcpListener::bind("127.0.0.1:0").await?, TcpListener::bind("127.0.0.1:0").await?);
-        let (push_at, enrol_at) = (push.local_addr()?, enrol.local_addr()?);
+        let (push, enroll) = (TcpListener::bind("127.0.0.1:0").await?, TcpListener::bind("127.0.0.1:0").await?);
+        let (push_at, enroll_at) = (push.local_addr()?, enroll.local_addr()?);
         tokio::spawn(server::serve(push, push_tls, Limits::default(), hub, std::future::pending()));
-        let (limits, rate) = (Limits::default(), enrol::Rate::default());
+        let (limits, rate) = (Limits::default(), enroll::Rate::default());
         let signs = Arc::clone(&authority);
-        tokio::spawn(enrol::serve(enrol, enrol_tls, limits, rate, signs, OneToken, std::future::pending()));
-        Ok(Controller { authority, push: push_at, enrol: enrol_at })
+        tokio::spawn(enroll::serve(enroll, enroll_tls, limits, rate, signs, OneToken, std::future::pending()));
+        Ok(Controller { authority, push: push_at, enroll: enroll_at })
     }
 
     fn trust(&self) -> Vec<CertificateDer<'static>> {
@@ -252,8 +252,8 @@ pub fn every_method_but_the_one_is_closed() -> Result<()> {
                 ensure!(agent == FIXED[1], "{method} with a certificate: {agent}");
             }
             if method != METHODS[1] {
-                let stranger = controller.call(controller.enrol, None, method).await?;
-                ensure!(stranger == FIXED[1], "{method} where agents enrol: {stranger}");
+                let stranger = controller.call(controller.enroll, None, method).await?;
+                ensure!(stranger == FIXED[1], "{method} where agents enroll: {stranger}");
             }
         }
         Ok(())
@@ -271,7 +271,7 @@ pub fn a_request_does_not_choose_its_fleet() -> Result<()> {
         let mut params = CertificateParams::default();
         params.subject_alt_names = vec![SanType::URI(identity(FLEETS[0])?.spiffe_id().try_into()?)];
         let csr = Bytes::copy_from_slice(params.serialize_request(&key)?.der());
-        let mut client = EnrolmentClient::new(controller.channel(controller.enrol, None).await?);
+        let mut client = EnrollmentClient::new(controller.channel(controller.enroll, None).await?);
         let answer = client.enroll(EnrollRequest { csr, token: "token".to_owned() }).await?.into_inner();
         let chain = answer.chain.iter().map(|der| CertificateDer::from(der.to_vec())).collect();
         let own: Own = (chain, Zeroizing::new(key.serialize_der()));

@@ -75,7 +75,7 @@ impl Pod {
         let mut command = Command::new("unshare");
         command.args(["--mount", "--", "sh", "-c", MOUNT, "sh"]).arg(account);
         command.arg(program("scalws-controller")?).args(["--source", "cluster", "--log", "json"]);
-        if !arguments.contains(&"--authority-secret") {
+        if !arguments.contains(&"--ca-secret") {
             command.arg("--authority").arg(&authority);
         }
         command.arg("--state").arg(folder.path().join("state"));

@@ -77,7 +77,7 @@ pub struct Link {
 pub struct Packets {
     /// Arrived.
     pub carried: u64,
-    /// Lost by the dice.
+    /// Lost by the rng.
     pub lost: u64,
     /// Lost because too many waited.
     pub crowded: u64,
@@ -131,8 +131,8 @@ impl Link {
         for (from, to) in [(0, 1), (1, 0)] {
             let (take, give) = (link.sockets[from].try_clone()?, link.sockets[to].try_clone()?);
             let (queue, queued) = sync_channel(UNDER_WAY);
-            let (shared, dice) = (Arc::clone(&link.shared), StdRng::seed_from_u64(seed + from as u64));
-            link.threads.push(std::thread::spawn(move || take_packets(&take, &shared, dice, &queue)));
+            let (shared, rng) = (Arc::clone(&link.shared), StdRng::seed_from_u64(seed + from as u64));
+            link.threads.push(std::thread::spawn(move || take_packets(&take, &shared, rng, &queue)));
             let shared = Arc::clone(&link.shared);
             link.threads.push(std::thread::spawn(move || give_packets(&give, &shared, &queued)));
         }
@@ -192,12 +192,12 @@ impl Drop for Link {
 }
 
 /// Takes packets in, and says of each when it arrives, or loses it.
-fn take_packets(socket: &UnixDatagram, shared: &Shared, mut dice: StdRng, queue: &SyncSender<(Instant, Vec<u8>)>) {
+fn take_packets(socket: &UnixDatagram, shared: &Shared, mut rng: StdRng, queue: &SyncSender<(Instant, Vec<u8>)>) {
     let mut packet = vec![0; 65_536];
     let mut free = Instant::now();
     while let Ok(length @ 1..) = socket.recv(&mut packet) {
         let conditions = *shared.conditions.lock().unwrap_or_else(PoisonError::into_inner);
-        if dice.random_bool(conditions.loss) || shared.cut.load(Ordering::SeqCst) {
+        if rng.random_bool(conditions.loss) || shared.cut.load(Ordering::SeqCst) {
             shared.lost.fetch_add(1, Ordering::SeqCst);
             continue;
         }

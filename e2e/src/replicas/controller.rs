@@ -14,7 +14,7 @@ use super::relay::{Relay, Way};
 use crate::process::{program, until};
 use crate::traffic::scene::metric;
 
-/// The port for enrolment at every address.
+/// The port for enrollment at every address.
 pub const ENROLL: u16 = 9443;
 /// The port for the push.
 pub const PUSH: u16 = 9444;
@@ -63,7 +63,7 @@ pub struct Replica {
     child: Option<Child>,
     /// To the API server.
     pub api: Relay,
-    /// From agents: enrolment and push.
+    /// From agents: enrollment and push.
     agents: [Relay; 2],
     starts: usize,
 }

@@ -18,7 +18,7 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Starts both, in `folder` with their log; the agent knows these controllers by their ports for enrolment and push, joins with this
+    /// Starts both, in `folder` with their log; the agent knows these controllers by their ports for enrollment and push, joins with this
     /// token and trusts this authority.
     ///
     /// # Errors

@@ -7,11 +7,11 @@ use push::server_session::{Event, Role};
 use translate::FleetName;
 
 use super::api::Api;
-use super::dice::Dice;
 use super::faults::Faults;
 use super::lease::{Lease, Request};
 use super::ledger::Ledger;
 use super::pipeline::{Memory, Pipeline};
+use super::rng::Rng;
 use super::watches::Watches;
 
 /// Lease duration, renew deadline and retry period, in milliseconds: short, as runs are.
@@ -25,7 +25,7 @@ pub(crate) struct World<'a> {
     pub(crate) lease: &'a mut Lease,
     pub(crate) api: &'a Api,
     pub(crate) ledger: &'a mut Ledger,
-    pub(crate) dice: &'a mut Dice,
+    pub(crate) rng: &'a mut Rng,
     pub(crate) faults: Faults,
     /// Whether the Lease can be reached.
     pub(crate) reachable: bool,
@@ -66,7 +66,7 @@ pub(crate) struct Candidate {
 
 impl Candidate {
     /// A process that begins at this time of its own clock.
-    pub(crate) fn new(number: u64, own_ms: u64, memory: &Memory, late: bool, dice: &mut Dice) -> Candidate {
+    pub(crate) fn new(number: u64, own_ms: u64, memory: &Memory, late: bool, rng: &mut Rng) -> Candidate {
         let (lease_ms, renew_deadline_ms, retry_ms) = TIMES;
         let (identity, address) = (format!("controller-{number}"), number.to_string());
         let settings = Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms };
@@ -78,7 +78,7 @@ impl Candidate {
             call: None,
             role: Role::Standby,
             pipeline: Pipeline::new(memory),
-            watches: Watches::new(own_ms, late, dice),
+            watches: Watches::new(own_ms, late, rng),
             proving: None,
             reported: (0, true),
             step_down: false,
@@ -120,13 +120,13 @@ impl Candidate {
     pub(crate) fn turn(&mut self, world: &mut World, memory: &mut Memory) -> bool {
         let mut busy = self.elect(world);
         let own_ms = world.moment.ms;
-        let (heard, outs) = self.watches.turn(world.now, own_ms, world.api, world.dice);
+        let (heard, outs) = self.watches.turn(world.now, own_ms, world.api, world.rng);
         busy |= heard;
         if let Some(new) = self.pipeline.take(own_ms, outs) {
             *memory = new;
         }
         for part in self.pipeline.due(own_ms) {
-            self.watches.ask(own_ms, Some(part), world.dice);
+            self.watches.ask(own_ms, Some(part), world.rng);
         }
         if let Some((epoch, _)) = self.proving.take_if(|(_, ticket)| *ticket <= self.watches.seen()) {
             busy = true;
@@ -183,7 +183,7 @@ impl Candidate {
                 Effect::Write { record, over } => Request::Write(record, over),
             };
             let is_read = matches!(request, Request::Read);
-            let number = world.lease.send(world.now, request, world.reachable, world.dice, world.faults);
+            let number = world.lease.send(world.now, request, world.reachable, world.rng, world.faults);
             self.call = Some(Call { number, is_read, until_ms: world.moment.ms + TIMES.1 / 2 });
         }
         if let Some(standing) = standing {
@@ -204,7 +204,7 @@ impl Candidate {
         self.proving = None;
         if let Some(epoch) = duty.epoch.filter(|_| duty.prove) {
             world.ledger.held_back += u64::from(self.watches.is_behind(world.api));
-            let ticket = self.watches.ask(world.moment.ms, None, world.dice);
+            let ticket = self.watches.ask(world.moment.ms, None, world.rng);
             self.proving = Some((epoch, ticket));
         }
     }
@@ -225,8 +225,8 @@ impl Candidate {
                 }
             }
             Event::EpochAlarm(epoch) => panic!("{agent} reports epoch {epoch}"),
-            Event::Condemned { leaves, .. } => {
-                self.pipeline.hub.condemn(fleet, agent, &leaves);
+            Event::Quarantined { leaves, .. } => {
+                self.pipeline.hub.quarantine(fleet, agent, &leaves);
             }
             Event::Applied { version, root, not_live, .. } => {
                 self.pipeline.hub.news(fleet, agent, AgentNews::Applied { version, root, not_live });

@@ -2,7 +2,7 @@
 
 use controller::election::Moment;
 
-use super::dice::Dice;
+use super::rng::Rng;
 
 /// An hour, in microseconds.
 const HOUR_US: u64 = 3_600_000_000;
@@ -48,11 +48,11 @@ impl Clock {
     }
 
     /// A rate within these, and perhaps another time of day.
-    pub(crate) fn disturb(&mut self, now: u64, dice: &mut Dice, (slowest, fastest): (u64, u64)) {
-        let rate = slowest + dice.below(fastest - slowest + 1);
+    pub(crate) fn disturb(&mut self, now: u64, rng: &mut Rng, (slowest, fastest): (u64, u64)) {
+        let rate = slowest + rng.below(fastest - slowest + 1);
         self.set_rate(now, rate);
-        if dice.one_in(2) {
-            let jump = i64::try_from(dice.below(2 * HOUR_US)).unwrap_or_default();
+        if rng.one_in(2) {
+            let jump = i64::try_from(rng.below(2 * HOUR_US)).unwrap_or_default();
             self.wall_off_us = jump - i64::try_from(HOUR_US).unwrap_or_default();
         }
     }

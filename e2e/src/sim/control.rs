@@ -7,12 +7,12 @@ use push::server_session::Role;
 use super::api::{Api, List};
 use super::candidate::{Candidate, TIMES, World};
 use super::clock::Clock;
-use super::dice::Dice;
 use super::faults::Faults;
 use super::lease::Lease;
 use super::ledger::Ledger;
 use super::manifests::Objects;
 use super::pipeline::Memory;
+use super::rng::Rng;
 
 /// Rates of clocks, in percent, that never differ by more than the lease duration does from the renew deadline.
 const ALIKE: (u64, u64) = (80, 125);
@@ -42,18 +42,18 @@ pub(crate) struct Control {
 
 impl Control {
     /// Pods that start now.
-    pub(crate) fn new(now: u64, dice: &mut Dice, objects: &Objects) -> Control {
+    pub(crate) fn new(now: u64, rng: &mut Rng, objects: &Objects) -> Control {
         let mut memory = Memory::new();
         objects.keys().for_each(|reference| *memory.entry(reference.kind.clone()).or_default() += 1);
-        let count = if dice.one_in(3) { 3 } else { 2 };
+        let count = if rng.one_in(3) { 3 } else { 2 };
         let pod =
             |_| Pod { clock: Clock::new(now), memory: memory.clone(), process: None, starts_at: now, cut_until: 0 };
         Control {
             pods: (0..count).map(pod).collect(),
-            lease: if dice.one_in(4) { Lease::default() } else { Lease::made() },
+            lease: if rng.one_in(4) { Lease::default() } else { Lease::made() },
             api: Api::default(),
             ledger: Ledger::default(),
-            rates: if dice.one_in(2) { ALIKE } else { ANY },
+            rates: if rng.one_in(2) { ALIKE } else { ANY },
             born: 0,
         }
     }
@@ -79,56 +79,56 @@ impl Control {
         self.pods.iter().position(|pod| pod.process.as_ref().is_some_and(|process| process.number == number))
     }
 
-    pub(crate) fn misfortune(&mut self, now: u64, dice: &mut Dice, faults: Faults) {
+    pub(crate) fn misfortune(&mut self, now: u64, rng: &mut Rng, faults: Faults) {
         for pod in &mut self.pods {
-            if dice.one_in(faults.clock) {
-                pod.clock.disturb(now, dice, self.rates);
+            if rng.one_in(faults.clock) {
+                pod.clock.disturb(now, rng, self.rates);
             }
-            if dice.one_in(faults.unreachable) {
-                pod.cut_until = now + dice.below(3_000);
+            if rng.one_in(faults.unreachable) {
+                pod.cut_until = now + rng.below(3_000);
             }
             let own_ms = pod.clock.moment(now).ms;
             let Some(process) = &mut pod.process else { continue };
-            process.watches.misfortune(own_ms, dice, faults);
-            if dice.one_in(faults.pause) {
-                process.paused_until = now + dice.below(3_000);
+            process.watches.misfortune(own_ms, rng, faults);
+            if rng.one_in(faults.pause) {
+                process.paused_until = now + rng.below(3_000);
             }
-            if dice.one_in(faults.step_down) {
+            if rng.one_in(faults.step_down) {
                 process.step_down();
             }
-            if dice.one_in(faults.release) {
+            if rng.one_in(faults.release) {
                 process.release();
             }
-            if dice.one_in(faults.kill) {
+            if rng.one_in(faults.kill) {
                 pod.process = None;
-                pod.starts_at = now + dice.below(1_500);
+                pod.starts_at = now + rng.below(1_500);
             }
         }
-        if dice.one_in(faults.stranger) {
-            self.lease.hold(dice);
+        if rng.one_in(faults.stranger) {
+            self.lease.hold(rng);
         }
-        if dice.one_in(faults.annotate) {
+        if rng.one_in(faults.annotate) {
             self.lease.annotate();
         }
-        if dice.one_in(faults.forget) {
-            if dice.one_in(2) {
+        if rng.one_in(faults.forget) {
+            if rng.one_in(2) {
                 self.lease.delete();
             } else {
-                self.lease.restore(dice);
+                self.lease.restore(rng);
             }
         }
     }
 
     /// One turn of all of them. Gives whether anything happened.
-    pub(crate) fn turn(&mut self, now: u64, dice: &mut Dice, faults: Faults, objects: &Objects) -> bool {
+    pub(crate) fn turn(&mut self, now: u64, rng: &mut Rng, faults: Faults, objects: &Objects) -> bool {
         self.api.follow(objects);
         let mut busy = self.lease.turn(now);
         for pod in &mut self.pods {
             let moment = pod.clock.moment(now);
             if pod.process.is_none() && now >= pod.starts_at {
                 self.born += 1;
-                let late = dice.one_in(4);
-                pod.process = Some(Candidate::new(self.born, moment.ms, &pod.memory, late, dice));
+                let late = rng.one_in(4);
+                pod.process = Some(Candidate::new(self.born, moment.ms, &pod.memory, late, rng));
                 busy = true;
             }
             let Some(process) = pod.process.as_mut().filter(|process| !process.is_paused(now)) else { continue };
@@ -138,7 +138,7 @@ impl Control {
                 lease: &mut self.lease,
                 api: &self.api,
                 ledger: &mut self.ledger,
-                dice,
+                rng,
                 faults,
                 reachable: now >= pod.cut_until,
             };
@@ -170,7 +170,7 @@ impl Control {
     }
 
     /// Nothing goes wrong from here on, and all clocks are set right.
-    pub(crate) fn peace(&mut self, now: u64, dice: &mut Dice) {
+    pub(crate) fn peace(&mut self, now: u64, rng: &mut Rng) {
         for pod in &mut self.pods {
             pod.clock.set_right(now);
             pod.cut_until = 0;
@@ -183,7 +183,7 @@ impl Control {
                     process.watches.set_next(kind, List::Whole);
                 }
                 // As somebody does who wants to be sure, or as a controller does by itself every ten minutes.
-                process.watches.ask(own_ms, None, dice);
+                process.watches.ask(own_ms, None, rng);
             }
         }
     }

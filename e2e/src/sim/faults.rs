@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::dice::Dice;
+use super::rng::Rng;
 
 /// The faults of a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,8 +57,8 @@ pub(crate) struct Faults {
 
 impl Faults {
     /// A mixture that differs from seed to seed: some faults are often, some are not there at all.
-    pub(crate) fn of(dice: &mut Dice) -> Faults {
-        let mut rate = |often: u64| if dice.one_in(3) { 0 } else { often * (1 + dice.below(8)) };
+    pub(crate) fn of(rng: &mut Rng) -> Faults {
+        let mut rate = |often: u64| if rng.one_in(3) { 0 } else { often * (1 + rng.below(8)) };
         Faults {
             lose: rate(40),
             double: rate(40),
@@ -87,15 +87,15 @@ impl Faults {
     }
 
     /// Puts a message on its way.
-    pub(crate) fn carry<T: Clone>(self, dice: &mut Dice, way: &mut VecDeque<T>, message: T) {
-        if dice.one_in(self.lose) {
+    pub(crate) fn carry<T: Clone>(self, rng: &mut Rng, way: &mut VecDeque<T>, message: T) {
+        if rng.one_in(self.lose) {
             return;
         }
-        if dice.one_in(self.double) {
+        if rng.one_in(self.double) {
             way.push_back(message.clone());
         }
         way.push_back(message);
-        if dice.one_in(self.swap) && way.len() > 1 {
+        if rng.one_in(self.swap) && way.len() > 1 {
             let last = way.len() - 1;
             way.swap(last, last - 1);
         }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use controller::election::{Failed, Input, Observed, Record, WriteFailed};
 
-use super::dice::Dice;
 use super::faults::Faults;
+use super::rng::Rng;
 
 /// What is asked.
 #[derive(Clone, Debug)]
@@ -87,16 +87,16 @@ impl Lease {
     }
 
     /// Sends a request and gives its number. `reachable`: it gets there at all.
-    pub(crate) fn send(&mut self, now: u64, request: Request, reachable: bool, dice: &mut Dice, faults: Faults) -> u64 {
+    pub(crate) fn send(&mut self, now: u64, request: Request, reachable: bool, rng: &mut Rng, faults: Faults) -> u64 {
         self.last_call += 1;
-        let way = |dice: &mut Dice| if dice.one_in(faults.slow_api) { dice.below(1_500) } else { 1 + dice.below(8) };
+        let way = |rng: &mut Rng| if rng.one_in(faults.slow_api) { rng.below(1_500) } else { 1 + rng.below(8) };
         let lost = match reachable {
-            true if !dice.one_in(faults.lose_api) => Lost::No,
-            true if dice.one_in(2) => Lost::After,
+            true if !rng.one_in(faults.lose_api) => Lost::No,
+            true if rng.one_in(2) => Lost::After,
             _ => Lost::Before,
         };
-        let arrives = now + way(dice);
-        let back = arrives + way(dice);
+        let arrives = now + way(rng);
+        let back = arrives + way(rng);
         self.calls.push(Call { number: self.last_call, request, lost, arrives, back });
         self.last_call
     }
@@ -148,20 +148,20 @@ impl Lease {
     }
 
     /// Somebody restores what it said at an earlier time.
-    pub(crate) fn restore(&mut self, dice: &mut Dice) {
+    pub(crate) fn restore(&mut self, rng: &mut Rng) {
         if self.copies.is_empty() {
             return;
         }
-        let record = dice.pick(&self.copies).clone();
-        let uid = self.held.as_ref().filter(|_| dice.one_in(2)).map(|held| held.uid.clone());
+        let record = rng.pick(&self.copies).clone();
+        let uid = self.held.as_ref().filter(|_| rng.one_in(2)).map(|held| held.uid.clone());
         self.store(uid, record);
         self.forgot = true;
     }
 
     /// Somebody else takes it, for a while.
-    pub(crate) fn hold(&mut self, dice: &mut Dice) {
+    pub(crate) fn hold(&mut self, rng: &mut Rng) {
         let Some(Observed { uid, record, .. }) = self.held.clone() else { return };
-        let lease_ms = 1_000 * (1 + dice.below(3));
+        let lease_ms = 1_000 * (1 + rng.below(3));
         let transitions = record.transitions.saturating_add(1);
         let record = Record { holder: "stranger".to_owned(), address: String::new(), lease_ms, transitions, ..record };
         self.store(Some(uid), record);

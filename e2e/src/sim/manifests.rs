@@ -7,7 +7,7 @@ use config::ObjectRef;
 use serde_json::{Value, json};
 use translate::{FleetName, FleetSettings, Object, Settings};
 
-use super::dice::Dice;
+use super::rng::Rng;
 
 /// The objects of a cluster.
 pub(crate) type Objects = BTreeMap<ObjectRef, Arc<Object>>;
@@ -56,23 +56,23 @@ pub(crate) fn first() -> Objects {
 }
 
 /// One edit: a few objects come, change or go.
-pub(crate) fn edit(dice: &mut Dice, objects: &mut Objects, poison: bool, mark: &mut u64) {
-    for _ in 0..1 + dice.below(4) {
-        let fleet = dice.index(2);
-        let namespace = *dice.pick(&NAMESPACES[fleet]);
-        let name = |prefix: &str, dice: &mut Dice| format!("{prefix}{}", dice.below(4));
-        let value = match dice.below(12) {
-            0..=3 => ingress(dice, fleet, namespace, poison),
+pub(crate) fn edit(rng: &mut Rng, objects: &mut Objects, poison: bool, mark: &mut u64) {
+    for _ in 0..1 + rng.below(4) {
+        let fleet = rng.index(2);
+        let namespace = *rng.pick(&NAMESPACES[fleet]);
+        let name = |prefix: &str, rng: &mut Rng| format!("{prefix}{}", rng.below(4));
+        let value = match rng.below(12) {
+            0..=3 => ingress(rng, fleet, namespace, poison),
             4..=6 => {
                 let addresses: Vec<Value> =
-                    (0..dice.below(5)).map(|_| json!(format!("10.0.0.{}", 1 + dice.below(20)))).collect();
-                let service = name("s", dice);
+                    (0..rng.below(5)).map(|_| json!(format!("10.0.0.{}", 1 + rng.below(20)))).collect();
+                let service = name("s", rng);
                 slice(namespace, &service, &addresses)
             }
-            7 => service(namespace, &name("s", dice)),
+            7 => service(namespace, &name("s", rng)),
             8 => {
-                let name = name("t", dice);
-                secret(namespace, &name, dice.index(3))
+                let name = name("t", rng);
+                secret(namespace, &name, rng.index(3))
             }
             9 => {
                 touch_kept(objects, fleet, namespace, mark);
@@ -84,8 +84,8 @@ pub(crate) fn edit(dice: &mut Dice, objects: &mut Objects, poison: bool, mark: &
             }
             _ => {
                 let (kind, prefix) =
-                    *dice.pick(&[("Ingress", "i"), ("Service", "s"), ("EndpointSlice", "s"), ("Secret", "t")]);
-                let name = name(prefix, dice);
+                    *rng.pick(&[("Ingress", "i"), ("Service", "s"), ("EndpointSlice", "s"), ("Secret", "t")]);
+                let name = name(prefix, rng);
                 objects.remove(&ObjectRef { kind: kind.to_owned(), namespace: namespace.to_owned(), name });
                 continue;
             }
@@ -153,28 +153,25 @@ fn path(path: &str, service: &str) -> Value {
     json!({"path": path, "pathType": "Prefix", "backend": {"service": {"name": service, "port": {"number": 80}}}})
 }
 
-fn ingress(dice: &mut Dice, fleet: usize, namespace: &str, poison: bool) -> Value {
-    let service = |dice: &mut Dice| match dice.below(if poison { 8 } else { 4 }) {
+fn ingress(rng: &mut Rng, fleet: usize, namespace: &str, poison: bool) -> Value {
+    let service = |rng: &mut Rng| match rng.below(if poison { 8 } else { 4 }) {
         6 => UNBUILT.to_owned(),
         7 => DEADLY.to_owned(),
         n => format!("s{}", n % 4),
     };
     let hosts = ["h1.example", "h2.example", "*.example"];
-    let host = format!("{}.{}", dice.pick(&hosts), ["a", "b"][fleet]);
-    let paths: Vec<Value> = (0..1 + dice.below(3))
+    let host = format!("{}.{}", rng.pick(&hosts), ["a", "b"][fleet]);
+    let paths: Vec<Value> = (0..1 + rng.below(3))
         .map(|_| {
-            let at = format!("/p{}", dice.below(6));
-            path(&at, &service(dice))
+            let at = format!("/p{}", rng.below(6));
+            path(&at, &service(rng))
         })
         .collect();
-    let tls = if dice.one_in(2) {
-        json!([{"hosts": [host], "secretName": format!("t{}", dice.below(4))}])
-    } else {
-        json!([])
-    };
+    let tls =
+        if rng.one_in(2) { json!([{"hosts": [host], "secretName": format!("t{}", rng.below(4))}]) } else { json!([]) };
     json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-        "metadata": {"name": format!("i{}", dice.below(4)), "namespace": namespace,
-            "creationTimestamp": format!("2024-01-01T00:00:0{}Z", dice.below(4))},
+        "metadata": {"name": format!("i{}", rng.below(4)), "namespace": namespace,
+            "creationTimestamp": format!("2024-01-01T00:00:0{}Z", rng.below(4))},
         "spec": {"ingressClassName": class_of(fleet), "tls": tls,
             "rules": [{"host": host, "http": {"paths": paths}}]}})
 }

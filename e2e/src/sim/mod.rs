@@ -10,7 +10,6 @@ mod api;
 mod candidate;
 mod clock;
 mod control;
-mod dice;
 mod faults;
 mod lease;
 mod ledger;
@@ -18,6 +17,7 @@ mod manifests;
 mod node;
 mod pipeline;
 mod proxy;
+mod rng;
 mod scenarios;
 mod watches;
 
@@ -29,11 +29,11 @@ use push::server_session::{self, Agent, ServerSession};
 
 use candidate::Candidate;
 use control::Control;
-pub use dice::Dice;
 use faults::Faults;
 use manifests::Objects;
 use node::Node;
 use proxy::Readings;
+pub use rng::Rng;
 
 /// Messages that a link holds before the sender waits.
 const LINK: usize = 12;
@@ -41,7 +41,7 @@ const LINK: usize = 12;
 /// A cluster of two fleets with two pods each, and two or three controllers.
 pub struct Simulation {
     now: u64,
-    dice: Dice,
+    rng: Rng,
     faults: Faults,
     poison: bool,
     objects: Objects,
@@ -115,15 +115,15 @@ impl std::ops::AddAssign for Tally {
 impl Simulation {
     /// A run whose every step follows from the seed.
     pub fn new(seed: u64) -> Simulation {
-        let mut dice = Dice::new(seed);
-        let faults = Faults::of(&mut dice);
+        let mut rng = Rng::new(seed);
+        let faults = Faults::of(&mut rng);
         let mut readings = Readings::default();
         let nodes = (0..4).map(|number| Node::new(number / 2, number, &mut readings)).collect();
-        let poison = dice.one_in(3);
+        let poison = rng.one_in(3);
         let objects = manifests::first();
         let now = 1_000;
-        let control = Control::new(now, &mut dice, &objects);
-        Simulation { now, dice, faults, poison, objects, mark: 0, control, nodes, readings, messages: 0 }
+        let control = Control::new(now, &mut rng, &objects);
+        Simulation { now, rng, faults, poison, objects, mark: 0, control, nodes, readings, messages: 0 }
     }
 
     /// Faults and edits for so many turns, then peace until everything agrees.
@@ -132,9 +132,9 @@ impl Simulation {
     /// What still differs after `limit_ms` of virtual time without faults.
     pub fn run(mut self, turns: u64, limit_ms: u64) -> Result<Simulation, String> {
         for _ in 0..turns {
-            self.now += 1 + self.dice.below(40);
+            self.now += 1 + self.rng.below(40);
             self.misfortune();
-            if self.dice.one_in(6) {
+            if self.rng.one_in(6) {
                 self.edit(self.poison);
             }
             self.turn();
@@ -162,39 +162,39 @@ impl Simulation {
     }
 
     fn edit(&mut self, poison: bool) {
-        manifests::edit(&mut self.dice, &mut self.objects, poison, &mut self.mark);
+        manifests::edit(&mut self.rng, &mut self.objects, poison, &mut self.mark);
     }
 
     fn misfortune(&mut self) {
-        let Simulation { now, dice, faults, nodes, readings, .. } = self;
+        let Simulation { now, rng, faults, nodes, readings, .. } = self;
         let (now, faults) = (*now, *faults);
         for node in nodes.iter_mut() {
-            if dice.one_in(faults.cut) {
-                let wait = dice.below(300);
-                node.cut(now, wait, dice, faults, readings);
+            if rng.one_in(faults.cut) {
+                let wait = rng.below(300);
+                node.cut(now, wait, rng, faults, readings);
             }
-            if dice.one_in(faults.proxy) {
+            if rng.one_in(faults.proxy) {
                 node.crash_proxy(now, readings);
             }
-            if dice.one_in(faults.full) {
+            if rng.one_in(faults.full) {
                 node.set_full(true);
-            } else if dice.one_in(20) {
+            } else if rng.one_in(20) {
                 node.set_full(false);
             }
-            node.reload_ms = if dice.one_in(faults.stuck) { 1_000 + dice.below(30_000) } else { 1 + dice.below(30) };
+            node.reload_ms = if rng.one_in(faults.stuck) { 1_000 + rng.below(30_000) } else { 1 + rng.below(30) };
             if let Some(stream) = &mut node.stream {
-                stream.dead_link |= dice.one_in(faults.dead_link);
-                if dice.one_in(faults.slow) {
-                    stream.reads_from = now + dice.below(20_000);
+                stream.dead_link |= rng.one_in(faults.dead_link);
+                if rng.one_in(faults.slow) {
+                    stream.reads_from = now + rng.below(20_000);
                 }
             }
         }
-        self.control.misfortune(now, &mut self.dice, faults);
+        self.control.misfortune(now, &mut self.rng, faults);
     }
 
     /// One turn of everything that can move. Gives whether anything did.
     fn turn(&mut self) -> bool {
-        let mut busy = self.control.turn(self.now, &mut self.dice, self.faults, &self.objects);
+        let mut busy = self.control.turn(self.now, &mut self.rng, self.faults, &self.objects);
         for at in 0..self.nodes.len() {
             busy |= self.turn_node(at);
         }
@@ -207,23 +207,23 @@ impl Simulation {
             self.connect(at);
         }
         let busy = self.serve(at);
-        let Simulation { dice, faults, nodes, readings, control, .. } = self;
+        let Simulation { rng, faults, nodes, readings, control, .. } = self;
         let ledger = &control.ledger;
         nodes[at].counted = !control.lease.forgot;
         nodes[at].in_order = !control.lease.forgot && !ledger.blind && ledger.overlaps == 0;
-        nodes[at].turn(now, dice, *faults, readings) || busy
+        nodes[at].turn(now, rng, *faults, readings) || busy
     }
 
     /// What the controller's end of a stream does.
     fn serve(&mut self, at: usize) -> bool {
-        let Simulation { now, dice, faults, nodes, readings, control, messages, .. } = self;
+        let Simulation { now, rng, faults, nodes, readings, control, messages, .. } = self;
         let (now, faults, forgot) = (*now, *faults, control.lease.forgot);
         let node = &mut nodes[at];
         let fleet = node.fleet_name();
         let Some(stream) = &mut node.stream else { return false };
         let Some(candidate) = control.get_mut(stream.controller) else {
-            let wait = dice.below(300);
-            node.cut(now, wait, dice, faults, readings);
+            let wait = rng.below(300);
+            node.cut(now, wait, rng, faults, readings);
             return true;
         };
         if candidate.is_paused(now) {
@@ -248,13 +248,13 @@ impl Simulation {
             one_at_a_time(&message, &mut stream.unanswered);
             acts = candidate.stands().filter(|_| is_act(&message));
             if !stream.dead_link {
-                faults.carry(dice, &mut stream.down, message);
+                faults.carry(rng, &mut stream.down, message);
             }
         }
         if stream.server.deadline().is_some_and(|at| now >= at) {
             events.extend(step(candidate, &mut stream.server, server_session::Input::Tick));
         }
-        if !dice.one_in(3)
+        if !rng.one_in(3)
             && let Some(message) = stream.up.pop_front()
         {
             busy = true;
@@ -271,15 +271,15 @@ impl Simulation {
             control.ledger.acts(number, epoch, forgot);
         }
         if stream.server.closed().is_some() && stream.down.is_empty() {
-            let wait = dice.below(300);
-            node.cut(now, wait, dice, faults, readings);
+            let wait = rng.below(300);
+            node.cut(now, wait, rng, faults, readings);
         }
         busy
     }
 
     /// A pod goes where it was sent to, or to any controller.
     fn connect(&mut self, at: usize) {
-        let Simulation { now, dice, nodes, control, .. } = self;
+        let Simulation { now, rng, nodes, control, .. } = self;
         let node = &mut nodes[at];
         let sent = node.sent_to.take().and_then(|number| control.get_mut(number).map(|process| process.number));
         let numbers: Vec<u64> = control.running().map(|process| process.number).collect();
@@ -287,7 +287,7 @@ impl Simulation {
             node.connect_at = *now + 50;
             return;
         }
-        let number = sent.unwrap_or_else(|| *dice.pick(&numbers));
+        let number = sent.unwrap_or_else(|| *rng.pick(&numbers));
         let Some(process) = control.get_mut(number) else { return };
         let agent = Agent { uid: node.name.clone(), name: node.name.to_string() };
         let role = process.role.clone();
@@ -297,7 +297,7 @@ impl Simulation {
     /// Ends the faults and waits for agreement.
     fn settle(&mut self, limit_ms: u64) -> Result<(), String> {
         self.faults = Faults::default();
-        self.control.peace(self.now, &mut self.dice);
+        self.control.peace(self.now, &mut self.rng);
         for node in &mut self.nodes {
             node.set_full(false);
             node.reload_ms = 1;

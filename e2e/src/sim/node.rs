@@ -16,9 +16,9 @@ mod oracle;
 
 use oracle::marks_of;
 
-use super::dice::Dice;
 use super::faults::Faults;
 use super::proxy::{Proxy, Readings, Volume};
+use super::rng::Rng;
 
 /// How often the agent reads back and compares, in milliseconds (as the shipped driver does).
 const POLL_MS: u64 = 15_000;
@@ -141,7 +141,7 @@ impl Node {
             in_order: true,
             calm: false,
         };
-        let mut calm = Dice::new(0);
+        let mut calm = Rng::new(0);
         node.core.set_journal_floor(FLOOR);
         node.perform(0, effects, &mut calm, Faults::default(), readings);
         node.end_compaction(0, &mut calm, Faults::default(), readings);
@@ -176,16 +176,16 @@ impl Node {
     }
 
     /// The stream ends for both sides.
-    pub(crate) fn cut(&mut self, now: u64, wait: u64, dice: &mut Dice, faults: Faults, readings: &mut Readings) {
+    pub(crate) fn cut(&mut self, now: u64, wait: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         self.waiting = None;
         self.connect_at = now + wait;
         if self.stream.take().is_some() {
-            self.feed(now, Input::StreamEnded, dice, faults, readings);
+            self.feed(now, Input::StreamEnded, rng, faults, readings);
         }
     }
 
     /// The agent dies and starts again on its volume.
-    pub(crate) fn crash(&mut self, now: u64, dice: &mut Dice, readings: &mut Readings) {
+    pub(crate) fn crash(&mut self, now: u64, rng: &mut Rng, readings: &mut Readings) {
         self.boots += 1;
         (self.stream, self.waiting) = (None, None);
         self.answers.clear();
@@ -193,33 +193,33 @@ impl Node {
             // Somewhere in the middle of it.
             self.volume.compact(&journal, settled, true);
         }
-        self.connect_at = now + dice.below(300);
+        self.connect_at = now + rng.below(300);
         let (core, effects) = AgentCore::open(self.volume.image(), &format!("boot-{}", self.boots));
         self.core = core;
         self.core.set_journal_floor(FLOOR);
         let found = self.core.facts().applied.map(|(version, _)| version);
         assert!(found >= self.applied, "{} found {found:?} on its volume, after it said {:?}", self.name, self.applied);
-        self.perform(now, effects, dice, Faults::default(), readings);
+        self.perform(now, effects, rng, Faults::default(), readings);
         // What an agent starts with, it waits for.
-        self.end_compaction(now, dice, Faults::default(), readings);
+        self.end_compaction(now, rng, Faults::default(), readings);
         self.answers.push_back((now, Input::Up(self.proxy.config())));
     }
 
     /// A journal that is being written anew is complete and takes the place of the old one. Each step may be the last.
-    fn end_compaction(&mut self, now: u64, dice: &mut Dice, faults: Faults, readings: &mut Readings) {
+    fn end_compaction(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         let Some((_, journal, settled)) = &self.compaction else { return };
-        if dice.one_in(faults.die_at_effect) {
-            return self.crash(now, dice, readings);
+        if rng.one_in(faults.die_at_effect) {
+            return self.crash(now, rng, readings);
         }
         self.volume.compact(journal, *settled, false);
         self.compaction = None;
-        if dice.one_in(faults.die_at_effect) {
-            return self.crash(now, dice, readings);
+        if rng.one_in(faults.die_at_effect) {
+            return self.crash(now, rng, readings);
         }
         let len = self.volume.adopt();
         self.compactions += u64::from(len.is_some());
-        if dice.one_in(faults.die_at_effect) {
-            return self.crash(now, dice, readings);
+        if rng.one_in(faults.die_at_effect) {
+            return self.crash(now, rng, readings);
         }
         self.answers.push_back((now, Input::Replaced { file: File::Config, len }));
     }
@@ -261,43 +261,43 @@ impl Node {
     }
 
     /// One turn. Gives whether anything happened.
-    pub(crate) fn turn(&mut self, now: u64, dice: &mut Dice, faults: Faults, readings: &mut Readings) -> bool {
+    pub(crate) fn turn(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) -> bool {
         self.look();
         if let Some(at) = self.starts_at {
             if now >= at {
                 self.starts_at = None;
-                self.crash(now, dice, readings);
+                self.crash(now, rng, readings);
             }
             return true;
         }
         let mut busy = false;
         if now >= self.poll_at {
             self.poll_at = now + POLL_MS;
-            self.feed(now, Input::Poll, dice, faults, readings);
+            self.feed(now, Input::Poll, rng, faults, readings);
         }
         if now >= self.compare_at {
             self.compare_at = now + COMPARE_MS;
-            self.feed(now, Input::Compare, dice, faults, readings);
+            self.feed(now, Input::Compare, rng, faults, readings);
         }
         if self.compaction.as_ref().is_some_and(|(at, ..)| now >= *at) {
             busy = true;
-            self.end_compaction(now, dice, faults, readings);
+            self.end_compaction(now, rng, faults, readings);
         }
         // Each lane answers in its own order; the two lanes in none.
         if let Some(at) = self.answers.iter().position(|(at, _)| *at <= now)
             && let Some((_, input)) = self.answers.remove(at)
         {
             busy = true;
-            self.feed(now, input, dice, faults, readings);
+            self.feed(now, input, rng, faults, readings);
         }
-        busy |= self.say_hello(now, dice, faults, readings);
+        busy |= self.say_hello(now, rng, faults, readings);
         let Some(stream) = &mut self.stream else { return busy };
         let mut inputs = Vec::new();
         if stream.session.deadline().is_some_and(|at| now >= at) {
             inputs.push(session::Input::Tick);
         }
         if now >= stream.reads_from
-            && !dice.one_in(3)
+            && !rng.one_in(3)
             && let Some(message) = stream.down.pop_front()
         {
             busy = true;
@@ -307,28 +307,28 @@ impl Node {
             inputs.push(session::Input::Received(message));
         }
         for input in inputs {
-            self.converse(now, input, dice, faults, readings);
+            self.converse(now, input, rng, faults, readings);
         }
         if let Some(close) = self.stream.as_mut().and_then(|stream| stream.close.take()) {
             let wait = match close {
                 session::Close::NotLeader { leader_address, retry_ms } => {
                     self.redirected += 1;
                     self.sent_to = leader_address.and_then(|address| address.parse().ok());
-                    retry_ms + dice.below(50)
+                    retry_ms + rng.below(50)
                 }
-                _ => 50 + dice.below(500),
+                _ => 50 + rng.below(500),
             };
-            self.cut(now, wait, dice, faults, readings);
+            self.cut(now, wait, rng, faults, readings);
             busy = true;
         }
         if self.stream.as_ref().is_some_and(|stream| stream.leaves_at.is_some_and(|at| now >= at)) {
-            self.cut(now, 0, dice, faults, readings);
+            self.cut(now, 0, rng, faults, readings);
             busy = true;
         }
         busy
     }
 
-    fn say_hello(&mut self, now: u64, dice: &mut Dice, faults: Faults, readings: &mut Readings) -> bool {
+    fn say_hello(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) -> bool {
         let facts = self.core.facts();
         let ready = self.core.is_settled() && facts.scalwsd != agent::core::ScalwsdState::Down;
         let Some((_, controller, server, told)) = self.waiting.take_if(|(since, ..)| ready || now >= *since + HELLO_MS)
@@ -353,21 +353,21 @@ impl Node {
             schema_version: 1,
             highest_epoch: facts.highest_epoch,
             applied: facts.applied.map(|(version, _)| version),
-            condemned: facts.condemned,
+            quarantined: facts.quarantined,
             scalwsd_version: "simulated".to_owned(),
             scalwsd_state: facts.scalwsd.as_str().to_owned(),
         };
-        self.converse(now, session::Input::Connected(hello), dice, faults, readings);
+        self.converse(now, session::Input::Connected(hello), rng, faults, readings);
         true
     }
 
-    fn converse(&mut self, now: u64, input: session::Input, dice: &mut Dice, faults: Faults, readings: &mut Readings) {
+    fn converse(&mut self, now: u64, input: session::Input, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         let Some(stream) = &mut self.stream else { return };
         let (mut inputs, mut told) = (Vec::new(), Vec::new());
         for effect in stream.session.step(now, input, &self.core) {
             match effect {
                 session::Effect::Send(message) if stream.dead_link => drop(message),
-                session::Effect::Send(message) => faults.carry(dice, &mut stream.up, message),
+                session::Effect::Send(message) => faults.carry(rng, &mut stream.up, message),
                 session::Effect::Apply(transfer) => inputs.push(Input::Transfer(transfer)),
                 session::Effect::Adopt { version, root } => inputs.push(Input::Adopt { version, root }),
                 session::Effect::RecordEpoch(epoch) => inputs.push(Input::Epoch(epoch)),
@@ -376,34 +376,34 @@ impl Node {
                     inputs.push(Input::Members(MemberChange { seq, set, change, digest }));
                 }
                 session::Effect::Welcomed { .. } => {}
-                session::Effect::LookElsewhere => stream.leaves_at = Some(now + dice.below(500)),
+                session::Effect::LookElsewhere => stream.leaves_at = Some(now + rng.below(500)),
                 session::Effect::Close(close) => stream.close = Some(close),
             }
         }
         told.into_iter().for_each(|(what, mark)| self.mark(what, mark));
-        inputs.into_iter().for_each(|input| self.feed(now, input, dice, faults, readings));
+        inputs.into_iter().for_each(|input| self.feed(now, input, rng, faults, readings));
     }
 
-    fn feed(&mut self, now: u64, input: Input, dice: &mut Dice, faults: Faults, readings: &mut Readings) {
+    fn feed(&mut self, now: u64, input: Input, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         if self.starts_at.is_some() {
             return;
         }
         let effects = self.core.step(input);
-        self.perform(now, effects, dice, faults, readings);
+        self.perform(now, effects, rng, faults, readings);
     }
 
     /// Does effects in order; a failed write ends the batch for its file, a death ends it whole.
-    fn perform(&mut self, now: u64, effects: Vec<Effect>, dice: &mut Dice, faults: Faults, readings: &mut Readings) {
+    fn perform(&mut self, now: u64, effects: Vec<Effect>, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         let mut failed: BTreeSet<File> = BTreeSet::new();
         for effect in effects {
             if effect.file().is_some_and(|file| failed.contains(&file)) {
                 continue;
             }
-            if dice.one_in(faults.die_at_effect) {
-                if dice.one_in(2) {
+            if rng.one_in(faults.die_at_effect) {
+                if rng.one_in(2) {
                     self.volume.tear(&effect);
                 }
-                return self.crash(now, dice, readings);
+                return self.crash(now, rng, readings);
             }
             match (self.volume.perform(&effect), effect) {
                 (Some(done), Effect::Replace { file, .. }) => {
@@ -416,13 +416,13 @@ impl Node {
                     failed.insert(file);
                     self.answers.push_back((now, Input::VolumeFailed { file, message: "no room".to_owned() }));
                 }
-                (None, effect) => self.call(now, effect, dice, faults, readings),
+                (None, effect) => self.call(now, effect, rng, faults, readings),
             }
         }
     }
 
-    fn call(&mut self, now: u64, effect: Effect, dice: &mut Dice, faults: Faults, readings: &mut Readings) {
-        let soon = now + dice.below(5);
+    fn call(&mut self, now: u64, effect: Effect, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
+        let soon = now + rng.below(5);
         let answer = match effect {
             Effect::Reload { journal, commit } => {
                 let result = self.proxy.reload(&self.volume, readings, &journal, commit);
@@ -456,10 +456,10 @@ impl Node {
             }
             Effect::Compact { journal, settled } => {
                 assert!(self.compaction.is_none(), "{}: two journals are written anew at once", self.name);
-                self.compaction = Some((now + dice.below(COMPACTION_MS), journal, settled));
+                self.compaction = Some((now + rng.below(COMPACTION_MS), journal, settled));
                 return;
             }
-            Effect::Report(report) => return self.report(now, report, dice, faults, readings),
+            Effect::Report(report) => return self.report(now, report, rng, faults, readings),
             Effect::Fatal(_) => {
                 // The process ends; whoever supervises it starts it again.
                 (self.stream, self.waiting) = (None, None);
@@ -471,7 +471,7 @@ impl Node {
         self.answers.push_back((soon, answer));
     }
 
-    fn report(&mut self, now: u64, report: Report, dice: &mut Dice, faults: Faults, readings: &mut Readings) {
+    fn report(&mut self, now: u64, report: Report, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         let input = match report {
             Report::Applied { version, root, timings, not_live } => {
                 self.check(version, root, readings);
@@ -491,6 +491,6 @@ impl Node {
                 session::Input::MembersRefused { seq, set, code: code.to_owned(), message }
             }
         };
-        self.converse(now, input, dice, faults, readings);
+        self.converse(now, input, rng, faults, readings);
     }
 }

@@ -87,7 +87,7 @@ impl Pipeline {
         self.hub.fleet(fleet).expect("both fleets are declared").with(step)
     }
 
-    /// Why the desired state is not what a cold start gives; nothing when it is. What is condemned is left aside on both
+    /// Why the desired state is not what a cold start gives; nothing when it is. What is quarantined is left aside on both
     /// sides.
     pub(crate) fn differs_from(&self, cold: &Translation) -> Option<String> {
         for (name, wanted) in &cold.fleets {
@@ -95,12 +95,12 @@ impl Pipeline {
                 // What killed a proxy stands as claims only; a cold start learns of it from the agents.
                 let wants = wanted.resources.values().map(|r| (convert::key(&r.id), r.bytes.clone()));
                 let wants: BTreeMap<Key, Bytes> = wants.collect();
-                let condemned: BTreeSet<Key> =
-                    wants.iter().filter(|(k, b)| fleet.is_condemned(&leaf(k, b))).map(|(k, _)| k.clone()).collect();
-                let has = fleet.resources().filter(|(key, _)| !condemned.contains(key));
+                let quarantined: BTreeSet<Key> =
+                    wants.iter().filter(|(k, b)| fleet.is_quarantined(&leaf(k, b))).map(|(k, _)| k.clone()).collect();
+                let has = fleet.resources().filter(|(key, _)| !quarantined.contains(key));
                 let has: BTreeMap<Key, Bytes> = has.map(|(key, body)| (key.clone(), body.clone())).collect();
                 let wants: BTreeMap<Key, Bytes> =
-                    wants.into_iter().filter(|(key, _)| !condemned.contains(key)).collect();
+                    wants.into_iter().filter(|(key, _)| !quarantined.contains(key)).collect();
                 let differs = |key: &&Key| has.get(*key) != wants.get(*key);
                 let first = has.keys().chain(wants.keys()).find(differs);
                 first.map(|key| format!("fleet {name}: {key} is not what a cold start gives"))

@@ -162,7 +162,7 @@ fn read(key: &Key, body: &Bytes) -> Reading {
                 reading.set = Some(set.to_string().into());
             }
         }
-        State::Live(_) | State::Withheld(_) => {}
+        State::Live(_) | State::Disabled(_) => {}
         State::NotLive { message, .. } => panic!("translate made a body that scalwsd refuses: {key}: {message}"),
     }
     reading

@@ -39,10 +39,10 @@ impl Simulation {
     }
 
     fn cut_all(&mut self) {
-        let Simulation { now, dice, nodes, readings, .. } = self;
+        let Simulation { now, rng, nodes, readings, .. } = self;
         for node in nodes {
-            let wait = dice.below(300);
-            node.cut(*now, wait, dice, Faults::default(), readings);
+            let wait = rng.below(300);
+            node.cut(*now, wait, rng, Faults::default(), readings);
         }
     }
 
@@ -201,10 +201,10 @@ impl Simulation {
         let pod = self.control.pod_of(number).ok_or("it is gone")?;
         let own_ms = self.control.own_ms(self.now, pod);
         if let Some(process) = self.control.get_mut(number) {
-            process.watches.break_off(own_ms, &mut self.dice);
+            process.watches.break_off(own_ms, &mut self.rng);
             process.watches.set_next("Ingress", List::Empty);
             // Either alone, so that the guard of each kind is looked at.
-            if self.dice.one_in(2) {
+            if self.rng.one_in(2) {
                 process.watches.set_next("Service", List::Part(0));
             }
         }

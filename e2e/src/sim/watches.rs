@@ -5,8 +5,8 @@ use controller::watch::cluster::{
 };
 
 use super::api::{self, Api, List};
-use super::dice::Dice;
 use super::faults::Faults;
+use super::rng::Rng;
 
 /// A list or a watch that is being answered.
 #[derive(Debug)]
@@ -41,16 +41,16 @@ pub(crate) struct Watches {
     pub(crate) silent: bool,
 }
 
-fn moment(now_ms: u64, dice: &mut Dice) -> Moment {
-    Moment { now_ms, chance: u16::try_from(dice.below(1 << 16)).unwrap_or_default() }
+fn moment(now_ms: u64, rng: &mut Rng) -> Moment {
+    Moment { now_ms, chance: u16::try_from(rng.below(1 << 16)).unwrap_or_default() }
 }
 
 impl Watches {
     /// Of a controller that begins at this time of its own clock.
-    pub(crate) fn new(own_ms: u64, late: bool, dice: &mut Dice) -> Watches {
+    pub(crate) fn new(own_ms: u64, late: bool, rng: &mut Rng) -> Watches {
         let followed = api::KINDS.map(|kind| {
             let known = KINDS.iter().find(|known| known.name == kind).expect("a kind that is followed");
-            let watch = KindWatch::new(known, Pace::default(), moment(own_ms, dice));
+            let watch = KindWatch::new(known, Pace::default(), moment(own_ms, rng));
             Followed { kind, watch, stream: None, look: None, agreed: 0, next: List::Whole }
         });
         Watches { followed: followed.into(), last_ticket: 0, late, silent: false }
@@ -62,10 +62,10 @@ impl Watches {
     }
 
     /// Asks for proof that everything that there is has come: of one kind, or of all. Gives the ticket.
-    pub(crate) fn ask(&mut self, own_ms: u64, part: Option<&str>, dice: &mut Dice) -> u64 {
+    pub(crate) fn ask(&mut self, own_ms: u64, part: Option<&str>, rng: &mut Rng) -> u64 {
         self.last_ticket += 1;
         for followed in self.followed.iter_mut().filter(|followed| part.is_none_or(|part| part == followed.kind)) {
-            followed.watch.compare(moment(own_ms, dice), self.last_ticket);
+            followed.watch.compare(moment(own_ms, rng), self.last_ticket);
         }
         self.last_ticket
     }
@@ -85,49 +85,43 @@ impl Watches {
     }
 
     /// What breaks: a watch, or the version it goes on from. A list that begins then may show too little.
-    pub(crate) fn misfortune(&mut self, own_ms: u64, dice: &mut Dice, faults: Faults) {
+    pub(crate) fn misfortune(&mut self, own_ms: u64, rng: &mut Rng, faults: Faults) {
         for followed in &mut self.followed {
-            if dice.one_in(faults.list) {
+            if rng.one_in(faults.list) {
                 followed.next = match followed.kind {
                     // The only kind of which there are always enough for the guard.
-                    "Service" if dice.one_in(2) => List::Part(dice.index(64)),
+                    "Service" if rng.one_in(2) => List::Part(rng.index(64)),
                     _ => List::Empty,
                 };
-                followed.watch.failed(moment(own_ms, dice), Failure::new(Class::Expired, "too old"));
-            } else if dice.one_in(faults.watch) {
-                let class = *dice.pick(&[Class::Expired, Class::Broken, Class::Unreachable]);
-                followed.watch.failed(moment(own_ms, dice), Failure::new(class, "broken"));
+                followed.watch.failed(moment(own_ms, rng), Failure::new(Class::Expired, "too old"));
+            } else if rng.one_in(faults.watch) {
+                let class = *rng.pick(&[Class::Expired, Class::Broken, Class::Unreachable]);
+                followed.watch.failed(moment(own_ms, rng), Failure::new(class, "broken"));
             }
         }
     }
 
     /// Every list that is under way breaks off.
-    pub(crate) fn break_off(&mut self, own_ms: u64, dice: &mut Dice) {
+    pub(crate) fn break_off(&mut self, own_ms: u64, rng: &mut Rng) {
         for followed in &mut self.followed {
-            followed.watch.failed(moment(own_ms, dice), Failure::new(Class::Broken, "broken"));
+            followed.watch.failed(moment(own_ms, rng), Failure::new(Class::Broken, "broken"));
         }
     }
 
     /// One turn: what the API server tells, and what comes of it.
-    pub(crate) fn turn(
-        &mut self,
-        now: u64,
-        own_ms: u64,
-        api: &Api,
-        dice: &mut Dice,
-    ) -> (bool, Vec<(&'static str, Out)>) {
+    pub(crate) fn turn(&mut self, now: u64, own_ms: u64, api: &Api, rng: &mut Rng) -> (bool, Vec<(&'static str, Out)>) {
         let (mut busy, mut outs) = (false, Vec::new());
         let wait = if self.late { 1_500 } else { 40 };
         for followed in &mut self.followed {
             if followed.watch.wake_at().is_some_and(|at| at <= own_ms) {
-                followed.watch.tick(moment(own_ms, dice));
+                followed.watch.tick(moment(own_ms, rng));
             }
-            followed.send(now, wait, dice);
+            followed.send(now, wait, rng);
             if !self.silent {
-                busy |= followed.look(now, own_ms, api, dice);
-                busy |= followed.listen(now, own_ms, api, dice);
+                busy |= followed.look(now, own_ms, api, rng);
+                busy |= followed.listen(now, own_ms, api, rng);
                 // What it wants now is under way before it is looked at again.
-                followed.send(now, wait, dice);
+                followed.send(now, wait, rng);
             }
             for out in followed.watch.take() {
                 match out {
@@ -151,26 +145,26 @@ impl Watches {
 
 impl Followed {
     /// Gives up what is wanted no more and sends what is.
-    fn send(&mut self, now: u64, wait: u64, dice: &mut Dice) {
+    fn send(&mut self, now: u64, wait: u64, rng: &mut Rng) {
         let id = self.watch.request().map(|(id, _)| id);
         if self.stream.as_ref().map(|stream| stream.id) != id {
-            self.stream = id.map(|id| Stream { id, at: now + dice.below(wait), told: None });
+            self.stream = id.map(|id| Stream { id, at: now + rng.below(wait), told: None });
         }
         let look = self.watch.look().map(|(id, _)| id);
         if self.look.map(|(id, _)| id) != look {
-            self.look = look.map(|id| (id, now + dice.below(20)));
+            self.look = look.map(|id| (id, now + rng.below(20)));
         }
     }
 
-    fn look(&mut self, now: u64, own_ms: u64, api: &Api, dice: &mut Dice) -> bool {
+    fn look(&mut self, now: u64, own_ms: u64, api: &Api, rng: &mut Rng) -> bool {
         let due = self.look.take_if(|(_, at)| *at <= now).is_some();
         if due {
-            self.watch.looked(moment(own_ms, dice), api.traces(self.kind), Version::Number(api.revision), None);
+            self.watch.looked(moment(own_ms, rng), api.traces(self.kind), Version::Number(api.revision), None);
         }
         due
     }
 
-    fn listen(&mut self, now: u64, own_ms: u64, api: &Api, dice: &mut Dice) -> bool {
+    fn listen(&mut self, now: u64, own_ms: u64, api: &Api, rng: &mut Rng) -> bool {
         let Some(stream) = &mut self.stream else { return false };
         let log = api.log(self.kind);
         let Some(told) = &mut stream.told else {
@@ -188,26 +182,26 @@ impl Followed {
                     let mut events: Vec<Event> = api.list(self.kind, list).into_iter().map(Event::Put).collect();
                     events.push(Event::Bookmark { version: revision, initial_end: true });
                     self.watch.opened();
-                    self.watch.events(moment(own_ms, dice), events);
+                    self.watch.events(moment(own_ms, rng), events);
                 }
                 Request::Page { .. } => {
                     let list = std::mem::replace(&mut self.next, List::Whole);
-                    self.watch.page(moment(own_ms, dice), api.list(self.kind, list), revision, None);
+                    self.watch.page(moment(own_ms, rng), api.list(self.kind, list), revision, None);
                 }
             }
             return true;
         };
         // Each kind lags by itself.
-        if *told == log.len() || dice.one_in(3) {
+        if *told == log.len() || rng.one_in(3) {
             return *told < log.len();
         }
-        let until = *told + 1 + dice.index(log.len() - *told);
+        let until = *told + 1 + rng.index(log.len() - *told);
         let mut events: Vec<Event> = log[*told..until].iter().map(|(_, event)| event.clone()).collect();
-        if until == log.len() && dice.one_in(8) {
+        if until == log.len() && rng.one_in(8) {
             events.push(Event::Bookmark { version: Version::Number(api.revision), initial_end: false });
         }
         *told = until;
-        self.watch.events(moment(own_ms, dice), events);
+        self.watch.events(moment(own_ms, rng), events);
         true
     }
 }

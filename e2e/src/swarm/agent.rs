@@ -98,8 +98,8 @@ pub(super) struct Enrolled {
 }
 
 impl Enrolled {
-    /// Enrols.
-    pub(super) async fn enrol(
+    /// Enrolls.
+    pub(super) async fn enroll(
         number: usize,
         supervisor: Arc<Supervisor>,
         board: Arc<Board>,
@@ -107,7 +107,7 @@ impl Enrolled {
     ) -> Result<Enrolled> {
         let at = supervisor.addresses().await;
         let (token, to) = (supervisor.token(number), at.enroll);
-        // Not counted: enrolment is not the stream.
+        // Not counted: enrollment is not the stream.
         let dial = move || Meter::default().dial(to, number);
         let trust = supervisor.trust();
         let credentials = client::enroll_with(&at.enroll.to_string(), trust, token, dial).await;
@@ -197,7 +197,7 @@ impl Member {
             schema_version: 1,
             highest_epoch: self.volume.highest_epoch,
             applied: self.volume.applied.map(|(version, _)| version),
-            condemned: Vec::new(),
+            quarantined: Vec::new(),
             scalwsd_version: env!("CARGO_PKG_VERSION").to_owned(),
             scalwsd_state: "ready".to_owned(),
         };

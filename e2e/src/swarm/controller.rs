@@ -27,7 +27,7 @@ const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Where a controller listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// For enrolment.
+    /// For enrollment.
     pub enroll: SocketAddr,
     /// For the push stream.
     pub push: SocketAddr,

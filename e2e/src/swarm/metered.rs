@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Connections from one loopback address: the controller takes 1,024, and 64 enrolments at once.
+/// Connections from one loopback address: the controller takes 1,024, and 64 enrollments at once.
 const PER_SOURCE: usize = 48;
 
 /// Bytes since the beginning.

@@ -21,7 +21,7 @@ use board::Board;
 use controller::Supervisor;
 use metered::Meter;
 
-/// Enrolments at one time: an agent's start, not a storm.
+/// Enrollments at one time: an agent's start, not a storm.
 const ENROLLING: usize = 32;
 
 /// When nothing came for so long, nothing is under way.
@@ -77,13 +77,13 @@ impl Swarm {
         self.agents.is_empty()
     }
 
-    /// Adds agents until there are so many. Each enrols with a token over the enrolment listener, and then connects and
+    /// Adds agents until there are so many. Each enrolls with a token over the enrollment listener, and then connects and
     /// comes again whenever its stream ends. Returns when all have enrolled.
     ///
     /// # Errors
-    /// When one cannot enrol.
+    /// When one cannot enroll.
     pub fn grow(&mut self, supervisor: &Arc<Supervisor>, count: usize) -> Result<()> {
-        for member in self.enrol(supervisor, count)? {
+        for member in self.enroll(supervisor, count)? {
             self.agents.push(self.runtime.spawn(member.run()));
         }
         Ok(())
@@ -92,15 +92,15 @@ impl Swarm {
     /// Adds agents of the naive server of [`naive`]; a serial on the board is a snapshot.
     ///
     /// # Errors
-    /// When one cannot enrol.
+    /// When one cannot enroll.
     pub fn grow_naive(&mut self, supervisor: &Arc<Supervisor>, count: usize) -> Result<()> {
-        for member in self.enrol(supervisor, count)? {
+        for member in self.enroll(supervisor, count)? {
             self.agents.push(self.runtime.spawn(member.run_naive()));
         }
         Ok(())
     }
 
-    fn enrol(&self, supervisor: &Arc<Supervisor>, count: usize) -> Result<Vec<Enrolled>> {
+    fn enroll(&self, supervisor: &Arc<Supervisor>, count: usize) -> Result<Vec<Enrolled>> {
         let places = Arc::new(Semaphore::new(ENROLLING));
         let first = self.agents.len();
         let enrolling: Vec<_> = (first..count)
@@ -109,7 +109,7 @@ impl Swarm {
                 let (board, meter) = (Arc::clone(&self.board), self.meter.clone());
                 self.runtime.spawn(async move {
                     let _place = places.acquire().await?;
-                    Enrolled::enrol(number, supervisor, board, meter).await
+                    Enrolled::enroll(number, supervisor, board, meter).await
                 })
             })
             .collect();

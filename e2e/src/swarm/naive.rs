@@ -27,7 +27,7 @@ use push::authority::Authority;
 use push::fleet::FleetChange;
 use push::grpc::accept::Limits;
 use push::grpc::client::Link;
-use push::grpc::{enrol, tls};
+use push::grpc::{enroll, tls};
 use push::identity::{AgentIdentity, FleetId};
 use push::limits;
 use serde_json::{Value, json};
@@ -89,19 +89,19 @@ fn move_endpoint(state: &mut FleetChange, number: usize, serial: u64) {
 
 async fn listen(authority: Authority, serving: Naive) -> Result<()> {
     let own = authority.server_identity(SERVER_NAME, SystemTime::now(), Duration::from_secs(24 * 3600))?;
-    let (enrolment, push) =
-        (tls::slot(tls::enrolment_server(&own)?), Arc::new(tls::push_server(&own, authority.bundle())?));
+    let (enrollment, push) =
+        (tls::slot(tls::enrollment_server(&own)?), Arc::new(tls::push_server(&own, authority.bundle())?));
     let enrolling = TcpListener::bind("127.0.0.1:0").await?;
     let pushing = TcpListener::bind("127.0.0.1:0").await?;
     let (enroll, at) = (enrolling.local_addr()?, pushing.local_addr()?);
     let told = json!({ "listening": { "enroll": enroll.to_string(), "push": at.to_string() } });
     writeln!(std::io::stdout(), "{told}")?;
     let authority = Arc::new(ArcSwap::from_pointee(authority));
-    let enrolled = enrol::serve(
+    let enrolled = enroll::serve(
         enrolling,
-        enrolment,
+        enrollment,
         Limits::default(),
-        enrol::Rate::default(),
+        enroll::Rate::default(),
         authority,
         Everybody,
         std::future::pending(),
@@ -136,7 +136,7 @@ async fn listen(authority: Authority, serving: Naive) -> Result<()> {
 /// Whoever comes is an agent: this server is for a bench.
 struct Everybody;
 
-impl enrol::Redeemer for Everybody {
+impl enroll::Authenticator for Everybody {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let name = token.rsplit('-').next()?.to_owned();
         AgentIdentity::new(FleetId::new("scalws", "default"), &name, &name).ok()

@@ -78,7 +78,7 @@ impl Plane {
         Ok(fs::rename(part, self.folder.path().join("manifests").join(name))?)
     }
 
-    /// Enrols an agent of a name of its own.
+    /// Enrolls an agent of a name of its own.
     ///
     /// # Errors
     /// When it is refused.

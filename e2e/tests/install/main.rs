@@ -36,7 +36,7 @@ const SECURE: &str = "secure.example.com";
 
 /// Three proxies, and lifetimes that let everything be replaced within minutes.
 const VALUES: &str = "fleet.replicas=3,fleet.service.type=ClusterIP,fleet.drain.delaySeconds=3,\
-                      controller.certificateLifetime=30s,controller.authorityLifetime=240s";
+                      controller.certificateLifetime=30s,controller.caLifetime=240s";
 
 /// With an Ingress of the first one's name, a controller of a later release sends a resource that proxies of this one cannot use.
 const DEMO: &str = "

@@ -62,7 +62,7 @@ fn every_alert_fires_clears_and_has_a_runbook() -> Result<()> {
 /// Grafana's name for the unit that follows from the names in a query, and the values that make sense in it in this scene.
 fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
     let has = |part| query.contains(part);
-    if has("authority_expiration") {
+    if has("ca_expiration") {
         ("s", 300.0 * DAY..=366.0 * DAY)
     } else if has("_timestamp_seconds") {
         ("s", DAY / 2.0..=DAY + 600.0)

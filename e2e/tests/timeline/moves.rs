@@ -23,12 +23,12 @@ use crate::{page, played};
 
 /// What has to be there and is not moved here, and why.
 const STAY: [(&str, &str); 3] = [
+    ("scalws_controller_ca_expiration_timestamp_seconds", "it needs the authority in a Secret; enrollment.rs reads it"),
     (
-        "scalws_controller_authority_expiration_timestamp_seconds",
-        "it needs the authority in a Secret; enrolment.rs reads it",
+        "scalwsd_access_log_lines_dropped",
+        "this proxy has no access log, and losing a line takes over 8,192 unread ones",
     ),
-    ("scalwsd_access_log_lines_lost", "this proxy has no access log, and losing a line takes over 8,192 unread ones"),
-    ("scalwsd_spans_lost", "it needs a ProxyFleet with a collector; the tests of scalwsd move it"),
+    ("scalwsd_spans_dropped", "it needs a ProxyFleet with a collector; the tests of scalwsd move it"),
 ];
 
 #[test]
@@ -154,7 +154,7 @@ fn requests(scene: &Scene) -> Result<()> {
     ensure!(asked.read(&mut [0; 4096])? > 0, "no request came");
     asked.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nless")?;
     drop(asked);
-    scene.rises("scalwsd_upstream_answers_cut_total")
+    scene.rises("scalwsd_upstream_responses_aborted_total")
 }
 
 fn refusals(scene: &Scene) -> Result<()> {
@@ -216,7 +216,7 @@ fn troubles_of_the_controller(scene: &mut Scene) -> Result<()> {
     fs::create_dir(&statuses)?;
     scene.ground.plane.kubectl(&["delete", "ingresses", "--all", "--wait=false", "--namespace", NAMESPACE])?;
     scene.controller.start_again()?;
-    scene.is("scalws_controller_held", 1)?;
+    scene.is("scalws_controller_updates_paused", 1)?;
     scene.rises("scalws_controller_state_write_failures_total")?;
     ensure!(scene.sum("scalws_controller_agents")?.is_none(), "a controller that does not lead counts agents");
     Ok(())

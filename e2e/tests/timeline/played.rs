@@ -20,7 +20,7 @@ fn no_members() -> Bytes {
     Bytes::copy_from_slice(&proxy_api::MemberTree::default().root().0)
 }
 
-/// Enrols as `agent-NUMBER` and says Hello, with what it runs as in `runs`.
+/// Enrolls as `agent-NUMBER` and says Hello, with what it runs as in `runs`.
 pub(crate) async fn greet(ground: &Ground, number: usize, runs: Hello) -> Result<Link> {
     let trust = push::authority::bundle_from_pem(&std::fs::read_to_string(&ground.trust)?)?;
     let token = std::fs::read_to_string(&ground.tokens[number])?;

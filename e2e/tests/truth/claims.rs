@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use e2e::process::until;
-use e2e::sim::Dice;
+use e2e::sim::Rng;
 use e2e::traffic::scene::scaled;
 use status::{Document, Served, WaitAnswer, Why};
 
@@ -97,11 +97,11 @@ fn compare(
 
 pub(crate) fn are_true(scene: &mut Scene) -> Result<()> {
     let seed = std::env::var("SEED").map_or(Ok(1), |text| text.parse()).context("SEED")?;
-    let (mut dice, rounds) = (Dice::new(seed), scaled(24, 240));
+    let (mut rng, rounds) = (Rng::new(seed), scaled(24, 240));
     let mut apps: Vec<App> = (0..APPS).map(App::new).collect();
     let (mut faults, mut counts) = (BTreeMap::<usize, Fault>::new(), Counts::default());
     for round in 0..rounds {
-        let (number, fault) = (dice.index(PROXIES), *dice.pick(&FAULTS));
+        let (number, fault) = (rng.index(PROXIES), *rng.pick(&FAULTS));
         if round % 6 == 5 {
             std::mem::take(&mut faults)
                 .into_iter()
@@ -119,15 +119,15 @@ pub(crate) fn are_true(scene: &mut Scene) -> Result<()> {
                 Fault::Blackholed | Fault::AgentStopped => {}
             }
         }
-        for _ in 0..=dice.below(2) {
-            let app = &mut apps[dice.index(APPS)];
-            app.change(&mut dice);
+        for _ in 0..=rng.below(2) {
+            let app = &mut apps[rng.index(APPS)];
+            app.change(&mut rng);
             app.write(&scene.plane)?;
         }
         if round % 12 == 8 {
             scene.fail_over()?;
         }
-        let namespace = dice.one_in(3).then(|| *dice.pick(&NAMESPACES));
+        let namespace = rng.one_in(3).then(|| *rng.pick(&NAMESPACES));
         let claims = claims(scene, &apps, namespace, if faults.is_empty() { "120s" } else { "300ms" })?;
         compare(scene, &apps, &claims, &faults, &mut counts)
             .with_context(|| format!("SEED={seed}, round {round}, {faults:?}"))?;

@@ -130,8 +130,8 @@ impl Scene {
     fn start_controller(&mut self, address: &'static str) -> Result<()> {
         let token = self.kubectl(&["create", "token", "scalws-controller"])?;
         let arguments = format!(
-            "--enrolment pod-token --listen {address} --fleet {HOME}/default --lease {HOME}/scalws-controller \
-             --authority-secret {HOME}/scalws-authority --trust-configmap {HOME}/scalws-trust"
+            "--enrollment pod-token --listen {address} --fleet {HOME}/default --lease {HOME}/scalws-controller \
+             --ca-secret {HOME}/scalws-authority --ca-configmap {HOME}/scalws-trust"
         );
         let arguments: Vec<_> = arguments.split(' ').collect();
         let pod = Pod::start(self.runtime.handle(), &self.plane, "127.0.0.1:6443".parse()?, &token, &arguments)?;

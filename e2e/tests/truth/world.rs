@@ -3,7 +3,7 @@
 use anyhow::Result;
 use e2e::cluster::ControlPlane;
 use e2e::shop::tls_secret;
-use e2e::sim::Dice;
+use e2e::sim::Rng;
 use serde_json::json;
 
 pub(crate) const HOSTS: [&str; 3] = ["a.example.com", "b.example.com", "c.example.com"];
@@ -48,9 +48,9 @@ impl App {
     }
 
     /// One edit by chance.
-    pub(crate) fn change(&mut self, dice: &mut Dice) {
-        let host = *dice.pick(&HOSTS);
-        match dice.below(8) {
+    pub(crate) fn change(&mut self, rng: &mut Rng) {
+        let host = *rng.pick(&HOSTS);
+        match rng.below(8) {
             _ if !self.exists || self.has_snippet => (self.exists, self.has_snippet) = (true, false),
             0 => self.exists = false,
             1 => self.has_snippet = true,

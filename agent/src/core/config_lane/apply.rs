@@ -31,7 +31,7 @@ impl ConfigLane {
                 return self.refuse(version, transfer.root, code, e.to_string(), transient, out);
             }
         };
-        let known: Vec<Digest> = leaves(&changes).filter(|leaf| self.condemned.contains(leaf)).collect();
+        let known: Vec<Digest> = leaves(&changes).filter(|leaf| self.quarantined.contains(leaf)).collect();
         if !known.is_empty() {
             let message = "scalwsd died on it before".to_owned();
             let report = Report::Refused {

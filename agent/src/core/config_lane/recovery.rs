@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proxy_api::admin::ReloadAnswer;
 use proxy_api::{Digest, Key, Record, digest};
 
-use super::{CONDEMNED, ConfigLane, Phase, leaves, version_of};
+use super::{ConfigLane, Phase, QUARANTINED, leaves, version_of};
 use crate::core::types::{CallError, Effect, Report, refusals};
 
 impl ConfigLane {
@@ -39,8 +39,8 @@ impl ConfigLane {
                 None => self.resources.get(key).map(|stored| &stored.body),
             };
             let leaf = |key: &Key| body(key).map(|body| digest::leaf(key, body));
-            let blamed: Vec<Digest> = work.dead.iter().filter_map(leaf).take(CONDEMNED).collect();
-            self.condemn(&blamed);
+            let blamed: Vec<Digest> = work.dead.iter().filter_map(leaf).take(QUARANTINED).collect();
+            self.quarantine(&blamed);
             return self.abandon(refusals::CRASHED, message, blamed, false, out);
         }
         if deaths.len() < 2 {
@@ -49,7 +49,7 @@ impl ConfigLane {
         // Nothing is proven: the deaths may have come from outside. The controller knows what others have live and
         // blames the rest, so this agent remembers nothing. So many that it would be a guess are not named at all.
         let suspects: Vec<Digest> = leaves(&work.changes).collect();
-        if suspects.is_empty() || suspects.len() > CONDEMNED {
+        if suspects.is_empty() || suspects.len() > QUARANTINED {
             let message = format!("{message}, and no single resource is to blame");
             return self.abandon(refusals::DIED, message, Vec::new(), true, out);
         }
@@ -57,12 +57,12 @@ impl ConfigLane {
     }
 
     /// Remembers leaves that proved deadly. Written with the end of the work under way.
-    fn condemn(&mut self, leaves: &[Digest]) {
+    fn quarantine(&mut self, leaves: &[Digest]) {
         let new: BTreeSet<Digest> = leaves.iter().copied().collect();
-        self.condemned.retain(|leaf| !new.contains(leaf));
-        self.condemned.splice(0..0, new);
-        self.condemned.truncate(CONDEMNED);
-        self.condemned_unwritten = true;
+        self.quarantined.retain(|leaf| !new.contains(leaf));
+        self.quarantined.splice(0..0, new);
+        self.quarantined.truncate(QUARANTINED);
+        self.quarantined_unwritten = true;
     }
 
     pub(in crate::core) fn checked(&mut self, dead: &[Key], out: &mut Vec<Effect>) {
@@ -113,8 +113,8 @@ impl ConfigLane {
         let Some(work) = self.work.take() else { return };
         self.phase = Phase::Idle;
         self.cut_to(self.settled, out);
-        if std::mem::take(&mut self.condemned_unwritten) {
-            self.append_settled(&[Record::Condemned { leaves: self.condemned.clone() }], out);
+        if std::mem::take(&mut self.quarantined_unwritten) {
+            self.append_settled(&[Record::Quarantined { leaves: self.quarantined.clone() }], out);
         }
         let (version, root) = (version_of(&work.head), work.head.root);
         if work.stream == self.stream {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use translate::objects::{GatewayObject, ProxyFleetStatus};
 use translate::{Condition, NamespacedName};
 
-/// The condition of a ProxyFleet that is ours also when we have nothing to say in it: it goes with `--trust-configmap`.
+/// The condition of a ProxyFleet that is ours also when we have nothing to say in it: it goes with `--ca-configmap`.
 const OPTIONAL: &str = "TrustPublished";
 
 /// What an Ingress is to us.

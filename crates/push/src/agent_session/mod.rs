@@ -156,7 +156,7 @@ impl AgentSession {
                 self.config.done(version, root, timings, &not_live, out);
             }
             Input::Refused { version, root, code, message, leaves, transient } => {
-                let leaves = leaves.iter().take(limits::CONDEMNED).map(wire::raw).collect();
+                let leaves = leaves.iter().take(limits::QUARANTINED).map(wire::raw).collect();
                 let (code, message) = (wire::cut(code, 64), wire::cut(message, limits::TEXT));
                 let refused = Refused { code, message, leaves, transient, ..Refused::default() };
                 self.config.refused(refused, version, root, out);
@@ -215,7 +215,7 @@ impl AgentSession {
                 applied: facts.applied.map(Version::to_wire),
                 applied_root: facts.applied.map(|_| wire::raw(&root)).unwrap_or_default(),
                 member_root: wire::raw(&member_root(holdings)),
-                condemned: facts.condemned.iter().take(limits::CONDEMNED).map(wire::raw).collect(),
+                quarantined: facts.quarantined.iter().take(limits::QUARANTINED).map(wire::raw).collect(),
                 scalwsd_version: facts.scalwsd_version,
                 scalwsd_state: facts.scalwsd_state,
             }),

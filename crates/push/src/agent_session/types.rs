@@ -38,7 +38,7 @@ pub struct HelloFacts {
     /// Version of the last accepted transaction, if there is one.
     pub applied: Option<Version>,
     /// Leaves on which `scalwsd` died.
-    pub condemned: Vec<Digest>,
+    pub quarantined: Vec<Digest>,
     /// The version of `scalwsd`.
     pub scalwsd_version: String,
     /// `starting`, `ready` or `down`.

@@ -4,10 +4,10 @@
 
 mod admission;
 mod bodies;
-mod condemned;
 mod frames;
 mod history;
 mod members;
+mod quarantined;
 mod refusals;
 mod secrets;
 
@@ -30,9 +30,9 @@ pub use members::{MemberSet, MemberSets, SetDelta, Tombstone};
 pub use refusals::{Refusals, Retry};
 
 use bodies::Bodies;
-use condemned::Condemned;
 use frames::{FrameCache, FrameKey};
 use history::History;
+use quarantined::Quarantined;
 use secrets::Secrets;
 
 /// A resource to put: its body as it travels, and the secrets that the body names.
@@ -111,7 +111,7 @@ pub struct Fleet {
     bodies: Bodies,
     cache: FrameCache,
     members: MemberSets,
-    condemned: Condemned,
+    quarantined: Quarantined,
     refusals: BTreeMap<Arc<str>, Refusals>,
     admission: Arc<Admission>,
 }
@@ -138,7 +138,7 @@ impl Fleet {
             bodies: Bodies::default(),
             cache: FrameCache::default(),
             members: MemberSets::default(),
-            condemned: Condemned::default(),
+            quarantined: Quarantined::default(),
             refusals: BTreeMap::new(),
             admission: Arc::new(Admission::default()),
         }
@@ -178,7 +178,7 @@ impl Fleet {
             if let Some(old) = self.resources.remove(&key) {
                 self.tree.remove(&key);
                 self.secrets.release(&old.secrets);
-                self.condemned.gone(&key);
+                self.quarantined.gone(&key);
                 changed.entry(key).or_insert(Some(old.leaf));
             }
         }
@@ -223,7 +223,7 @@ impl Fleet {
         }
         let resource = encode(&item.key, item.body, secrets, leaf, serial);
         self.tree.insert(item.key.clone(), leaf);
-        self.condemned.desired(&item.key, &leaf);
+        self.quarantined.desired(&item.key, &leaf);
         if let Some(old) = self.resources.insert(item.key.clone(), resource) {
             self.bodies.was(old.leaf, old.body);
         }

@@ -1,4 +1,4 @@
-//! The agent's side of both listeners: enrolment, and the stream.
+//! The agent's side of both listeners: enrollment, and the stream.
 
 use std::future::Future;
 use std::io;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
-use proto::v1::enrolment_client::EnrolmentClient;
+use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::push_client::PushClient;
 use proto::v1::{AgentMessage, ControllerMessage, EnrollRequest};
 use rustls::ClientConfig;
@@ -28,7 +28,7 @@ use crate::limits;
 
 /// How long TCP and TLS may take together.
 const CONNECT: Duration = Duration::from_secs(10);
-/// How long enrolment may take.
+/// How long enrollment may take.
 const ENROLL: Duration = Duration::from_secs(30);
 /// Messages that wait to be written. A session sends a few at a time; whoever writes waits when it is full.
 const OUTGOING: usize = 64;
@@ -100,7 +100,7 @@ pub async fn enroll(
     enroll_with(address, trust, token, dial(address)).await
 }
 
-/// Enrols over a connection that `dial` makes.
+/// Enrolls over a connection that `dial` makes.
 ///
 /// # Errors
 /// As [`enroll`].
@@ -118,7 +118,7 @@ where
     let (key, csr) = key_and_request().map_err(|_| ClientError::Answer("no key could be made"))?;
     let channel = channel_with(address, tls::client(trust, None)?, dial).await?;
     let request = EnrollRequest { csr: csr.into(), token: token.to_string() };
-    let mut client = EnrolmentClient::new(channel).max_decoding_message_size(limits::MESSAGE);
+    let mut client = EnrollmentClient::new(channel).max_decoding_message_size(limits::MESSAGE);
     let answer = tokio::time::timeout(ENROLL, client.enroll(request)).await;
     let answer = answer.map_err(|_| ClientError::Answer("none came in time"))?;
     let answer = answer.map_err(|status| ClientError::Refused(status.message().to_owned()))?.into_inner();

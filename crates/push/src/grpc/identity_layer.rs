@@ -19,7 +19,7 @@ use super::accept::{Peer, Proven};
 pub enum Method {
     /// `Push/Sync`, for a proven agent whose certificate has not ended.
     Sync,
-    /// `Enrolment/Enroll`, for anyone; the token is checked inside.
+    /// `Enrollment/Enroll`, for anyone; the token is checked inside.
     Enroll,
 }
 
@@ -28,7 +28,7 @@ impl Method {
     pub fn path(self) -> &'static str {
         match self {
             Method::Sync => "/scalws.push.v1.Push/Sync",
-            Method::Enroll => "/scalws.push.v1.Enrolment/Enroll",
+            Method::Enroll => "/scalws.push.v1.Enrollment/Enroll",
         }
     }
 }

@@ -2,7 +2,7 @@
 
 pub mod accept;
 pub mod client;
-pub mod enrol;
+pub mod enroll;
 mod identity_layer;
 mod live;
 mod pace;

@@ -57,8 +57,8 @@ pub fn push_server(own: &ServerIdentity, authorities: &[CertificateDer<'static>]
     finish(config.with_client_cert_verifier(verifier).with_single_cert(own.chain.clone(), own.private_key())?)
 }
 
-/// For the enrolment listener: the server proves itself, the caller's token comes later.
-pub fn enrolment_server(own: &ServerIdentity) -> Result<ServerConfig, TlsError> {
+/// For the enrollment listener: the server proves itself, the caller's token comes later.
+pub fn enrollment_server(own: &ServerIdentity) -> Result<ServerConfig, TlsError> {
     let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
     finish(config.with_no_client_auth().with_single_cert(own.chain.clone(), own.private_key())?)
 }

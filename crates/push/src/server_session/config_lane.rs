@@ -248,7 +248,7 @@ impl ConfigLane {
         if self.applied == Some((version, root)) && self.buckets.is_none() || self.impossible == Some(root) {
             return false;
         }
-        // What runs already only gets a new version: that is no push of condemned leaves.
+        // What runs already only gets a new version: that is no push of quarantined leaves.
         if !(fleet.may_push() || fleet.is_published() && self.base == Some(root)) {
             return false;
         }

@@ -83,7 +83,7 @@ impl ServerSession {
         // The lanes begin with what is desired now, unless the stream was served before.
         if !self.welcomed {
             self.make_lanes(fleet);
-            self.condemn(&facts.condemned, fleet);
+            self.quarantine(&facts.quarantined, fleet);
         }
         let base_known = self.lanes.as_ref().is_some_and(|lanes| lanes.config.base_is_known(fleet));
         let cold = facts.applied.is_none();
@@ -139,7 +139,7 @@ fn facts(hello: Hello) -> Result<HelloFacts, Broken> {
         highest_epoch: hello.highest_epoch,
         applied,
         member_root: wire::digest(&hello.member_root)?,
-        condemned: wire::digests(&hello.condemned, limits::CONDEMNED)?,
+        quarantined: wire::digests(&hello.quarantined, limits::QUARANTINED)?,
         scalwsd_version: wire::cut(hello.scalwsd_version, WORD),
         scalwsd_state: wire::cut(hello.scalwsd_state, WORD),
     })

@@ -357,7 +357,7 @@ impl ServerSession {
         let Some(lanes) = &mut self.lanes else { return Ok(()) };
         let version = Version::from(refused.version.ok_or(Broken("a verdict without a version"))?);
         let root = wire::digest(&refused.root)?;
-        let leaves = wire::digests(&refused.leaves, limits::CONDEMNED)?;
+        let leaves = wire::digests(&refused.leaves, limits::QUARANTINED)?;
         let code = wire::cut(refused.code, 64);
         let mut message = wire::cut(refused.message, limits::TEXT);
         let mut transient = refused.transient && code != CRASHED;
@@ -371,22 +371,22 @@ impl ServerSession {
         lanes.config.agent_refused(version, root, transient, now, fleet)?;
         self.place = None;
         if code == CRASHED {
-            self.condemn(&blamed, fleet);
+            self.quarantine(&blamed, fleet);
         }
         self.events.push(Event::Refused { version, root, code, message, leaves, transient });
         Ok(())
     }
 
-    /// Condemns what no other agent has live.
-    fn condemn(&mut self, leaves: &[Digest], fleet: &mut Fleet) {
+    /// Quarantines what no other agent has live.
+    fn quarantine(&mut self, leaves: &[Digest], fleet: &mut Fleet) {
         let spared = fleet.live_elsewhere(&self.agent.uid, leaves);
         let leaves: Vec<Digest> = leaves.iter().copied().filter(|leaf| !spared.contains(leaf)).collect();
         if leaves.is_empty() {
             return;
         }
-        let keys = fleet.condemn(&leaves);
+        let keys = fleet.quarantine(&leaves);
         if !keys.is_empty() {
-            self.events.push(Event::Condemned { leaves, keys });
+            self.events.push(Event::Quarantined { leaves, keys });
         }
     }
 

@@ -66,7 +66,7 @@ pub struct HelloFacts {
     /// Its member root.
     pub member_root: Digest,
     /// Leaves on which its `scalwsd` died.
-    pub condemned: Vec<Digest>,
+    pub quarantined: Vec<Digest>,
     /// The version of its `scalwsd`.
     pub scalwsd_version: String,
     /// `starting`, `ready` or `down`.
@@ -87,7 +87,7 @@ pub enum Event {
     Welcomed,
     /// These leaves killed a `scalwsd`; these resources of the desired configuration hold them. No push starts until
     /// the owner publishes claims only in their place.
-    Condemned {
+    Quarantined {
         /// The leaves.
         leaves: Vec<Digest>,
         /// The resources.

@@ -17,9 +17,9 @@ use push::{Prefix, Secret, Version};
 
 /// SplitMix64: small, and the same everywhere.
 #[derive(Clone)]
-pub struct Dice(pub u64);
+pub struct Rng(pub u64);
 
-impl Dice {
+impl Rng {
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -159,7 +159,7 @@ pub struct Node {
 /// A fleet with agents.
 pub struct World {
     pub now: u64,
-    pub dice: Dice,
+    pub rng: Rng,
     pub fleet: Fleet,
     pub nodes: Vec<Node>,
     pub faults: Faults,
@@ -169,9 +169,9 @@ pub struct World {
     pub messages: u64,
 }
 
-pub fn body(dice: &mut Dice, size: u64) -> Bytes {
-    let filler: String = (0..size).map(|_| char::from(b'a' + (dice.below(26)) as u8)).collect();
-    Bytes::from(format!("{{\"n\":{},\"filler\":\"{filler}\"}}", dice.next() % 1_000_000))
+pub fn body(rng: &mut Rng, size: u64) -> Bytes {
+    let filler: String = (0..size).map(|_| char::from(b'a' + (rng.below(26)) as u8)).collect();
+    Bytes::from(format!("{{\"n\":{},\"filler\":\"{filler}\"}}", rng.next() % 1_000_000))
 }
 
 impl World {
@@ -186,7 +186,7 @@ impl World {
         };
         World {
             now: 1_000,
-            dice: Dice(seed),
+            rng: Rng(seed),
             fleet: Fleet::new(1),
             nodes: (0..agents).map(|_| node()).collect(),
             faults,
@@ -200,9 +200,9 @@ impl World {
     /// A random change, published.
     pub fn publish_something(&mut self, names: u64, size: u64) {
         let mut change = FleetChange::default();
-        for _ in 0..1 + self.dice.below(4) {
-            let key = Key::new("fragment", &format!("f{}", self.dice.below(names)));
-            if self.dice.one_in(3) {
+        for _ in 0..1 + self.rng.below(4) {
+            let key = Key::new("fragment", &format!("f{}", self.rng.below(names)));
+            if self.rng.one_in(3) {
                 if self.desired.remove(&key).is_some() {
                     change.puts.retain(|item| item.key != key);
                     change.removes.push(key);
@@ -210,32 +210,32 @@ impl World {
                 continue;
             }
             let mut secrets = Vec::new();
-            if self.dice.one_in(3) {
-                let secret = Secret::new(format!("key {}", self.dice.below(5)).into_bytes());
+            if self.rng.one_in(3) {
+                let secret = Secret::new(format!("key {}", self.rng.below(5)).into_bytes());
                 secrets.push(secret.digest());
                 change.secrets.push((secret.digest(), secret.clone()));
                 self.secrets.insert(secret.digest(), secret);
             }
             change.removes.retain(|removed| *removed != key);
             change.puts.retain(|item| item.key != key);
-            let text = body(&mut self.dice, size);
+            let text = body(&mut self.rng, size);
             self.desired.insert(key.clone(), (text.clone(), secrets.clone()));
             change.puts.push(Item { key, body: text, secrets });
         }
         let named: BTreeSet<Digest> = self.desired.values().flat_map(|(_, secrets)| secrets).copied().collect();
         change.drop_secrets = self.secrets.keys().filter(|digest| !named.contains(digest)).copied().collect();
         self.secrets.retain(|digest, _| named.contains(digest));
-        for _ in 0..self.dice.below(4) {
-            let set: Arc<str> = format!("ns/svc{}:80/tcp", self.dice.below(8)).into();
-            if self.dice.one_in(4) {
+        for _ in 0..self.rng.below(4) {
+            let set: Arc<str> = format!("ns/svc{}:80/tcp", self.rng.below(8)).into();
+            if self.rng.one_in(4) {
                 if self.sets.remove(&set).is_some() {
                     change.members.push((set, None));
                 }
                 continue;
             }
-            let count = self.dice.below(12);
+            let count = self.rng.below(12);
             let all: BTreeSet<Arc<str>> =
-                (0..count).map(|_| format!("10.0.0.{}:80", self.dice.below(20)).into()).collect();
+                (0..count).map(|_| format!("10.0.0.{}:80", self.rng.below(20)).into()).collect();
             let all: Arc<[Arc<str>]> = all.into_iter().collect::<Vec<_>>().into();
             self.sets.insert(Arc::clone(&set), Arc::clone(&all));
             change.members.push((set, Some(all)));
@@ -273,8 +273,8 @@ impl World {
 
     /// One turn of every node: at most one thing each.
     pub fn turn(&mut self) {
-        self.now += 1 + self.dice.below(20);
-        if self.dice.one_in(self.faults.failover) {
+        self.now += 1 + self.rng.below(20);
+        if self.rng.one_in(self.faults.failover) {
             self.failover();
         }
         for at in 0..self.nodes.len() {
@@ -283,7 +283,7 @@ impl World {
     }
 
     fn turn_node(&mut self, at: usize) {
-        let World { now, dice, fleet, nodes, faults, messages, .. } = self;
+        let World { now, rng, fleet, nodes, faults, messages, .. } = self;
         let (now, faults) = (*now, *faults);
         let node = &mut nodes[at];
         let Some(stream) = &mut node.stream else {
@@ -299,19 +299,19 @@ impl World {
             }
             return;
         };
-        if dice.one_in(faults.cut) || dice.one_in(faults.crash) {
+        if rng.one_in(faults.cut) || rng.one_in(faults.crash) {
             node.stream = None;
-            node.reconnect_at = now + dice.below(200);
+            node.reconnect_at = now + rng.below(200);
             return;
         }
         // The controller writes when the link has room.
-        if stream.down.len() < 4 + dice.below(8) as usize
+        if stream.down.len() < 4 + rng.below(8) as usize
             && let Some(message) = stream.server.poll(now, fleet)
         {
             *messages += 1;
-            let copies = if dice.one_in(faults.lose) { 0 } else { 1 + u64::from(dice.one_in(faults.double)) };
+            let copies = if rng.one_in(faults.lose) { 0 } else { 1 + u64::from(rng.one_in(faults.double)) };
             (0..copies).for_each(|_| stream.down.push_back(message.clone()));
-            if dice.one_in(faults.swap) && stream.down.len() > 1 {
+            if rng.one_in(faults.swap) && stream.down.len() > 1 {
                 let last = stream.down.len() - 1;
                 stream.down.swap(last, last - 1);
             }
@@ -319,7 +319,7 @@ impl World {
         if stream.server.deadline().is_some_and(|at| now >= at) {
             node.events.extend(stream.server.step(now, server_session::Input::Tick, fleet));
         }
-        if !dice.one_in(3)
+        if !rng.one_in(3)
             && let Some(message) = stream.up.pop_front()
         {
             node.events.extend(stream.server.step(now, server_session::Input::Received(message), fleet));
@@ -329,7 +329,7 @@ impl World {
         if stream.agent.deadline().is_some_and(|at| now >= at) {
             inputs.push(agent_session::Input::Tick);
         }
-        if !dice.one_in(3)
+        if !rng.one_in(3)
             && let Some(message) = stream.down.pop_front()
         {
             inputs.push(agent_session::Input::Received(message));
@@ -338,9 +338,9 @@ impl World {
             stream.work.extend(stream.agent.step(now, input, &node.volume));
         }
         let mut dead = false;
-        for _ in 0..1 + dice.below(4) {
+        for _ in 0..1 + rng.below(4) {
             let Some(effect) = stream.work.pop_front() else { break };
-            match work(&mut node.volume, effect, dice, faults, &mut stream.up, &mut node.closes) {
+            match work(&mut node.volume, effect, rng, faults, &mut stream.up, &mut node.closes) {
                 Some(Next::Inputs(inputs)) => {
                     for input in inputs {
                         stream.work.extend(stream.agent.step(now, input, &node.volume));
@@ -355,7 +355,7 @@ impl World {
         }
         if dead || stream.server.closed().is_some() && stream.down.is_empty() {
             node.stream = None;
-            node.reconnect_at = now + dice.below(200);
+            node.reconnect_at = now + rng.below(200);
         }
     }
 
@@ -408,7 +408,7 @@ enum Next {
 fn work(
     volume: &mut Volume,
     effect: Effect,
-    dice: &mut Dice,
+    rng: &mut Rng,
     faults: Faults,
     up: &mut VecDeque<AgentMessage>,
     closes: &mut Vec<agent_session::Close>,
@@ -416,19 +416,19 @@ fn work(
     use agent_session::Input;
     match effect {
         Effect::Send(message) => {
-            let copies = if dice.one_in(faults.lose) { 0 } else { 1 + u64::from(dice.one_in(faults.double)) };
+            let copies = if rng.one_in(faults.lose) { 0 } else { 1 + u64::from(rng.one_in(faults.double)) };
             (0..copies).for_each(|_| up.push_back(message.clone()));
             None
         }
         Effect::Apply(transfer) => {
-            if dice.one_in(faults.crash_in_apply) {
-                if dice.one_in(2) {
+            if rng.one_in(faults.crash_in_apply) {
+                if rng.one_in(2) {
                     volume.apply(&transfer);
                 }
                 return Some(Next::Dead);
             }
             let (version, root) = (transfer.version, transfer.root);
-            if dice.one_in(faults.fail_apply) {
+            if rng.one_in(faults.fail_apply) {
                 return Some(Next::Inputs(vec![Input::Refused {
                     version,
                     root,

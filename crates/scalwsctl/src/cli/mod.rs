@@ -162,7 +162,7 @@ installation is meant, 4 something could not be read, or no Ingress was found.")
         after_help = "Every controller replica reads both files (--authority DIR); agents get ca.crt only (--trust). The key is never overwritten and nobody else may read it.\n\nExample:\n  scalwsctl authority /etc/scalws/authority\n\nExit codes: 0 made, 1 there is one already, or DIR cannot be written."
     )]
     Authority(AuthorityArguments),
-    /// Print a token with which the agent of one pod enrols at any controller of this authority.
+    /// Print a token with which the agent of one pod enrolls at any controller of this authority.
     #[command(
         after_help = "A token can be used until its time is over, as often as an agent starts or renews its certificate (at half of 24 hours). Whoever has it gets a certificate of that pod: hand it over as a secret. The agent reads its file anew each time, so replace it before it ends.\n\nExamples:\n  scalwsctl join-token --authority /etc/scalws/authority --pod replica-0 > replica-0.token\n  scalwsctl join-token --authority DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the authority cannot be read, or a name cannot be one."
     )]

@@ -1,4 +1,4 @@
-//! `scalwsctl join-token`: prints what lets the agent of one pod enrol.
+//! `scalwsctl join-token`: prints what lets the agent of one pod enroll.
 
 use std::io::ErrorKind;
 use std::time::SystemTime;

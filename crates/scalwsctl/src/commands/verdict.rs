@@ -46,9 +46,9 @@ impl Judged for ObjectStatus {
         let refused = accepted.peek().is_some() && accepted.all(|c| c.status == "False");
         let mut warnings = self.events.iter().filter(|e| e.kind == EventType::Warning).peekable();
         let warned = warnings.peek().is_some();
-        // A body that stopped a proxy is withheld everywhere; what that leaves of the object, the controller knows.
-        let withheld = self.served == Some(Served::Refused) && self.events.iter().any(|e| e.reason == "Condemned");
-        if refused || withheld || warnings.any(|e| matches!(e.reason.as_str(), "Rejected" | "Refused" | "Invalid")) {
+        // A body that stopped a proxy is disabled everywhere; what that leaves of the object, the controller knows.
+        let disabled = self.served == Some(Served::Refused) && self.events.iter().any(|e| e.reason == "Quarantined");
+        if refused || disabled || warnings.any(|e| matches!(e.reason.as_str(), "Rejected" | "Refused" | "Invalid")) {
             Verdict::Refused
         } else if warned || any("Accepted", "False") || any("ResolvedRefs", "False") || any("PartiallyInvalid", "True")
         {
@@ -118,11 +118,11 @@ mod tests {
             ),
             (r#"{"events":[{"type":"Warning","reason":"PathConflict","message":""}]}"#, Verdict::Degraded),
             (
-                r#"{"served":"refused","events":[{"type":"Warning","reason":"Condemned","message":""}]}"#,
+                r#"{"served":"refused","events":[{"type":"Warning","reason":"Quarantined","message":""}]}"#,
                 Verdict::Refused,
             ),
             (
-                r#"{"served":"partly","events":[{"type":"Warning","reason":"Condemned","message":""}]}"#,
+                r#"{"served":"partly","events":[{"type":"Warning","reason":"Quarantined","message":""}]}"#,
                 Verdict::Degraded,
             ),
             (r#"{"conditions":[{"type":"ResolvedRefs","status":"False"}]}"#, Verdict::Degraded),

@@ -66,7 +66,7 @@ impl Resources {
         let body = match &loaded.state {
             State::Live(body) => Ok(body),
             State::NotLive { message, .. } => Err(message.as_str()),
-            State::Withheld(withheld) => Err(withheld.message.as_str()),
+            State::Disabled(disabled) => Err(disabled.message.as_str()),
         };
         (&loaded.origin, body)
     }

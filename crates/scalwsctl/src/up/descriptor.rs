@@ -14,14 +14,14 @@ pub const LINE_LIMIT: usize = 64 * 1024;
 pub enum FromController {
     /// Its two gRPC listeners are open.
     Listening(Addresses),
-    /// An agent enrols with this token.
+    /// An agent enrolls with this token.
     Redeem(Redeem),
 }
 
 /// Where the controller listens.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addresses {
-    /// For enrolment.
+    /// For enrollment.
     pub enroll: String,
     /// For the push stream.
     pub push: String,
@@ -106,7 +106,7 @@ pub enum FromAgent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Need {
-    /// A token, and where and whom to enrol with.
+    /// A token, and where and whom to enroll with.
     Credentials,
     /// Where the controller is now.
     Addresses,
@@ -120,7 +120,7 @@ pub enum ToAgent<'a> {
     Credentials {
         /// Good once.
         token: &'a str,
-        /// For enrolment.
+        /// For enrollment.
         enroll: &'a str,
         /// For the push stream.
         push: &'a str,

@@ -88,7 +88,7 @@ struct Rest {
     limit: u64,
     awaits_continue: bool,
     tap: Option<Tap>,
-    withheld: Box<[http::HeaderName]>,
+    disabled: Box<[http::HeaderName]>,
 }
 
 /// Collects a copy of a body that passes.
@@ -121,7 +121,7 @@ impl RequestBody {
             limit,
             awaits_continue: unread.awaits_continue,
             tap: None,
-            withheld: Box::default(),
+            disabled: Box::default(),
         };
         (RequestBody { held: Bytes::new(), rest: Some(Box::new(rest)) }, Some(progress))
     }
@@ -129,7 +129,7 @@ impl RequestBody {
     /// Lets no trailer of these names pass: some upstreams take trailers for headers.
     pub fn withhold_trailers<'n>(&mut self, names: impl Iterator<Item = &'n http::HeaderName>) {
         if let Some(rest) = &mut self.rest {
-            rest.withheld = names.cloned().collect();
+            rest.disabled = names.cloned().collect();
         }
     }
 
@@ -199,7 +199,7 @@ impl Rest {
         let mut frame = ready!(Pin::new(&mut *incoming).poll_frame(cx)).transpose()?;
         if let Some(trailers) = frame.as_mut().and_then(Frame::trailers_mut) {
             headers::clean_trailers(trailers);
-            self.withheld.iter().for_each(|name| headers::remove_every_spelling(trailers, name));
+            self.disabled.iter().for_each(|name| headers::remove_every_spelling(trailers, name));
         }
         let data = frame.as_ref().and_then(Frame::data_ref);
         if let Some(data) = data {

@@ -77,7 +77,7 @@ pub(super) fn is_sent(trace: &Trace) -> bool {
 fn record_end(trace: &mut Trace, bytes: u64, complete: bool) {
     trace.sent(bytes, complete);
     if !complete {
-        trace.proxy().metrics.answers_cut.inc();
+        trace.proxy().metrics.responses_aborted.inc();
         trace.because("the answer did not go through whole");
     }
 }

@@ -207,7 +207,7 @@ impl AccessLog {
         match queue.try_send(bytes) {
             Ok(()) => {}
             Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {
-                self.metrics.log_lines_lost.inc();
+                self.metrics.log_lines_dropped.inc();
             }
         }
     }

@@ -60,7 +60,7 @@ impl Collector {
     pub(super) fn take(self: &Arc<Self>, span: String, metrics: &Arc<Metrics>) {
         let mut waiting = self.waiting();
         if waiting.bytes + span.len() > BATCH_BYTES_MAX {
-            metrics.spans_lost.inc();
+            metrics.spans_dropped.inc();
             return;
         }
         waiting.bytes += span.len();
@@ -83,7 +83,7 @@ impl Collector {
             tokio::time::sleep(GATHERING).await;
             let Some(batch) = self.next_batch() else { return };
             if let Err(error) = self.send(&batch).await {
-                metrics.spans_lost.inc_by(batch.len() as u64);
+                metrics.spans_dropped.inc_by(batch.len() as u64);
                 tracing::warn!(%error, repeats = true, "spans of requests are lost");
             }
         }
@@ -124,7 +124,7 @@ mod tests {
             for _ in 0..7 {
                 collector.take("x".repeat(BATCH_BYTES_MAX / 4), &metrics);
             }
-            assert_eq!((collector.next_batch().unwrap().len(), metrics.spans_lost.get()), (4, 3 * round));
+            assert_eq!((collector.next_batch().unwrap().len(), metrics.spans_dropped.get()), (4, 3 * round));
         }
     }
 }

@@ -233,13 +233,13 @@ async fn a_poisoned_body_is_refused_by_its_trigger() {
 }
 
 #[tokio::test]
-async fn a_withheld_fragment_is_live_as_what_it_is() {
+async fn a_disabled_fragment_is_live_as_what_it_is() {
     let mut site = Site::new().await;
     let id = fragment_id("a.example");
     let claims = crate::site::claims(&[site.http], "a.example", &[config::PathMatch::Prefix("/".to_owned())]);
-    let reason = config::Withheld { code: "AnnotationRefused".to_owned(), message: "not served yet".to_owned() };
-    let withheld = config::Envelope::without_body(id.clone(), Vec::new(), Some(claims.clone()), reason);
-    let answer = site.commit([host(site.http, "a.example", None), Edit::Put(withheld)]).await;
+    let reason = config::Disabled { code: "AnnotationRefused".to_owned(), message: "not served yet".to_owned() };
+    let disabled = config::Envelope::without_body(id.clone(), Vec::new(), Some(claims.clone()), reason);
+    let answer = site.commit([host(site.http, "a.example", None), Edit::Put(disabled)]).await;
     assert_eq!(answer.not_live, [], "the owner knows already");
     assert_eq!(get(site.http, "a.example", "/").await.status, 503);
     site.commit([raw(id, Some(claims), r#"{"actions":[{"action":{"respond":204}}]}"#)]).await;

@@ -133,7 +133,7 @@ async fn without_its_collector_a_listener_serves_and_counts_what_is_lost() {
     serve(&mut site).await;
     sample(&mut site, 1_000_000).await;
     assert_eq!(ask(&site, "/joins", "").await.status, 200);
-    until(|| site.worker.proxy.metrics.spans_lost.get() == 1).await;
+    until(|| site.worker.proxy.metrics.spans_dropped.get() == 1).await;
     let mut batches = collect(&mut site).await;
     ask(&site, "/joins", "").await;
     within(batches.recv()).await.expect("spans flow once the pool is there");

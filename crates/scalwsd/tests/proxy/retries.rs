@@ -109,7 +109,7 @@ async fn an_answer_that_stands_still_is_cut_and_never_looks_whole() {
     let _reset = within(stream.read_to_end(&mut text)).await;
     let text = String::from_utf8(text).unwrap();
     assert!(text.contains("first") && !text.ends_with("0\r\n\r\n"), "{text}");
-    assert!(site.worker.proxy.metrics.text().contains("upstream_answers_cut_total 1\n"));
+    assert!(site.worker.proxy.metrics.text().contains("upstream_responses_aborted_total 1\n"));
 }
 
 #[tokio::test]

@@ -293,6 +293,6 @@ pub(crate) fn fragment_of(ports: &[u16], domain: &str, paths: &[PathMatch], acti
 /// A resource with this text as its body.
 pub(crate) fn raw(id: ResourceId, claims: Option<Claims>, body: &str) -> Edit {
     let body = serde_json::value::RawValue::from_string(body.to_owned()).unwrap();
-    let envelope = Envelope { v: 1, origin: Vec::new(), claims, withheld: None, body: Some(body) };
+    let envelope = Envelope { v: 1, origin: Vec::new(), claims, disabled: None, body: Some(body) };
     Edit::Put(Resource { id, bytes: serde_json::to_vec(&envelope).unwrap().into(), secrets: Vec::new() })
 }

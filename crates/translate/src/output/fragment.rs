@@ -1,8 +1,8 @@
 //! The fragment of an Ingress on one host: what it claims there, with or without a body.
 
 use config::{
-    Action, Body, Claims, ClientVerify, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match, PathMatch,
-    Piece, Resource, ResourceId, RouteAction, State, Template, UrlTemplate, Withheld,
+    Action, Body, Claims, ClientVerify, Disabled, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match,
+    PathMatch, Piece, Resource, ResourceId, RouteAction, State, Template, UrlTemplate,
 };
 
 use super::conflicts::Seat;
@@ -23,7 +23,7 @@ const CANARIES_NAMED: usize = 16;
 const CLAIMABLE_BYTES: usize = 4 << 10;
 
 impl Work<'_> {
-    pub(super) fn fragment(&mut self, site: Site<'_>, seats: &[Seat<'_>], withheld: Option<&Withheld>) {
+    pub(super) fn fragment(&mut self, site: Site<'_>, seats: &[Seat<'_>], disabled: Option<&Disabled>) {
         let (claimant, modes) = (self.parsed.claimant(site.claim), site.host.modes());
         let mut whole = true;
         if modes.passthrough.as_ref() == Some(&self.parsed.key) {
@@ -37,7 +37,7 @@ impl Work<'_> {
             let at = Placing { claimant: &claimant, mode: modes.regex.as_ref(), guest: site.guest, lost };
             let (own, sound) = self.matches(site, route, at);
             let fence = self.mistaken(route, at);
-            if withheld.is_none() {
+            if disabled.is_none() {
                 let mut action = self.route(site, route, sound && whole && !lost);
                 action.tls_only = needs_certificate(site) && !route.solves_acme();
                 if !sound || !whole {
@@ -50,7 +50,7 @@ impl Work<'_> {
             matches.extend(own.into_iter().chain(fence));
         }
         if let Some((_, url)) =
-            modes.app_root.as_ref().filter(|(source, _)| *source == self.parsed.key && withheld.is_none())
+            modes.app_root.as_ref().filter(|(source, _)| *source == self.parsed.key && disabled.is_none())
         {
             let action = Action::RedirectTo { status: 302, url: url.clone() };
             actions.push(RouteAction {
@@ -61,17 +61,17 @@ impl Work<'_> {
             matches.push(paths::exact_root(&claimant));
         }
         if !matches.is_empty() {
-            self.put(site, matches, actions, withheld);
+            self.put(site, matches, actions, disabled);
         }
     }
 
     /// The fragment of a `www` twin. It tells nothing but the name of the host, so it asks for nothing.
-    pub(super) fn twin(&mut self, site: Site<'_>, withheld: Option<&Withheld>) {
+    pub(super) fn twin(&mut self, site: Site<'_>, disabled: Option<&Disabled>) {
         let Some(rules) = self.rules else { return };
         let origin = Template(vec![Piece::Scheme, Piece::Text(format!("://{}", site.key.domain)), Piece::Port]);
         let url = UrlTemplate { origin, target: Template(vec![Piece::Target]) };
         let action = RouteAction::of(Action::RedirectTo { status: rules.settings.redirect_code, url });
-        self.put(site, vec![paths::whole_host(&self.parsed.claimant(site.claim))], vec![action], withheld);
+        self.put(site, vec![paths::whole_host(&self.parsed.claimant(site.claim))], vec![action], disabled);
     }
 
     /// The matches of a route, and whether they are what is written. Else they stand in for it.
@@ -134,7 +134,7 @@ impl Work<'_> {
         fenced.then(|| paths::fence(route, at))
     }
 
-    fn put(&mut self, site: Site<'_>, matches: Vec<Match>, actions: Vec<RouteAction>, withheld: Option<&Withheld>) {
+    fn put(&mut self, site: Site<'_>, matches: Vec<Match>, actions: Vec<RouteAction>, disabled: Option<&Disabled>) {
         let source = reference(&self.parsed.key);
         let name = FragmentName { source: source.clone(), domain: site.name.clone() };
         let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
@@ -143,7 +143,7 @@ impl Work<'_> {
         let mut origin: Vec<_> =
             std::mem::take(&mut self.canaries).into_iter().take(CANARIES_NAMED).chain([source]).collect();
         origin.sort();
-        let mut resource = match withheld {
+        let mut resource = match disabled {
             Some(reason) => Envelope::without_body(id.clone(), origin, claims, reason.clone()),
             None => Envelope::with_body(id.clone(), origin, claims, &Body::Fragment(FragmentBody { actions })),
         };
@@ -154,12 +154,12 @@ impl Work<'_> {
         self.fragments.insert(id, resource);
     }
 
-    /// What would not load is withheld, so that the rest of the configuration does. Only very large Ingresses come here.
+    /// What would not load is disabled, so that the rest of the configuration does. Only very large Ingresses come here.
     fn within_bounds(&mut self, resource: Resource, site: Site<'_>) -> Resource {
         let (why, loadable) = match config::load(resource.id.clone(), &resource.bytes) {
             Ok(loaded) => match loaded.state {
                 State::NotLive { message, .. } => (message, loaded.claims),
-                State::Live(_) | State::Withheld(_) => return resource,
+                State::Live(_) | State::Disabled(_) => return resource,
             },
             Err(error) => (error.to_string(), None),
         };
@@ -172,7 +172,7 @@ impl Work<'_> {
         self.say(Finding::warning(reasons::TOO_LARGE, site.claim.field.to_string(), message.clone()));
         let everything = (!site.guest).then(|| paths::whole_host(&self.parsed.claimant(site.claim)));
         let claims = loadable.unwrap_or_else(|| claims(site, everything.into_iter().collect()));
-        let reason = Withheld { code: "TooLarge".to_owned(), message };
+        let reason = Disabled { code: "TooLarge".to_owned(), message };
         Envelope::without_body(resource.id, vec![reference(&self.parsed.key)], Some(claims), reason)
     }
 }

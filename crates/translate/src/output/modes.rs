@@ -1,6 +1,6 @@
 //! What the modes of a host mean for one Ingress: whether it can be served there, and what it is told.
 
-use config::{HostTls, UpstreamProtocol, Withheld};
+use config::{Disabled, HostTls, UpstreamProtocol};
 
 use super::site::Site;
 use super::{Work, shorten};
@@ -21,17 +21,17 @@ impl Work<'_> {
     }
 
     /// Why the Ingress is not served on a host.
-    pub(super) fn withheld(&mut self, site: Site<'_>) -> Option<Withheld> {
+    pub(super) fn disabled(&mut self, site: Site<'_>) -> Option<Disabled> {
         if let Some(Refusal { annotation, why }) = self.refusals().next() {
             let message = if annotation.is_empty() { why.clone() } else { format!("{annotation}: {why}") };
-            return Some(Withheld { code: "AnnotationRefused".to_owned(), message });
+            return Some(Disabled { code: "AnnotationRefused".to_owned(), message });
         }
         let why = self.against_passthrough(site).or_else(|| self.against_client_auth(site));
         let why = why.filter(|_| self.parsed.has_rule(site.claim))?;
         let message = format!("not served on host {}, where its paths answer 503: {why}", site.name);
         (self.lost, self.barred) = (true, true);
         self.say(Finding::warning(reasons::TLS_MODE_CONFLICT, site.claim.field.to_string(), message.clone()));
-        Some(Withheld { code: reasons::TLS_MODE_CONFLICT.to_owned(), message })
+        Some(Disabled { code: reasons::TLS_MODE_CONFLICT.to_owned(), message })
     }
 
     fn against_passthrough(&self, site: Site<'_>) -> Option<String> {

@@ -36,10 +36,10 @@ impl Work<'_> {
             return;
         }
         let site = Site { key, claim, name: &key.domain, host, guest };
-        let withheld = self.withheld(site);
-        let seats = self.seats(site, withheld.is_none());
+        let disabled = self.disabled(site);
+        let seats = self.seats(site, disabled.is_none());
         self.lists(site);
-        self.fragment(site, &seats, withheld.as_ref());
+        self.fragment(site, &seats, disabled.as_ref());
         for name in host.modes().names.keys() {
             let Some(AliasState::Granted(granted, host)) = self.view.alias(&key.with(name)) else { continue };
             // Only an ACME solver can have paths of its own there.
@@ -48,13 +48,13 @@ impl Work<'_> {
             }
             let site = Site { name, host, ..site };
             match granted.purpose {
-                Purpose::Alias => self.fragment(site, &seats, withheld.as_ref()),
-                Purpose::Twin if granted.claimant.ingress == self.parsed.key => self.twin(site, withheld.as_ref()),
+                Purpose::Alias => self.fragment(site, &seats, disabled.as_ref()),
+                Purpose::Twin if granted.claimant.ingress == self.parsed.key => self.twin(site, disabled.as_ref()),
                 Purpose::Twin => continue,
             }
             self.lists(site);
         }
-        if withheld.is_none() {
+        if disabled.is_none() {
             self.serves |= !claim.weak && !seats.is_empty();
             self.certificate_conflict(site);
             self.tell_modes(site);

@@ -80,7 +80,7 @@ fn a_bad_value_is_named_once_with_the_way_out_and_leads_to_what_the_table_says()
             }
             let refuses = matches!(on_bad, OnBad::Refuse | OnBad::Guard);
             assert_eq!(
-                (outcome.is_withheld(), finding.reason == reasons::REJECTED),
+                (outcome.is_disabled(), finding.reason == reasons::REJECTED),
                 (refuses, refuses),
                 "{annotations:?}"
             );
@@ -110,7 +110,7 @@ fn without_what_it_needs_an_annotation_is_named_and_access_control_refuses() {
     for (entry, _) in honoured().filter(|(entry, _)| !entry.needs.is_empty()) {
         let outcome = scene.with(&one(entry.name, entry.class.unwrap().example));
         assert!(outcome.warnings().iter().any(|finding| finding.message.contains(entry.needs)), "{}", entry.name);
-        assert_eq!(outcome.is_withheld(), entry.name.starts_with("auth-"), "{}", entry.name);
+        assert_eq!(outcome.is_disabled(), entry.name.starts_with("auth-"), "{}", entry.name);
     }
 }
 
@@ -122,7 +122,7 @@ fn what_is_not_honoured_is_said_and_its_value_is_never_repeated() {
         for entry in entries().filter(|entry| entry.class.is_none()) {
             let outcome = scene.with(&one(entry.name, "hunter2"));
             let refuses = entry.treatment == Treatment::Refused || (entry.treatment == Treatment::Snippet && !lenient);
-            assert_eq!((outcome.is_withheld(), outcome.config != plain.config), (refuses, refuses), "{}", entry.name);
+            assert_eq!((outcome.is_disabled(), outcome.config != plain.config), (refuses, refuses), "{}", entry.name);
             assert_eq!(outcome.warnings().is_empty(), entry.treatment == Treatment::Harmless, "{}", entry.name);
             assert!(
                 outcome.draft.findings.iter().any(|finding| finding.message.contains(entry.meaning)),
@@ -146,14 +146,14 @@ fn a_slip_in_a_name_of_access_control_refuses_and_any_other_is_named() {
         let name = entry.name;
         let dropped = (0..name.len()).map(|at| format!("{}{}", &name[..at], &name[at + 1..]));
         for slip in dropped.chain([format!("{name}s"), name.to_uppercase(), name.replace('-', "_")]) {
-            assert!(scene.with(&one(&slip, good(entry))).is_withheld(), "{slip} is served without protection");
+            assert!(scene.with(&one(&slip, good(entry))).is_disabled(), "{slip} is served without protection");
         }
     }
     for (name, hint) in
         [("proxy-buffers-size", "proxy-buffer-size?"), ("enable-websockets", "WebSocket"), ("hsts", "annotations.md")]
     {
         let outcome = scene.with(&one(name, "true"));
-        assert!(!outcome.is_withheld() && outcome.warnings()[0].message.contains(hint), "{name}: {:?}", outcome.draft);
+        assert!(!outcome.is_disabled() && outcome.warnings()[0].message.contains(hint), "{name}: {:?}", outcome.draft);
     }
 }
 
@@ -165,7 +165,7 @@ fn credentials_in_a_bad_url_are_not_repeated() {
     {
         let outcome = scene.with(&one("auth-url", url));
         assert!(
-            outcome.is_withheld() && !format!("{:?}{:?}", outcome.draft, outcome.config).contains("hunter2"),
+            outcome.is_disabled() && !format!("{:?}{:?}", outcome.draft, outcome.config).contains("hunter2"),
             "{url}"
         );
     }

@@ -14,9 +14,9 @@ use translate::{Change, Object, Served};
 use crate::scene::{Annotations, HOST, OTHER_HOST, Outcome, Scene, headers, ingress, loaded};
 use crate::values::{HOSTILE, almost, context, good};
 
-struct Dice(blake3::OutputReader);
+struct Rng(blake3::OutputReader);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, bound: usize) -> usize {
         let mut bytes = [0; 4];
         self.0.fill(&mut bytes);
@@ -65,20 +65,20 @@ struct World {
 
 impl World {
     fn new(number: usize, table: &[&Entry]) -> World {
-        let mut dice = Dice(blake3::Hasher::new().update(&number.to_le_bytes()).finalize_xof());
-        let chosen: Vec<&Entry> = match dice.below(100) {
+        let mut rng = Rng(blake3::Hasher::new().update(&number.to_le_bytes()).finalize_xof());
+        let chosen: Vec<&Entry> = match rng.below(100) {
             0 => table.to_vec(),
-            1 | 2 => table.iter().copied().filter(|entry| entry.class.is_some() && dice.below(2) == 0).collect(),
-            _ => (0..=dice.below(6)).map(|_| dice.pick(table)).collect(),
+            1 | 2 => table.iter().copied().filter(|entry| entry.class.is_some() && rng.below(2) == 0).collect(),
+            _ => (0..=rng.below(6)).map(|_| rng.pick(table)).collect(),
         };
         let mut annotations: Annotations = chosen.iter().flat_map(|entry| context(entry)).collect();
         // Mostly one or two are bad, or nearly every Ingress would be refused and show nothing.
-        let odds = dice.pick(&[1, chosen.len()]);
-        annotations.extend(chosen.iter().map(|entry| (dice.spoil(entry.name, 100), dice.value(entry, odds))));
-        let host = dice.pick(&[HOST, HOST, HOST, OTHER_HOST, "www.victim.example.net", "*.example.net", ""]);
-        let path = dice.pick(&["/", "/neighbour", "/app(/|$)(.*)", "/.well-known/acme-challenge/x"]);
-        let (host, path, secret) = (dice.spoil(host, 50), dice.spoil(path, 8), dice.spoil("example", 50));
-        World { annotations, host, path, secret, header: dice.spoil("blue", 3), default_backend: dice.below(8) == 0 }
+        let odds = rng.pick(&[1, chosen.len()]);
+        annotations.extend(chosen.iter().map(|entry| (rng.spoil(entry.name, 100), rng.value(entry, odds))));
+        let host = rng.pick(&[HOST, HOST, HOST, OTHER_HOST, "www.victim.example.net", "*.example.net", ""]);
+        let path = rng.pick(&["/", "/neighbour", "/app(/|$)(.*)", "/.well-known/acme-challenge/x"]);
+        let (host, path, secret) = (rng.spoil(host, 50), rng.spoil(path, 8), rng.spoil("example", 50));
+        World { annotations, host, path, secret, header: rng.spoil("blue", 3), default_backend: rng.below(8) == 0 }
     }
 
     /// None: the objects are no objects of Kubernetes.

@@ -131,8 +131,8 @@ impl Outcome {
     }
 
     /// Whether the subject claims its path, and nothing of it is served.
-    pub(crate) fn is_withheld(&self) -> bool {
+    pub(crate) fn is_disabled(&self) -> bool {
         let fragments = self.named("Ingress/tenant/subject/");
-        !fragments.is_empty() && fragments.into_iter().all(|one| matches!(loaded(one).state, State::Withheld(_)))
+        !fragments.is_empty() && fragments.into_iter().all(|one| matches!(loaded(one).state, State::Disabled(_)))
     }
 }

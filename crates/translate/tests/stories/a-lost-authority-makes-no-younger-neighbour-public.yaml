@@ -6,7 +6,7 @@ ingresses:
 - {name: demo/c, created: 3, rules: [h.x.io /c Prefix web:80]}
 expect:
   hosts:
-    h.x.io: {owner: demo, certificates: [], routes: [prefix /aaa -> demo/web:80, prefix /bb -> withheld, prefix /c -> withheld]}
+    h.x.io: {owner: demo, certificates: [], routes: [prefix /aaa -> demo/web:80, prefix /bb -> disabled, prefix /c -> disabled]}
   findings:
   - "Ingress/demo/a Warning ClientCertificates: ... demo/b"
   - "Ingress/demo/b Warning Rejected"

@@ -57,7 +57,7 @@ stories:
   a refused main is not served by its canary:
     ingresses: [*canary, {name: demo/main, annotations: {auth-type: basic, auth-secret: none}, rules: [h.x.io /a Prefix main:80]}]
     expect:
-      actions: {h.x.io prefix /a: withheld}
+      actions: {h.x.io prefix /a: disabled}
       findings: [Ingress/demo/main Warning Rejected, Ingress/demo/canary Warning CanaryUnused]
   it outlives the Service of the main:
     ingresses: [*canary, {name: demo/main, rules: [h.x.io /a Prefix none:80]}]

@@ -10,9 +10,9 @@ stories:
     expect:
       hosts:
         "*.y.io": {owner: demo, certificates: []}
-        in.y.io: {owner: demo, certificates: [], routes: [prefix / -> withheld]}
+        in.y.io: {owner: demo, certificates: [], routes: [prefix / -> disabled]}
         g.x.io: {owner: other, certificates: [], routes: [prefix / -> other/c:80]}
-        h.x.io: {owner: demo, certificates: [], routes: [prefix /admin -> withheld, prefix /f -> demo/a:80, prefix / -> demo/a:80]}
+        h.x.io: {owner: demo, certificates: [], routes: [prefix /admin -> disabled, prefix /f -> demo/a:80, prefix / -> demo/a:80]}
       findings: ["Ingress/demo/b Warning CapExceeded: ... hosts: 2", "Ingress/demo/b Warning Rejected: ... above its cap"]
   Routes count once for each alias, and a namespace may have caps of its own:
     fleet: {tenancy: {caps: {routes: 1}, namespaceCaps: {demo: {routes: 2}}}}

@@ -4,7 +4,7 @@ ingresses:
 - {name: demo/a, rules: [h.x.io /a Prefix web:80]}
 - {name: demo/b, annotations: {ssl-redirect: false}, rules: [h.x.io /b Prefix web:80]}
 expect:
-  hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> withheld, prefix /b -> withheld]}}
+  hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> disabled, prefix /b -> disabled]}}
   resources: {listener/tcp/80: {protocol: http}, listener/tcp/443: {protocol: tls}}
   findings:
   - Ingress/demo/a Warning Rejected ... of ProxyFleet scalws/default controls access

@@ -7,7 +7,7 @@ stories:
     - {name: demo/b, created: 2, annotations: {server-alias: "*.y.io", server-snippet: x}, rules: [h.x.io /admin Prefix a:80]}
     expect:
       hosts:
-        h.x.io: &whole {owner: demo, certificates: [], routes: [prefix /admin -> withheld, prefix / -> demo/a:80]}
+        h.x.io: &whole {owner: demo, certificates: [], routes: [prefix /admin -> disabled, prefix / -> demo/a:80]}
         one.x.io: *whole
         "*.y.io": *whole
       findings: [Ingress/demo/b Warning Rejected]

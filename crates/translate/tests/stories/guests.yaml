@@ -28,7 +28,7 @@ stories:
     - {name: guest/p, created: 2, annotations: {ssl-passthrough: "true"}, rules: [h.x.io / Prefix g:80]}
     expect:
       hosts:
-        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/ggg -> 503", prefix /a -> demo/a:80, prefix /m -> withheld, prefix / -> withheld]}
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/ggg -> 503", prefix /a -> demo/a:80, prefix /m -> disabled, prefix / -> disabled]}
       resources: {host/tcp/443/h.x.io: {tls: {terminate: {clientAuth: null}}}}
       findings:
       - "Ingress/guest/g Warning PathConflict: ... regex mode"

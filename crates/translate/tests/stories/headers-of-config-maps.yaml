@@ -17,7 +17,7 @@ stories:
   a name that is not allowed, a variable that is not known:
     configMaps: {demo/map: {X-Other: $nothing}}
     expect:
-      actions: &closed {h.x.io prefix /a: withheld, h.x.io prefix /b: withheld}
+      actions: &closed {h.x.io prefix /a: disabled, h.x.io prefix /b: disabled}
       findings:
       - Ingress/demo/answer Warning Rejected ... X-Other of ConfigMap demo/map is not allowed
       - Ingress/demo/auth Warning Rejected ... X-Other of ConfigMap demo/map cannot be used

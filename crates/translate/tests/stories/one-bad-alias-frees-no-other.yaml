@@ -4,6 +4,6 @@ ingresses:
 - {name: demo/p, annotations: {nginx.ingress.kubernetes.io/server-alias: "admin.x.io, ~^adm"}, rules: [h.x.io / Prefix web:80]}
 expect:
   hosts:
-    admin.x.io: {owner: demo, certificates: [], routes: [prefix / -> withheld]}
-    h.x.io: {owner: demo, certificates: [], routes: [prefix / -> withheld]}
+    admin.x.io: {owner: demo, certificates: [], routes: [prefix / -> disabled]}
+    h.x.io: {owner: demo, certificates: [], routes: [prefix / -> disabled]}
   findings: ["Ingress/demo/p Warning Rejected"]

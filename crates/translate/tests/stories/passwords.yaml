@@ -35,7 +35,7 @@ stories:
     secrets: {other/users: {auth: "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw="}}
     expect:
       users: []
-      actions: &closed {h.x.io prefix /a: withheld, h.x.io prefix /: {action: {forward: {}}}}
+      actions: &closed {h.x.io prefix /a: disabled, h.x.io prefix /: {action: {forward: {}}}}
       served: {Ingress/demo/a: Refused, Ingress/demo/open: Full}
       findings: ["Ingress/demo/a Warning Rejected ... Secret demo/users does not exist"]
   another key:

@@ -42,7 +42,7 @@ stories:
     - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: ["h.x.io /App/(?!api|x)(.*) Prefix b:80"]}
     expect:
       hosts:
-        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/app/api -> demo/a:80", "regex (?i)/app/ -> withheld", "regex (?i)/ -> demo/a:80"]}
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/app/api -> demo/a:80", "regex (?i)/app/ -> disabled", "regex (?i)/ -> demo/a:80"]}
       findings: [Ingress/demo/a Note RegexMode, "Ingress/demo/b Warning Rejected: ... look-around"]
   A broken expression does not fall through to a wider one that is longer than its beginning:
     ingresses:
@@ -50,7 +50,7 @@ stories:
     - {name: demo/b, created: 2, annotations: {rewrite-target: /$1}, rules: [h.x.io /x/(unclosed Prefix b:80]}
     expect:
       hosts:
-        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/x/y/.* -> demo/a:80", "regex (?i)/x/ -> withheld", "regex (?i)/(.*) -> demo/a:80"]}
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/x/y/.* -> demo/a:80", "regex (?i)/x/ -> disabled", "regex (?i)/(.*) -> demo/a:80"]}
       findings: ["Ingress/demo/b Warning Rejected: ... rewrite-target"]
   Another namespace changes no mode, and what only looks like an expression is told the way out:
     ingresses:

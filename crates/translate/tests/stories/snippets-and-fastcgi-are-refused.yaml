@@ -5,7 +5,7 @@ ingresses:
 - {name: demo/php, annotations: {nginx.ingress.kubernetes.io/backend-protocol: FCGI}, rules: [t.x.io / Prefix web:80]}
 expect:
   hosts:
-    s.x.io: {owner: demo, certificates: [], routes: [prefix / -> withheld]}
-    t.x.io: {owner: demo, certificates: [], routes: [prefix / -> withheld]}
+    s.x.io: {owner: demo, certificates: [], routes: [prefix / -> disabled]}
+    t.x.io: {owner: demo, certificates: [], routes: [prefix / -> disabled]}
   members: {}
   findings: ["Ingress/demo/snippet Warning Rejected", "Ingress/demo/php Warning Rejected"]

@@ -10,5 +10,5 @@ ingresses:
 - {name: demo/open, created: 2, rules: [h.x.io /b Prefix b:80]}
 expect:
   hosts:
-    h.x.io: {owner: demo, certificates: [demo/site], routes: [prefix /a -> withheld, prefix /b -> demo/b:80 (308 to https)]}
+    h.x.io: {owner: demo, certificates: [demo/site], routes: [prefix /a -> disabled, prefix /b -> demo/b:80 (308 to https)]}
   findings: ["Ingress/demo/secure Warning Rejected"]

@@ -24,7 +24,7 @@ stories:
     - {name: demo/b, created: 2, annotations: &lax {auth-tls-secret: demo/ca, auth-tls-verify-client: optional}, rules: [h.x.io /b Prefix b:80]}
     - {name: demo/c, created: 2, annotations: *lax, rules: [h.x.io /c Prefix b:80, g.x.io / Prefix b:80]}
     expect:
-      resources: {host/tcp/443/h.x.io: *asks, fragment/Ingress/demo/b/h.x.io: withheld, fragment/Ingress/demo/c/h.x.io: withheld}
+      resources: {host/tcp/443/h.x.io: *asks, fragment/Ingress/demo/b/h.x.io: disabled, fragment/Ingress/demo/c/h.x.io: disabled}
       actions: {g.x.io prefix /: {tlsOnly: null}}
       served: {Ingress/demo/a: Full, Ingress/demo/b: Refused, Ingress/demo/c: Partly}
       findings: ["Ingress/demo/b Warning Rejected: ... demo/a", "Ingress/demo/c Warning TlsModeConflict: ... demo/a"]
@@ -33,7 +33,7 @@ stories:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {auth-tls-secret: demo/gone}, rules: [h.x.io /b Prefix b:80]}
     expect:
-      hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /b -> withheld, prefix / -> demo/a:80]}}
+      hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /b -> disabled, prefix / -> demo/a:80]}}
       findings: ["Ingress/demo/a Warning ClientCertificates: ... demo/b", Ingress/demo/b Warning Rejected]
   An Ingress that is refused for something else still protects its host, be it the catch-all:
     ingresses:
@@ -60,9 +60,9 @@ stories:
     - {name: demo/gone, annotations: *pass, rules: [g.x.io / Prefix gone:80, g.x.io /b Prefix b:80]}
     expect:
       hosts:
-        "*": {owner: demo, certificates: [], routes: [prefix / -> withheld]}
+        "*": {owner: demo, certificates: [], routes: [prefix / -> disabled]}
         g.x.io: {owner: demo, certificates: [], routes: [prefix /b -> 503, prefix / -> 503]}
-        h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> demo/a:80, prefix / -> withheld]}
+        h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> demo/a:80, prefix / -> disabled]}
       findings:
       - "Ingress/demo/late Warning Rejected: ... demo/a"
       - "Ingress/demo/hostless Warning Rejected: ... named host"

@@ -9,7 +9,7 @@ ingresses:
 - {name: zz/t, created: 3, rules: [h.x.io /t Prefix t:80]}
 expect:
   hosts:
-    h.x.io: {owner: demo, certificates: [], routes: [prefix /admin -> withheld, prefix / -> demo/b:80]}
+    h.x.io: {owner: demo, certificates: [], routes: [prefix /admin -> disabled, prefix / -> demo/b:80]}
   members: {"demo/b:80": ["10.0.0.2:8080"]}
   served: {Ingress/demo/admin: Refused, Ingress/demo/open: Full, Ingress/zz/t: Partly}
   findings:

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use e2e::sim::Dice;
+use e2e::sim::Rng;
 use scalwsctl::client::{Controller, Target};
 use scalwsctl::explain::{self, Explanation, Need, Outcome, Resources, Stage};
 use status::Excerpts;
@@ -54,13 +54,13 @@ fn explain_says_what_the_proxy_does() -> Result<()> {
     let worlds = std::env::var("SCALWS_EXPLAIN_WORLDS").map_or(Ok(WORLDS), |count| count.parse())?;
     let (ground, mut seen) = (random::ground(&scene)?, BTreeMap::<String, usize>::new());
     for seed in 0..worlds {
-        let mut dice = Dice::new(seed);
-        let world = random::world(&scene, &mut dice);
+        let mut rng = Rng::new(seed);
+        let world = random::world(&scene, &mut rng);
         scene.serve(&[ground.as_slice(), &world].concat())?;
         let fleet = translated(&scene)?;
         let resources = Resources::of_fleet(&fleet)?;
         for _ in 0..REQUESTS {
-            let request = random::request(&mut dice);
+            let request = random::request(&mut rng);
             let said = explain::explain(&resources, &asked(&request)?);
             let kinds = controller_agrees(&scene, &fleet, &request, &said)
                 .and_then(|()| proxy_agrees(&scene, &request, &said))

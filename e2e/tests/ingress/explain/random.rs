@@ -1,7 +1,7 @@
 //! Random worlds and requests, from so few hosts and paths that they meet.
 
 use anyhow::Result;
-use e2e::sim::Dice;
+use e2e::sim::Rng;
 use serde_json::{Value, json};
 
 use crate::scene::Scene;
@@ -138,7 +138,7 @@ pub(super) fn ground(scene: &Scene) -> Result<Vec<Value>> {
 }
 
 /// The fleet and some Ingresses.
-pub(super) fn world(scene: &Scene, dice: &mut Dice) -> Vec<Value> {
+pub(super) fn world(scene: &Scene, rng: &mut Rng) -> Vec<Value> {
     let settings = [
         ("forwarded", json!({"trustedProxies": ["192.0.2.99/32"]})),
         ("tls", json!({"defaultCertificate": "tls"})),
@@ -148,18 +148,18 @@ pub(super) fn world(scene: &Scene, dice: &mut Dice) -> Vec<Value> {
         ("tenancy", json!({"crossNamespacePaths": true})),
         ("headers", json!({"request": {"x-token": TOKEN}})),
     ];
-    let settings = Value::from_iter(settings.into_iter().filter(|_| dice.one_in(4)));
+    let settings = Value::from_iter(settings.into_iter().filter(|_| rng.one_in(4)));
     let mut objects = vec![fleet(json!({"ingress": settings}))];
-    for number in 0..4 + dice.index(9) {
-        objects.extend(ingresses(scene, dice, number));
+    for number in 0..4 + rng.index(9) {
+        objects.extend(ingresses(scene, rng, number));
     }
     objects
 }
 
 /// One, and at times its canary.
-fn ingresses(scene: &Scene, dice: &mut Dice, number: usize) -> Vec<Value> {
-    let name = format!("{}/i{number}", dice.pick(&["shop", "shop", "shop", "blog"]));
-    let (host, (path, path_type)) = (*dice.pick(&HOSTS), *dice.pick(&PATHS));
+fn ingresses(scene: &Scene, rng: &mut Rng, number: usize) -> Vec<Value> {
+    let name = format!("{}/i{number}", rng.pick(&["shop", "shop", "shop", "blog"]));
+    let (host, (path, path_type)) = (*rng.pick(&HOSTS), *rng.pick(&PATHS));
     let written = |name: &str, created, annotations: &str, service| {
         let pod = |name| format!("{}:8080", scene.pods.address(name));
         let text = annotations.replace("AUTH", &pod("auth")).replace("MIRROR", &pod("mirror")).replace("TOKEN", TOKEN);
@@ -170,34 +170,34 @@ fn ingresses(scene: &Scene, dice: &mut Dice, number: usize) -> Vec<Value> {
             &[rule(host, path, path_type, service)],
         )
     };
-    let features: Vec<_> = (0..dice.index(4)).map(|_| *dice.pick(&FEATURES)).collect();
-    let service = *dice.pick(&["web", "web", "web", "api", "api", "empty", "missing"]);
-    let mut main = written(&name, dice.index(4), &features.join(" "), service);
-    if !host.is_empty() && dice.one_in(3) {
-        main["spec"]["tls"] = json!([{"hosts": [host], "secretName": dice.pick(&["tls", "tls", "missing"])}]);
+    let features: Vec<_> = (0..rng.index(4)).map(|_| *rng.pick(&FEATURES)).collect();
+    let service = *rng.pick(&["web", "web", "web", "api", "api", "empty", "missing"]);
+    let mut main = written(&name, rng.index(4), &features.join(" "), service);
+    if !host.is_empty() && rng.one_in(3) {
+        main["spec"]["tls"] = json!([{"hosts": [host], "secretName": rng.pick(&["tls", "tls", "missing"])}]);
     }
-    if dice.one_in(12) {
+    if rng.one_in(12) {
         main["spec"]["defaultBackend"] = backend("api");
     }
-    let canary = dice.one_in(3).then(|| {
-        let annotations = format!("canary=true {}", dice.pick(&CANARIES));
-        written(&format!("{name}-canary"), 9, &annotations, *dice.pick(&["next", "next", "empty"]))
+    let canary = rng.one_in(3).then(|| {
+        let annotations = format!("canary=true {}", rng.pick(&CANARIES));
+        written(&format!("{name}-canary"), 9, &annotations, *rng.pick(&["next", "next", "empty"]))
     });
     [main].into_iter().chain(canary).collect()
 }
 
-pub(super) fn request(dice: &mut Dice) -> Request {
+pub(super) fn request(rng: &mut Rng) -> Request {
     let mut request =
-        Request::get(&[*dice.pick(&["http://", "https://"]), *dice.pick(&NAMES), *dice.pick(&TARGETS)].concat());
-    request.from = [192, 0, 2, *dice.pick(&[1, 2, 99])].into();
-    request.certificate = dice.pick(&[None, Some("admin"), Some("bob"), Some("stranger")]).map(str::to_owned);
-    HEADERS.iter().filter(|_| dice.one_in(3)).for_each(|(name, value)| request.header(name, value));
-    if dice.one_in(4) {
+        Request::get(&[*rng.pick(&["http://", "https://"]), *rng.pick(&NAMES), *rng.pick(&TARGETS)].concat());
+    request.from = [192, 0, 2, *rng.pick(&[1, 2, 99])].into();
+    request.certificate = rng.pick(&[None, Some("admin"), Some("bob"), Some("stranger")]).map(str::to_owned);
+    HEADERS.iter().filter(|_| rng.one_in(3)).for_each(|(name, value)| request.header(name, value));
+    if rng.one_in(4) {
         request.method = "OPTIONS".to_owned();
         request.headers.retain(|(name, _)| name != "origin");
-        request.header("origin", dice.pick(&["https://other.test", "https://third.test"]));
+        request.header("origin", rng.pick(&["https://other.test", "https://third.test"]));
         request.header("access-control-request-method", "PUT");
-    } else if dice.one_in(3) {
+    } else if rng.one_in(3) {
         (request.method, request.body) = ("POST".to_owned(), "more than eight bytes".into());
         request.header("content-length", request.body.len());
     }

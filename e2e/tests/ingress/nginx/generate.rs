@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use e2e::sim::Dice;
+use e2e::sim::Rng;
 
 use crate::scene::client::Request;
 
@@ -106,19 +106,19 @@ pub(super) struct Ingress {
 }
 
 /// Oldest first. No path is there twice, since nginx would not start with some such pairs.
-pub(super) fn ingresses(dice: &mut Dice) -> Vec<Ingress> {
-    let (mut all, mut taken, with_expressions) = (Vec::new(), BTreeSet::new(), dice.one_in(2));
+pub(super) fn ingresses(rng: &mut Rng) -> Vec<Ingress> {
+    let (mut all, mut taken, with_expressions) = (Vec::new(), BTreeSet::new(), rng.one_in(2));
     if with_expressions {
-        all.push(stripping(dice));
+        all.push(stripping(rng));
         taken.insert((all[0].host, all[0].paths[0].0, false));
     }
     for number in 1..8 {
-        let (host, asks) = (*dice.pick(&HOSTS), with_expressions && dice.one_in(2));
+        let (host, asks) = (*rng.pick(&HOSTS), with_expressions && rng.one_in(2));
         let mut paths = Vec::new();
-        for _ in 0..=dice.below(3) {
-            let path = if asks && dice.one_in(2) { *dice.pick(&EXPRESSIONS) } else { *dice.pick(&LITERALS) };
+        for _ in 0..=rng.below(3) {
+            let path = if asks && rng.one_in(2) { *rng.pick(&EXPRESSIONS) } else { *rng.pick(&LITERALS) };
             let path_type =
-                if path == "/" { "Prefix" } else { *dice.pick(&["Exact", "Prefix", "ImplementationSpecific"]) };
+                if path == "/" { "Prefix" } else { *rng.pick(&["Exact", "Prefix", "ImplementationSpecific"]) };
             if taken.insert((host, path.trim_end_matches('/'), path_type == "Exact" && LITERALS.contains(&path))) {
                 paths.push((path, path_type));
             }
@@ -126,9 +126,9 @@ pub(super) fn ingresses(dice: &mut Dice) -> Vec<Ingress> {
         all.push(Ingress {
             name: format!("i{number}"),
             host,
-            tls: dice.one_in(10),
+            tls: rng.one_in(10),
             paths,
-            annotations: annotations(dice, asks),
+            annotations: annotations(rng, asks),
         });
     }
     all.retain(|ingress| !ingress.paths.is_empty());
@@ -136,55 +136,55 @@ pub(super) fn ingresses(dice: &mut Dice) -> Vec<Ingress> {
 }
 
 /// What expressions are mostly used for: the rest of a path, however it is spelled, goes into another.
-fn stripping(dice: &mut Dice) -> Ingress {
-    let paths = vec![(*dice.pick(&["/foo(.*)", "/[a-z]+(.*)", "/(?:foo|api)/(.*)"]), "ImplementationSpecific")];
-    let annotations = [("rewrite-target", *dice.pick(&["/$1", "/new/$1"])), ("ssl-redirect", "false")].into();
-    Ingress { name: "i0".to_owned(), host: HOSTS[dice.index(HOSTS.len())], tls: false, paths, annotations }
+fn stripping(rng: &mut Rng) -> Ingress {
+    let paths = vec![(*rng.pick(&["/foo(.*)", "/[a-z]+(.*)", "/(?:foo|api)/(.*)"]), "ImplementationSpecific")];
+    let annotations = [("rewrite-target", *rng.pick(&["/$1", "/new/$1"])), ("ssl-redirect", "false")].into();
+    Ingress { name: "i0".to_owned(), host: HOSTS[rng.index(HOSTS.len())], tls: false, paths, annotations }
 }
 
-fn annotations(dice: &mut Dice, asks_for_expressions: bool) -> BTreeMap<&'static str, &'static str> {
+fn annotations(rng: &mut Rng, asks_for_expressions: bool) -> BTreeMap<&'static str, &'static str> {
     let mut all = BTreeMap::new();
     for (name, values, n) in ANNOTATIONS.iter() {
-        if dice.one_in(*n) {
-            all.insert(*name, *dice.pick(values));
+        if rng.one_in(*n) {
+            all.insert(*name, *rng.pick(values));
         }
     }
     if asks_for_expressions {
-        all.extend([if dice.one_in(4) { ("use-regex", "true") } else { ("rewrite-target", *dice.pick(&TARGETS)) }]);
+        all.extend([if rng.one_in(4) { ("use-regex", "true") } else { ("rewrite-target", *rng.pick(&TARGETS)) }]);
     }
-    if dice.one_in(3) {
+    if rng.one_in(3) {
         all.extend([("proxy-redirect-from", "http://inner.test/"), ("proxy-redirect-to", "https://$host/outer/")]);
     }
     all
 }
 
-pub(super) fn request(dice: &mut Dice, ingresses: &[Ingress]) -> Request {
-    let host = if dice.one_in(5) { dice.pick(&ODD_HOSTS) } else { dice.pick(&HOSTS) }.replace('*', "any");
-    let scheme = if dice.one_in(6) { "https" } else { "http" };
+pub(super) fn request(rng: &mut Rng, ingresses: &[Ingress]) -> Request {
+    let host = if rng.one_in(5) { rng.pick(&ODD_HOSTS) } else { rng.pick(&HOSTS) }.replace('*', "any");
+    let scheme = if rng.one_in(6) { "https" } else { "http" };
     let mut request = Request::get(&format!("{scheme}://{host}"));
-    request.target = path(dice) + *dice.pick(&QUERIES);
-    if dice.one_in(3) {
+    request.target = path(rng) + *rng.pick(&QUERIES);
+    if rng.one_in(3) {
         request.from = [192, 0, 2, 2].into();
     }
-    for (name, value) in HEADERS.iter().filter(|_| dice.one_in(30)) {
+    for (name, value) in HEADERS.iter().filter(|_| rng.one_in(30)) {
         request.header(name, value);
     }
-    let answer = dice.pick(&ANSWERS);
+    let answer = rng.pick(&ANSWERS);
     ingresses.iter().for_each(|ingress| request.header(&format!("tell-{}", ingress.name), answer));
     request
 }
 
 /// Odd in at most one way.
-fn path(dice: &mut Dice) -> String {
-    let oddity = dice.below(8);
-    let end = if oddity == 0 { dice.pick(&ODD_ENDS) } else { dice.pick(&ENDS) };
-    let mut path = format!("{}{end}", dice.pick(&PATHS)).replace("//", "/");
+fn path(rng: &mut Rng) -> String {
+    let oddity = rng.below(8);
+    let end = if oddity == 0 { rng.pick(&ODD_ENDS) } else { rng.pick(&ENDS) };
+    let mut path = format!("{}{end}", rng.pick(&PATHS)).replace("//", "/");
     let slashes: Vec<usize> = path.match_indices('/').map(|(at, _)| at).collect();
-    let (slash, any) = (*dice.pick(&slashes), dice.index(path.len()));
+    let (slash, any) = (*rng.pick(&slashes), rng.index(path.len()));
     match oddity {
-        1 => path.replace_range(slash..=slash, ODD_SLASHES[dice.index(ODD_SLASHES.len())]),
+        1 => path.replace_range(slash..=slash, ODD_SLASHES[rng.index(ODD_SLASHES.len())]),
         2 if !slashes.contains(&any) => path.replace_range(any..=any, &format!("%{:x}", path.as_bytes()[any])),
-        3 if dice.one_in(6) && !path.ends_with('/') => path += "../x",
+        3 if rng.one_in(6) && !path.ends_with('/') => path += "../x",
         _ => {}
     }
     path

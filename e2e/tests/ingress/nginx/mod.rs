@@ -12,7 +12,7 @@ use std::process::{Child, Command};
 use anyhow::{Context, Result, ensure};
 use e2e::machine::not_run::not_run;
 use e2e::process::{SOON, until};
-use e2e::sim::Dice;
+use e2e::sim::Rng;
 use serde_json::{Value, json};
 
 use crate::scene::client::Request;
@@ -151,11 +151,11 @@ fn nginx_answers_the_same_but_for_the_explained_differences() -> Result<()> {
     let mut counts: BTreeMap<String, u64> = classes().into_iter().map(|class| (class, 0)).collect();
     let (mut same, mut forwarded, mut unexplained) = (0, 0, Vec::new());
     for seed in 0..seeds {
-        let mut dice = Dice::new(seed);
-        let ingresses = generate::ingresses(&mut dice);
+        let mut rng = Rng::new(seed);
+        let ingresses = generate::ingresses(&mut rng);
         scene.serve(&manifests(&scene, &ingresses))?;
         let (_nginx, before) = (Nginx::start(&scene, &ingresses)?, unexplained.len());
-        for request in (0..REQUESTS).map(|_| generate::request(&mut dice, &ingresses)) {
+        for request in (0..REQUESTS).map(|_| generate::request(&mut rng, &ingresses)) {
             let Request { from, port, host, target, .. } = &request;
             let ours = see(&scene, &request, *port)?;
             forwarded += u64::from(ours.contains_key("> @pod"));

@@ -173,7 +173,7 @@ fn fleets(fleets: &Seen<Vec<Value>>) -> Vec<Finding> {
         Ok(fleets) if !fleets.is_empty() => fleets,
         Ok(_) | Err(ClientError::Absent(_)) => {
             return vec![
-                check.failed("there is no ProxyFleet, so no proxy can enrol", "`helm upgrade` makes it again"),
+                check.failed("there is no ProxyFleet, so no proxy can enroll", "`helm upgrade` makes it again"),
             ];
         }
         Err(error) => return vec![check.unknown(error)],

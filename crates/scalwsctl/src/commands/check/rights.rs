@@ -38,8 +38,8 @@ fn review(installation: &Installation, role: &Value, rule: &Value, resource: &st
     let account = installation.deployment["spec"]["template"]["spec"]["serviceAccountName"].as_str();
     let name = match resource {
         _ if rule["resourceNames"].is_null() => None,
-        "secrets" => installation.flag("--authority-secret"),
-        "configmaps" => installation.flag("--trust-configmap"),
+        "secrets" => installation.flag("--ca-secret"),
+        "configmaps" => installation.flag("--ca-configmap"),
         _ => installation.flag("--lease"),
     };
     let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));

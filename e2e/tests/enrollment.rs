@@ -1,4 +1,4 @@
-//! Enrolment of pods at a real API server: whoever is not a live pod of a fleet that is declared and served gets nothing, and whoever
+//! Enrollment of pods at a real API server: whoever is not a live pod of a fleet that is declared and served gets nothing, and whoever
 //! stops being one loses its stream.
 
 use std::fs;
@@ -194,7 +194,7 @@ fn start(what: &str, arguments: &[&str]) -> Result<Option<Scene>> {
 
 fn controller(plane: &ControlPlane, runtime: &Runtime, arguments: &[&str]) -> Result<Pod> {
     let own = plane.kubectl(&["create", "token", "scalws-controller", "--namespace", "scalws"])?;
-    let arguments = [&["--enrolment", "pod-token"], arguments].concat();
+    let arguments = [&["--enrollment", "pod-token"], arguments].concat();
     Pod::start(runtime.handle(), plane, WAY.parse()?, own.trim(), &arguments)
 }
 
@@ -211,15 +211,15 @@ impl Scene {
     }
 
     fn results(&self, result: &str) -> Result<f64> {
-        self.pod.metric("scalws_controller_enrolments_total", &format!("result=\"{result}\""))
+        self.pod.metric("scalws_controller_enrollments_total", &format!("result=\"{result}\""))
     }
 
     /// Asks for a certificate as a stranger would.
-    fn enrol(&self, token: &str) -> Result<Result<Credentials, ClientError>> {
-        self.enrol_at(ENROLL, &self.pod.trust()?, token)
+    fn enroll(&self, token: &str) -> Result<Result<Credentials, ClientError>> {
+        self.enroll_at(ENROLL, &self.pod.trust()?, token)
     }
 
-    fn enrol_at(&self, port: u16, trust: &str, token: &str) -> Result<Result<Credentials, ClientError>> {
+    fn enroll_at(&self, port: u16, trust: &str, token: &str) -> Result<Result<Credentials, ClientError>> {
         let trust = bundle_from_pem(trust)?;
         let address = format!("{CONTROLLER}:{port}");
         Ok(self.runtime.block_on(client::enroll(&address, &trust, Zeroizing::new(token.to_owned()))))
@@ -241,9 +241,9 @@ impl Scene {
     fn is_refused(&self, what: &str, token: &str, reasons: &[&str]) -> Result<()> {
         let count = || reasons.iter().map(|reason| self.results(reason)).sum::<Result<f64>>();
         let (before, enrolled) = (count()?, self.results("enrolled")?);
-        match self.enrol(token)? {
+        match self.enroll(token)? {
             Ok(_) => bail!("{what}: it got a certificate\n{}", self.pod.log()),
-            Err(ClientError::Refused(said)) => ensure!(said == "enrolment refused", "{what}: it is told {said:?}"),
+            Err(ClientError::Refused(said)) => ensure!(said == "enrollment refused", "{what}: it is told {said:?}"),
             Err(other) => bail!("{what}: {other}"),
         }
         let why = || format!("{what}: not refused for {reasons:?}\n{}", self.pod.log());
@@ -358,8 +358,8 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
 
     // So it was the age alone that the expired one was refused for.
     let fresh = aged(plane, &good, Duration::ZERO)?;
-    scene.enrol(&fresh)?.with_context(|| format!("a fresh token of that key\n{}", scene.pod.log()))?;
-    let credentials = scene.enrol(&good)?.map_err(|error| anyhow::anyhow!("{error}\n{}", scene.pod.log()))?;
+    scene.enroll(&fresh)?.with_context(|| format!("a fresh token of that key\n{}", scene.pod.log()))?;
+    let credentials = scene.enroll(&good)?.map_err(|error| anyhow::anyhow!("{error}\n{}", scene.pod.log()))?;
     let leaf = credentials.chain.first().context("an empty chain")?;
     let agent = AgentIdentity::from_certificate(leaf)?;
     let expected = format!("spiffe://scalws.local/fleet/proxies/edge/pod/{uid}");
@@ -414,7 +414,7 @@ fn whoever_loses_its_pod_its_workload_its_fleet_or_its_class_loses_its_stream() 
     eprintln!("watches of classes and fleets: {per_second:.2} a second");
     ensure!(per_second < 1.5, "{per_second} watches a second");
 
-    let credentials = scene.enrol(&token)?.map_err(|error| anyhow::anyhow!("{error}\n{}", scene.pod.log()))?;
+    let credentials = scene.enroll(&token)?.map_err(|error| anyhow::anyhow!("{error}\n{}", scene.pod.log()))?;
     plane.kubectl(&["delete", "pod", "edge-1-a", "--namespace", "proxies", "--force", "--grace-period=0"])?;
     let took = scene.until(REVOKED, "without a pod it has no stream", || has_stream(false)).with_context(said)?;
     eprintln!("pod gone: stream ended after {:.1} s", took.as_secs_f64());
@@ -425,7 +425,7 @@ fn whoever_loses_its_pod_its_workload_its_fleet_or_its_class_loses_its_stream() 
         Err(error) => ensure!(matches!(&error, ClientError::Refused(said) if said == "not permitted"), "{error}"),
     }
     scene.until(KEPT, "its token is refused", || {
-        Ok(matches!(scene.enrol(&token)?, Err(ClientError::Refused(said)) if said == "enrolment refused"))
+        Ok(matches!(scene.enroll(&token)?, Err(ClientError::Refused(said)) if said == "enrollment refused"))
     })?;
     ensure!(has_stream(false)?, "it has a stream again\n{}", proxy.said());
     Ok(())
@@ -440,8 +440,8 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
     create(plane, &pod("proxies", "edge-1-a", owners.clone()))?;
     create(plane, &pod("proxies", "edge-1-b", owners))?;
     let (token, other) = (token_of(plane, "proxies", "edge-1-a")?, token_of(plane, "proxies", "edge-1-b")?);
-    let good = scene.enrol(&token)?.with_context(|| scene.pod.log())?;
-    let gone = scene.enrol(&other)?.with_context(|| scene.pod.log())?;
+    let good = scene.enroll(&token)?.with_context(|| scene.pod.log())?;
+    let gone = scene.enroll(&other)?.with_context(|| scene.pod.log())?;
     // The same names, signed by somebody else.
     let minted = Authority::mint("another", SystemTime::now(), Duration::from_secs(3_600))?;
     let stranger = Authority::from_pem(&minted.certificate_pem, &minted.key_pem)?;
@@ -473,8 +473,8 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
             ensure!(fixed, "{method}, {what}: it is told {said:?}");
             // Where TLS asks for no certificate the token in the head is as good as none.
             let said = scene.call(ENROLL, method, own, token).with_context(|| format!("{method}, {what}"))?;
-            let expected = if method.ends_with("/Enroll") { "enrolment refused" } else { "not permitted" };
-            ensure!(said.as_deref() == Some(expected), "{method} of enrolment, {what}: it is told {said:?}");
+            let expected = if method.ends_with("/Enroll") { "enrollment refused" } else { "not permitted" };
+            ensure!(said.as_deref() == Some(expected), "{method} of enrollment, {what}: it is told {said:?}");
             calls += 2;
         }
         if method != sync {
@@ -531,11 +531,11 @@ fn whoever_is_withdrawn_unseen_on_a_dead_connection_loses_its_stream_in_time() -
 
 /// An authority that lives for two minutes, and certificates for 10 s. What happens before its successor is announced takes 20 to 30 s.
 const SHORT: [&str; 8] = [
-    "--authority-secret",
+    "--ca-secret",
     "scalws/authority",
-    "--trust-configmap",
+    "--ca-configmap",
     "scalws/trust",
-    "--authority-lifetime",
+    "--ca-lifetime",
     "120s",
     "--certificate-lifetime",
     "10s",
@@ -555,7 +555,7 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
     create(plane, &pod("proxies", "edge-1-a", owners))?;
     let token = token_of(plane, "proxies", "edge-1-a")?;
     for port in [ENROLL, 9543] {
-        scene.enrol_at(port, &first, &token)?.with_context(|| format!("port {port}: {}", scene.pod.log()))?;
+        scene.enroll_at(port, &first, &token)?.with_context(|| format!("port {port}: {}", scene.pod.log()))?;
     }
     let proxy = scene.proxy(&first, &token)?;
     let said = || proxy.said();
@@ -572,7 +572,7 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
     scene.until(SOON, "it is said that the Secret cannot be used", || {
         Ok(scene.pod.log().contains("the Secret holds no authority") && second.log().contains("ca.key cannot be used"))
     })?;
-    scene.enrol_at(ENROLL, &first, &token)?.context("a Secret that cannot be used took the authority away")?;
+    scene.enroll_at(ENROLL, &first, &token)?.context("a Secret that cannot be used took the authority away")?;
     plane
         .kubectl(&[&["patch"], &secret[..], &["--patch", &format!(r#"{{"data": {{"ca.key": "{key}"}}}}"#)]].concat())?;
 
@@ -586,15 +586,15 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
     scene.until(life, "the next one is alone", || Ok(scene.trusts(&first)? == (1, false, false)))?;
     let next = scene.bundle()?;
     for port in [ENROLL, 9543] {
-        scene.enrol_at(port, &next, &token)?.with_context(|| format!("port {port}: {}", scene.pod.log()))?;
+        scene.enroll_at(port, &next, &token)?.with_context(|| format!("port {port}: {}", scene.pod.log()))?;
         ensure!(
-            scene.enrol_at(port, &first, &token)?.is_err(),
+            scene.enroll_at(port, &first, &token)?.is_err(),
             "port {port} still shows the first authority's certificate"
         );
     }
     // The agent that came under the first authority is still here, and has not been started again.
     scene.until(SOON, "the proxy is served under the next one", served).with_context(said)?;
-    let ends = scene.pod.metric("scalws_controller_authority_expiration_timestamp_seconds", "")?;
+    let ends = scene.pod.metric("scalws_controller_ca_expiration_timestamp_seconds", "")?;
     ensure!(ends > 1.7e9, "the end of the authority is in the metrics: {ends}");
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs_f64();
     for (whose, pod) in [("one", &scene.pod), ("the other", &second)] {
@@ -604,9 +604,9 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
     }
     // Who cannot read the Secret does not know who signs next, and what it signs may be worth nothing.
     scene.way.set(Way::Silent);
-    let unsure = || second.metric("scalws_controller_enrolments_total", "result=\"authority_unsure\"");
+    let unsure = || second.metric("scalws_controller_enrollments_total", "result=\"authority_unsure\"");
     let took = scene.until(SOON, "a replica that is cut off from the Secret signs no more", || {
-        ensure!(scene.enrol_at(9543, &next, &token)?.is_err(), "it signs without the API server");
+        ensure!(scene.enroll_at(9543, &next, &token)?.is_err(), "it signs without the API server");
         Ok(unsure()? > 0.0)
     })?;
     eprintln!("cut off: signs no more after {:.1} s", took.as_secs_f64());

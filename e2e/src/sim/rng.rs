@@ -2,12 +2,12 @@
 
 /// SplitMix64 (Steele, Lea, Flood, 2014): small, and the same on every machine.
 #[derive(Clone, Debug)]
-pub struct Dice(u64);
+pub struct Rng(u64);
 
-impl Dice {
+impl Rng {
     /// Everything that is thrown follows from the seed.
-    pub fn new(seed: u64) -> Dice {
-        Dice(seed.wrapping_mul(0xd134_2543_de82_ef95).wrapping_add(1))
+    pub fn new(seed: u64) -> Rng {
+        Rng(seed.wrapping_mul(0xd134_2543_de82_ef95).wrapping_add(1))
     }
 
     fn next(&mut self) -> u64 {

@@ -1,4 +1,4 @@
-//! The enrolment listener: a token and a public key in, a short-lived certificate out.
+//! The enrollment listener: a token and a public key in, a short-lived certificate out.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use arc_swap::ArcSwap;
-use proto::v1::enrolment_server::{Enrolment, EnrolmentServer};
+use proto::v1::enrollment_server::{Enrollment, EnrollmentServer};
 use proto::v1::{EnrollRequest, EnrollResponse};
 use tokio::net::TcpListener;
 use tonic::{Request, Response, Status};
@@ -22,14 +22,14 @@ use crate::identity::AgentIdentity;
 
 /// The longest token, in bytes. A bound ServiceAccount token has about 1.2 KiB.
 const LONGEST_TOKEN: usize = 16 * 1024;
-/// The longest enrolment message, in bytes.
+/// The longest enrollment message, in bytes.
 const LONGEST_MESSAGE: usize = 32 * 1024;
 
 /// Strangers do not keep a connection for longer; one request takes less.
 const LONGEST_CONNECTION: Duration = Duration::from_secs(60);
 
 /// Turns a token into who presented it.
-pub trait Redeemer: Send + Sync + 'static {
+pub trait Authenticator: Send + Sync + 'static {
     /// Who this token proves, or nobody. Every doubt is nobody. Must have a time limit of its own.
     fn redeem(&self, token: Zeroizing<String>) -> impl Future<Output = Option<AgentIdentity>> + Send;
 }
@@ -49,30 +49,30 @@ impl Default for Rate {
     }
 }
 
-/// Serves enrolment until `shutdown`. The authority can be replaced meanwhile.
-pub async fn serve<R: Redeemer>(
+/// Serves enrollment until `shutdown`. The authority can be replaced meanwhile.
+pub async fn serve<R: Authenticator>(
     listener: TcpListener,
     tls: TlsSlot,
     limits: Limits,
     rate: Rate,
     authority: Arc<ArcSwap<Authority>>,
-    redeemer: R,
+    authenticator: R,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServeError> {
-    let service = Service { authority, redeemer, sources: RateLimit { rate, sources: Mutex::default() } };
-    let service = EnrolmentServer::new(service).max_decoding_message_size(LONGEST_MESSAGE);
+    let service = Service { authority, authenticator, sources: RateLimit { rate, sources: Mutex::default() } };
+    let service = EnrollmentServer::new(service).max_decoding_message_size(LONGEST_MESSAGE);
     let routes = tonic::service::Routes::new(service);
     serve_on(listener, tls, limits, Only(Method::Enroll), Some(LONGEST_CONNECTION), routes, shutdown).await
 }
 
 struct Service<R> {
     authority: Arc<ArcSwap<Authority>>,
-    redeemer: R,
+    authenticator: R,
     sources: RateLimit,
 }
 
 #[tonic::async_trait]
-impl<R: Redeemer> Enrolment for Service<R> {
+impl<R: Authenticator> Enrollment for Service<R> {
     async fn enroll(&self, request: Request<EnrollRequest>) -> Result<Response<EnrollResponse>, Status> {
         let source = request.extensions().get::<Peer>().map(|peer| peer.address.ip());
         let EnrollRequest { csr, token } = request.into_inner();
@@ -81,11 +81,12 @@ impl<R: Redeemer> Enrolment for Service<R> {
             return Err(Status::resource_exhausted("too many attempts"));
         }
         if token.is_empty() || token.len() > LONGEST_TOKEN {
-            return Err(Status::unauthenticated("enrolment refused"));
+            return Err(Status::unauthenticated("enrollment refused"));
         }
         // Before the token is spent: whoever sends nonsense keeps it.
         crate::authority::check_request(&csr).map_err(bad_request)?;
-        let agent = self.redeemer.redeem(token).await.ok_or_else(|| Status::unauthenticated("enrolment refused"))?;
+        let agent =
+            self.authenticator.redeem(token).await.ok_or_else(|| Status::unauthenticated("enrollment refused"))?;
         let authority = self.authority.load_full();
         let signed = authority.sign(&csr, &agent, SystemTime::now()).map_err(bad_request)?;
         tracing::info!(fleet = %agent.fleet, pod = %agent.pod, uid = %agent.uid, "enrolled an agent");
@@ -101,7 +102,7 @@ impl<R: Redeemer> Enrolment for Service<R> {
 fn bad_request(error: RequestError) -> Status {
     match error {
         RequestError::Request | RequestError::Key => Status::invalid_argument("the signing request cannot be used"),
-        RequestError::Sign => Status::internal("enrolment failed"),
+        RequestError::Sign => Status::internal("enrollment failed"),
     }
 }
 

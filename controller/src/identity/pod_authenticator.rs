@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::PostParams;
 use kube::{Api, Client};
-use push::grpc::enrol::{self, Bucket, Rate};
+use push::grpc::enroll::{self, Bucket, Rate};
 use push::identity::{AgentIdentity, FleetId};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
@@ -33,7 +33,7 @@ const REFUSED_FOR: Duration = Duration::from_secs(60);
 const MOST_REFUSED: usize = 4_096;
 
 /// Turns bound tokens into identities.
-pub(crate) struct PodRedeemer {
+pub(crate) struct PodAuthenticator {
     client: Client,
     declared: watch::Receiver<Arc<Declared>>,
     presence: Arc<Presence>,
@@ -41,11 +41,11 @@ pub(crate) struct PodRedeemer {
     gate: Mutex<Gate>,
 }
 
-impl PodRedeemer {
+impl PodAuthenticator {
     /// With a client whose service account may create TokenReviews, and get pods and the workloads of apps/v1.
-    pub(crate) fn new(client: Client, presence: Arc<Presence>, hub: Arc<Hub>) -> PodRedeemer {
+    pub(crate) fn new(client: Client, presence: Arc<Presence>, hub: Arc<Hub>) -> PodAuthenticator {
         let declared = hub.declared();
-        PodRedeemer { client, declared, presence, hub, gate: Mutex::new(Gate::new(Instant::now())) }
+        PodAuthenticator { client, declared, presence, hub, gate: Mutex::new(Gate::new(Instant::now())) }
     }
 
     async fn check(&self, token: &Zeroizing<String>) -> Result<AgentIdentity, Refusal> {
@@ -62,7 +62,7 @@ impl PodRedeemer {
         let agent = self.agent(&bound).await;
         if let Err(refusal) = &agent {
             let Bound { namespace, service_account, pod, uid, .. } = &bound;
-            tracing::warn!(namespace, service_account, pod, uid, reason = %refusal, repeats = true, "a pod's enrolment was refused");
+            tracing::warn!(namespace, service_account, pod, uid, reason = %refusal, repeats = true, "a pod's enrollment was refused");
         }
         agent
     }
@@ -122,17 +122,17 @@ fn unavailable(error: kube::Error) -> Refusal {
     Refusal::Unavailable
 }
 
-impl enrol::Redeemer for PodRedeemer {
+impl enroll::Authenticator for PodAuthenticator {
     async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let checked = tokio::time::timeout(LIMIT, self.check(&token)).await.unwrap_or(Err(Refusal::Unavailable));
         match checked {
             Ok(agent) => {
-                self.hub.metrics().enrolment("enrolled");
+                self.hub.metrics().enrollment("enrolled");
                 self.presence.vouch(&agent.fleet.namespace, &agent.uid, Instant::now());
                 Some(agent)
             }
             Err(refusal) => {
-                self.hub.metrics().enrolment(refusal.label());
+                self.hub.metrics().enrollment(refusal.label());
                 tracing::debug!(reason = %refusal, "a token was refused");
                 None
             }

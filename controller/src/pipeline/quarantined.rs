@@ -3,25 +3,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use config::{Envelope, Kind, Name, ObjectRef, Resource, ResourceId, Withheld};
+use config::{Disabled, Envelope, Kind, Name, ObjectRef, Resource, ResourceId};
 use proxy_api::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Item};
 
-/// The stable word on withheld resources.
-pub const CODE: &str = "Condemned";
+/// The stable word on disabled resources.
+pub const CODE: &str = "Quarantined";
 
-/// Replaces what is condemned among the puts of a change.
+/// Replaces what is quarantined among the puts of a change.
 pub fn withhold_in(change: &mut FleetChange, fleet: &Fleet) {
-    if !fleet.condemns() {
+    if !fleet.quarantines() {
         return;
     }
     let mut removes = Vec::new();
     change.puts.retain_mut(|item| {
-        if !fleet.is_condemned(&proxy_api::digest::leaf(&item.key, &item.body)) {
+        if !fleet.is_quarantined(&proxy_api::digest::leaf(&item.key, &item.body)) {
             return true;
         }
-        match withheld(&item.key, item.body.clone())
-            .filter(|new| !fleet.is_condemned(&proxy_api::digest::leaf(&new.key, &new.body)))
+        match disabled(&item.key, item.body.clone())
+            .filter(|new| !fleet.is_quarantined(&proxy_api::digest::leaf(&new.key, &new.body)))
         {
             Some(new) => {
                 *item = new;
@@ -37,11 +37,11 @@ pub fn withhold_in(change: &mut FleetChange, fleet: &Fleet) {
 }
 
 /// The change that takes these resources out of harm's way. What cannot even stand as claims goes away whole.
-pub fn condemn(fleet: &mut Fleet, leaves: &[Digest]) -> FleetChange {
+pub fn quarantine(fleet: &mut Fleet, leaves: &[Digest]) -> FleetChange {
     let mut change = FleetChange::default();
-    for key in fleet.condemn(leaves) {
+    for key in fleet.quarantine(leaves) {
         let body = fleet.body(&key).cloned();
-        match body.and_then(|body| withheld(&key, body)) {
+        match body.and_then(|body| disabled(&key, body)) {
             Some(item) => change.puts.push(item),
             None => change.removes.push(key),
         }
@@ -50,14 +50,14 @@ pub fn condemn(fleet: &mut Fleet, leaves: &[Digest]) -> FleetChange {
     change
 }
 
-/// The resources of a fleet that are withheld because they killed a proxy, with the objects they came from.
+/// The resources of a fleet that are disabled because they killed a proxy, with the objects they came from.
 pub fn origins(change: &FleetChange) -> BTreeMap<String, BTreeSet<ObjectRef>> {
-    let withheld = change.puts.iter().filter_map(|item| {
+    let disabled = change.puts.iter().filter_map(|item| {
         let envelope = Envelope::decode(&id(&item.key)?, &item.body).ok()?;
-        let condemned = envelope.withheld.as_ref().is_some_and(|withheld| withheld.code == CODE);
-        condemned.then(|| (item.key.to_string(), envelope.origin.into_iter().collect()))
+        let quarantined = envelope.disabled.as_ref().is_some_and(|disabled| disabled.code == CODE);
+        quarantined.then(|| (item.key.to_string(), envelope.origin.into_iter().collect()))
     });
-    withheld.collect()
+    disabled.collect()
 }
 
 fn id(key: &Key) -> Option<ResourceId> {
@@ -66,9 +66,9 @@ fn id(key: &Key) -> Option<ResourceId> {
 }
 
 /// The same resource as claims only; nothing when it is that already.
-fn withheld(key: &Key, body: bytes::Bytes) -> Option<Item> {
+fn disabled(key: &Key, body: bytes::Bytes) -> Option<Item> {
     let resource = Resource { id: id(key)?, bytes: body, secrets: Vec::new() };
-    let reason = Withheld {
+    let reason = Disabled {
         code: CODE.to_owned(),
         message: "it stopped a proxy; change the object it comes from to have it tried again".to_owned(),
     };

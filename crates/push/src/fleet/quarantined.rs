@@ -7,12 +7,12 @@ use proxy_api::{Digest, Key};
 
 use super::Fleet;
 
-/// Leaves that a fleet remembers. Those that were condemned first go first when there are more.
-const CONDEMNED: usize = 65_536;
+/// Leaves that a fleet remembers. Those that were quarantined first go first when there are more.
+const QUARANTINED: usize = 65_536;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Condemned {
+pub(super) struct Quarantined {
     leaves: BTreeSet<Digest>,
     /// The same, in the order in which they came.
     order: VecDeque<Digest>,
@@ -29,7 +29,7 @@ struct Live {
     not_live: BTreeSet<String>,
 }
 
-impl Condemned {
+impl Quarantined {
     /// Whether it is new.
     fn add(&mut self, leaf: Digest, most: usize) -> bool {
         if !self.leaves.insert(leaf) {
@@ -62,35 +62,35 @@ impl Condemned {
 impl Fleet {
     /// Takes note of leaves that killed a `scalwsd`. No push starts that holds them as they were; the owner publishes
     /// claims only in their place. Gives the resources that hold them now.
-    pub fn condemn(&mut self, leaves: &[Digest]) -> Vec<Key> {
+    pub fn quarantine(&mut self, leaves: &[Digest]) -> Vec<Key> {
         let new: BTreeSet<Digest> =
-            leaves.iter().copied().filter(|leaf| self.condemned.add(*leaf, CONDEMNED)).collect();
+            leaves.iter().copied().filter(|leaf| self.quarantined.add(*leaf, QUARANTINED)).collect();
         if !new.is_empty() {
             let here = self.tree.iter().filter(|(_, leaf)| new.contains(leaf));
-            self.condemned.here.extend(here.map(|(key, leaf)| (key.clone(), *leaf)));
+            self.quarantined.here.extend(here.map(|(key, leaf)| (key.clone(), *leaf)));
         }
         let asked = |leaf: &Digest| leaves.contains(leaf);
-        self.condemned.here.iter().filter(|(_, leaf)| asked(leaf)).map(|(key, _)| key.clone()).collect()
+        self.quarantined.here.iter().filter(|(_, leaf)| asked(leaf)).map(|(key, _)| key.clone()).collect()
     }
 
-    /// Resources of the desired configuration that are condemned: while there are any, no push starts.
-    pub fn condemned(&self) -> impl Iterator<Item = (&Key, &Digest)> {
-        self.condemned.here.iter()
+    /// Resources of the desired configuration that are quarantined: while there are any, no push starts.
+    pub fn quarantined(&self) -> impl Iterator<Item = (&Key, &Digest)> {
+        self.quarantined.here.iter()
     }
 
-    /// Whether any leaf is condemned.
-    pub fn condemns(&self) -> bool {
-        !self.condemned.leaves.is_empty()
+    /// Whether any leaf is quarantined.
+    pub fn quarantines(&self) -> bool {
+        !self.quarantined.leaves.is_empty()
     }
 
-    /// Whether a leaf is condemned.
-    pub fn is_condemned(&self, leaf: &Digest) -> bool {
-        self.condemned.leaves.contains(leaf)
+    /// Whether a leaf is quarantined.
+    pub fn is_quarantined(&self, leaf: &Digest) -> bool {
+        self.quarantined.leaves.contains(leaf)
     }
 
     /// Whether pushes may start now.
     pub fn may_push(&self) -> bool {
-        self.is_published() && self.condemned.here.is_empty()
+        self.is_published() && self.quarantined.here.is_empty()
     }
 
     /// Notes the word of an agent: it runs this root, without these resources (`kind/name`).
@@ -98,7 +98,7 @@ impl Fleet {
         match self.history.serial_of(root) {
             Some(serial) => {
                 let live = Live { serial, not_live: not_live.collect() };
-                self.condemned.live.insert(Arc::clone(agent), live);
+                self.quarantined.live.insert(Arc::clone(agent), live);
             }
             None => self.agent_left(agent),
         }
@@ -106,13 +106,13 @@ impl Fleet {
 
     /// Forgets what an agent runs.
     pub fn agent_left(&mut self, agent: &str) {
-        self.condemned.live.remove(agent);
+        self.quarantined.live.remove(agent);
     }
 
     /// Those of these leaves that agents other than this one have live as they are desired now. What killed this one's
     /// `scalwsd` came from outside then, or is a fault of that process: no reason to take them from the whole fleet.
     pub fn live_elsewhere(&self, agent: &str, leaves: &[Digest]) -> BTreeSet<Digest> {
-        let others = || self.condemned.live.iter().filter(|(name, _)| &***name != agent).map(|(_, live)| live);
+        let others = || self.quarantined.live.iter().filter(|(name, _)| &***name != agent).map(|(_, live)| live);
         if leaves.is_empty() || others().next().is_none() {
             return BTreeSet::new();
         }
@@ -131,15 +131,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_leaves_that_were_condemned_first_are_forgotten_first() {
-        let mut condemned = Condemned::default();
+    fn the_leaves_that_were_quarantined_first_are_forgotten_first() {
+        let mut quarantined = Quarantined::default();
         // The digests fall while the ages grow, so that the smallest digest is the youngest.
         for byte in (1..=5).rev() {
-            assert!(condemned.add(Digest([byte; 32]), 3));
+            assert!(quarantined.add(Digest([byte; 32]), 3));
         }
-        assert!(!condemned.add(Digest([1; 32]), 3), "said again, it is not new");
-        let left: Vec<u8> = condemned.leaves.iter().map(|leaf| leaf.0[0]).collect();
+        assert!(!quarantined.add(Digest([1; 32]), 3), "said again, it is not new");
+        let left: Vec<u8> = quarantined.leaves.iter().map(|leaf| leaf.0[0]).collect();
         assert_eq!(left, [1, 2, 3]);
-        assert_eq!(condemned.order.len(), 3);
+        assert_eq!(quarantined.order.len(), 3);
     }
 }
