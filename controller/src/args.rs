@@ -8,10 +8,10 @@ use std::time::Duration;
 use clap::{Parser, ValueEnum};
 use translate::{FleetName, FleetSettings, Settings};
 
-use crate::api_server::ApiServer;
-use crate::election;
-use crate::timeline::export::TraceArgs;
-use crate::watch::cluster::ClusterArgs;
+use crate::leader::election;
+use crate::source::api_server::ApiServer;
+use crate::source::cluster::ClusterArgs;
+use crate::telemetry::timeline::export::TraceArgs;
 
 /// The central controller: reads manifests, works out what every proxy must do, and pushes what changed.
 #[derive(Clone, Debug, Parser)]

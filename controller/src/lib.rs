@@ -4,27 +4,20 @@
 //! API run on tokio around the [`hub::Hub`]. Data goes down; only verdicts come back up.
 
 pub mod admin;
-pub mod api_server;
+mod app;
 pub mod args;
-pub mod authority;
-mod certificates;
-
-pub mod election;
-pub mod epoch;
-mod files;
+mod atomic_file;
+pub mod auth;
+pub mod ca;
+pub mod deletion_guard;
+pub mod fleets;
 pub mod hub;
-pub mod identity;
-pub mod leadership;
-pub mod metrics;
+pub mod leader;
 pub mod pipeline;
-pub mod process;
-mod replica;
 pub mod report;
-mod run;
-mod service;
-pub mod store;
-mod supervised;
-pub mod timeline;
-pub mod watch;
+pub mod sessions;
+pub mod source;
+mod status_writer;
+pub mod telemetry;
 
-pub use run::run;
+pub use app::run;

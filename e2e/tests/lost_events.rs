@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use controller::api_server::{ApiServer, Connections};
-use controller::watch::cluster::{Cluster, KindWatchSettings, Pace, WatchStates};
+use controller::source::api_server::{ApiServer, Connections};
+use controller::source::cluster::{Cluster, KindWatchSettings, Pace, WatchStates};
 use e2e::cluster::{ControlPlane, Settings};
 use e2e::process::until;
 use e2e::replicas::relay::{Relay, Way};

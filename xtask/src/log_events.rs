@@ -35,7 +35,7 @@ tenant wrote are other fields, with control characters escaped. Keys and tokens 
 | `info` | something changed. The default: no line for a request, a heartbeat or each retry |
 | `debug`, `trace` | for finding a fault; not listed, and not stable |
 
-`SCALWS_LOG` chooses, as in `warn` or `info,controller::watch=debug`. An event with `repeats` true comes from something that is tried again: it is
+`SCALWS_LOG` chooses, as in `warn` or `info,controller::source=debug`. An event with `repeats` true comes from something that is tried again: it is
 written once a minute while its fields stay the same, numbers aside, and for at most 100 causes a minute. The access log of `scalwsd` is another stream,
 on standard output (`--access-log`). Libraries may add events of their own, and the message of a panic is plain text.
 "#;

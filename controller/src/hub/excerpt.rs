@@ -12,7 +12,7 @@ use translate::FleetName;
 
 use super::Hub;
 use super::redact::redact;
-use crate::pipeline::convert;
+use crate::fleets::convert;
 
 impl Hub {
     /// The excerpt of each fleet for a name in lower case. None when a part of one changed while it was read.

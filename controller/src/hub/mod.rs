@@ -3,9 +3,7 @@
 //! No lock is held across a wait. Whoever holds the report's lock may take a fleet's, never the other way.
 
 mod excerpt;
-mod fleets;
 mod redact;
-pub mod sessions;
 mod stored;
 mod views;
 
@@ -27,16 +25,15 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use translate::{Change, Delta, FleetName, ObjectId};
 
-use fleets::Fleets;
-
-use crate::authority::Told;
-use crate::identity::declared::Declared;
-use crate::metrics::Metrics;
-use crate::pipeline::{Target, convert, quarantined};
+use crate::ca::Told;
+use crate::fleets::declared::Declared;
+use crate::fleets::{Fleets, convert, quarantine};
+use crate::pipeline::Target;
 use crate::report::certificates::{self, Dates};
 use crate::report::{AgentNews, ExpectedPods, FleetReport, Report};
-use crate::timeline::{FleetLine, Passage, Timeline};
-use crate::watch::directory::FileFinding;
+use crate::source::directory::FileFinding;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::timeline::{FleetLine, Passage, Timeline};
 
 /// How often it is looked whether an agent has fallen silent or behind.
 const REVIEW: Duration = Duration::from_millis(250);
@@ -100,7 +97,7 @@ impl Hub {
     }
 
     /// The time line of a fleet that an agent comes to. It begins with the first one: a fleet that nobody may join costs no series.
-    fn line_to_serve(&self, name: &FleetName) -> Option<Arc<FleetLine>> {
+    pub(crate) fn line_to_serve(&self, name: &FleetName) -> Option<Arc<FleetLine>> {
         // Fleets end under this lock.
         let report = self.report();
         if report.fleets().contains_key(name) && self.timeline.fleet(name).is_none() {
@@ -283,9 +280,9 @@ impl Hub {
     fn step(&self, fleet: &SharedFleet, mut change: FleetChange, moved: impl FnMut(Position)) -> Step {
         let touched = change.puts.iter().map(|item| &item.key).chain(&change.removes).cloned().collect();
         let (published, quarantined) = fleet.with(|fleet| {
-            quarantined::withhold_in(&mut change, fleet);
+            quarantine::withhold_in(&mut change, fleet);
             // As long as nothing ever stopped a proxy, the bodies need not be read for it.
-            let quarantined = if fleet.quarantines() { quarantined::origins(&change) } else { BTreeMap::new() };
+            let quarantined = if fleet.quarantines() { quarantine::origins(&change) } else { BTreeMap::new() };
             let lanes = |fleet: &Fleet| {
                 [Position::Configuration(fleet.version()), Position::Members(fleet.members().version())]
             };
@@ -305,7 +302,7 @@ impl Hub {
             return false;
         }
         self.tell(|report| {
-            let change = fleet.with(|fleet| quarantined::quarantine(fleet, leaves));
+            let change = fleet.with(|fleet| quarantine::quarantine(fleet, leaves));
             if fleet.with(|fleet| fleet.is_ended()) {
                 return false;
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use translate::{ObjectId, World};
 
 use super::Hub;
-use crate::watch::cluster::Stored;
+use crate::source::cluster::Stored;
 
 /// So many objects are noted while the report is locked.
 const PART: usize = 256;

@@ -5,7 +5,7 @@ use status::{BackendStatus, Document, ObjectStatus, Overview};
 use translate::{FleetName, ObjectId};
 
 use super::Hub;
-use crate::pipeline::convert;
+use crate::fleets::convert;
 use crate::report::{Desired, Report};
 
 /// So many objects are looked at while the report is locked.

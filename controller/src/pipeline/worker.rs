@@ -15,10 +15,10 @@ use translate::objects::NO_TIME;
 use translate::{Change, FleetName, Settings};
 
 use super::translator::{Translator, subject};
+use crate::deletion_guard::{Gates, Memory};
+use crate::fleets::declared::Declared;
 use crate::hub::Hub;
-use crate::identity::declared::Declared;
-use crate::store::{Gates, Memory};
-use crate::watch::{Batch, Seen, Source};
+use crate::source::{Batch, Seen, Source};
 
 /// What a scan led to.
 #[derive(Clone, Debug)]

@@ -90,7 +90,7 @@ impl Agent {
     }
 
     /// The listeners that are wanted and not open.
-    pub(super) fn dead_listeners(&self) -> impl Iterator<Item = &NotLive> {
+    pub(crate) fn dead_listeners(&self) -> impl Iterator<Item = &NotLive> {
         const KIND: &str = "listener/";
         self.not_live
             .range(KIND.to_owned()..)
@@ -104,7 +104,7 @@ const ABSENT: usize = 1_000;
 
 /// How many connected agents applied each version last; without one: nothing yet. The lowest is found without looking at
 /// every agent, which each verdict of thousands asks for.
-pub(super) type Standing = BTreeMap<Option<Version>, usize>;
+pub(crate) type Standing = BTreeMap<Option<Version>, usize>;
 
 /// Something that an agent said, or that happened to its stream.
 #[derive(Clone, Debug, PartialEq, Eq)]

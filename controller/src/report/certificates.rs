@@ -41,7 +41,7 @@ pub(crate) fn changed(delta: &Delta) -> Vec<(Key, Option<Resource>)> {
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Certificates {
+pub(crate) struct Certificates {
     dates: BTreeMap<Key, Dates>,
     /// By `not_after`, so that passing time costs only what it ends.
     ends: BTreeMap<i64, BTreeSet<Key>>,
@@ -64,7 +64,7 @@ impl Certificates {
         }
     }
 
-    pub(super) fn end_fleet(&mut self, name: &FleetName) {
+    pub(crate) fn end_fleet(&mut self, name: &FleetName) {
         let gone: Vec<Key> = self.dates.keys().filter(|(fleet, _)| fleet == name).cloned().collect();
         gone.iter().for_each(|key| self.set(key, None));
     }
@@ -98,7 +98,7 @@ impl Report {
     }
 
     /// The certificates that an object is served with.
-    pub(super) fn certificates_of(&self, object: &ObjectId) -> impl Iterator<Item = CertificateStatus> {
+    pub(crate) fn certificates_of(&self, object: &ObjectId) -> impl Iterator<Item = CertificateStatus> {
         let resources = self.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
         resources.filter(|(_, id)| id.kind == Kind::Certificate).filter_map(|key| {
             let dates = *self.certificates.dates.get(key)?;
@@ -109,13 +109,13 @@ impl Report {
     }
 
     /// Its hosts that wait for a certificate.
-    pub(super) fn issuance_candidates_of(&self, object: &ObjectId) -> Vec<IssuanceCandidate> {
+    pub(crate) fn issuance_candidates_of(&self, object: &ObjectId) -> Vec<IssuanceCandidate> {
         let hosts = self.drafts.get(object).into_iter().flat_map(|draft| &draft.uncertified);
         hosts.map(|(host, secret)| IssuanceCandidate { host: host.to_string(), secret: secret.to_string() }).collect()
     }
 
     /// The objects that are served with an expired certificate.
-    pub(super) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
+    pub(crate) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
         let expired = self.certificates.ends.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
         expired.flat_map(|(fleet, id)| self.users(fleet, id))
     }

@@ -11,7 +11,7 @@ use status::{
 use translate::{BackendRef, FleetName, Members, NamespacedName, ObjectId, Severity, reasons};
 
 use super::{Agent, Desired, FleetReport, Report};
-use crate::watch::directory::FileFinding;
+use crate::source::directory::FileFinding;
 
 /// So many objects in trouble are told in one answer, and so many refusals of one agent.
 pub(crate) const TROUBLES: usize = 100;
@@ -186,7 +186,7 @@ impl Report {
     }
 
     /// How much of an object is in the configuration, without its resources that killed a proxy.
-    pub(super) fn served(&self, object: &ObjectId) -> Served {
+    pub(crate) fn served(&self, object: &ObjectId) -> Served {
         let Some(draft) = self.drafts.get(object) else {
             return if self.in_force.contains_key(object) { Served::NotOurs } else { Served::Refused };
         };
@@ -209,7 +209,7 @@ impl Report {
     }
 }
 
-pub(super) fn backend_status(backend: &BackendRef, members: &Members) -> BackendStatus {
+pub(crate) fn backend_status(backend: &BackendRef, members: &Members) -> BackendStatus {
     BackendStatus { service: backend.to_string(), endpoints: members.iter().map(ToString::to_string).collect() }
 }
 

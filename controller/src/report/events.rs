@@ -7,9 +7,9 @@ use translate::{FleetName, ObjectId, Served, Severity};
 use super::Report;
 
 /// Every proxy serves a generation. Only written: the status API has the figures of the moment.
-pub(super) const LIVE: &str = "Live";
+pub(crate) const LIVE: &str = "Live";
 /// Some do, and the others are late. Only written too.
-pub(super) const PARTLY_LIVE: &str = "PartlyLive";
+pub(crate) const PARTLY_LIVE: &str = "PartlyLive";
 /// The Service of a ProxyFleet has no address to give to Ingresses.
 const NO_ADDRESS: &str = "NoAddress";
 /// A proxy cannot serve a resource of the object.
@@ -85,7 +85,7 @@ impl Report {
     }
 
     /// Verdicts of agents against resources of an object. Faults of the environment blame no object.
-    pub(super) fn not_live(&self, object: &ObjectId) -> Vec<Event> {
+    pub(crate) fn not_live(&self, object: &ObjectId) -> Vec<Event> {
         let mut events = Vec::new();
         let Some(draft) = self.drafts.get(object) else { return events };
         if draft.served == Served::Refused {
@@ -134,7 +134,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::watch::cluster::UNREADABLE;
+    use crate::source::cluster::UNREADABLE;
 
     #[test]
     fn the_reference_explains_every_reason_and_no_other() {

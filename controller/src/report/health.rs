@@ -6,7 +6,7 @@ use status::AgentState;
 use super::{Agent, FleetReport, Report};
 
 /// How long an answer may take, to a publication or to a heartbeat, before the agent is named; in microseconds.
-pub(super) const GRACE_US: u64 = 1_000_000;
+pub(crate) const GRACE_US: u64 = 1_000_000;
 /// How long an agent is missed that no pod stands for, in microseconds: nothing says whether it is to come back.
 const MISSED_US: u64 = 3_600_000_000;
 
@@ -36,7 +36,7 @@ impl Agent {
 
 impl FleetReport {
     /// The generation of the present epoch that an agent applied; 0 if none.
-    pub(super) fn applied_by(&self, agent: &Agent) -> u64 {
+    pub(crate) fn applied_by(&self, agent: &Agent) -> u64 {
         agent.applied.filter(|version| version.epoch == self.version.epoch).map_or(0, |version| version.generation)
     }
 
@@ -53,7 +53,7 @@ impl FleetReport {
     }
 
     /// The age of the oldest publication that an agent has not acknowledged, in microseconds.
-    pub(super) fn behind_us(&self, agent: &Agent, now_us: u64) -> Option<u64> {
+    pub(crate) fn behind_us(&self, agent: &Agent, now_us: u64) -> Option<u64> {
         let owed = [Lane::Configuration, Lane::Members].into_iter().filter_map(|lane| self.owed_since_us(agent, lane));
         owed.min().map(|since| now_us.saturating_sub(since))
     }
@@ -85,7 +85,7 @@ impl FleetReport {
     }
 
     /// Why an agent is not current; empty when it is. No time is in it: the same trouble gives the same text.
-    pub(super) fn trouble_of(&self, agent: &Agent, now_us: u64) -> String {
+    pub(crate) fn trouble_of(&self, agent: &Agent, now_us: u64) -> String {
         if let Some(why) = agent.out_of_touch(now_us) {
             return why.to_owned();
         }
@@ -135,7 +135,7 @@ impl Report {
 }
 
 /// An age in whole seconds, rounded down to a power of two: what is stuck for a day changes a status 17 times.
-pub(super) fn rounded_seconds(age_us: u64) -> u64 {
+pub(crate) fn rounded_seconds(age_us: u64) -> u64 {
     (age_us / 1_000_000).checked_ilog2().map_or(0, |power| 1 << power)
 }
 

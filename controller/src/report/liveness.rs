@@ -13,7 +13,7 @@ use translate::{BackendRef, Draft, FleetName, ObjectId};
 use super::{Agent, FleetReport, Report};
 
 /// So many agents are named in the status of an object.
-pub(super) const NAMED: usize = 20;
+pub(crate) const NAMED: usize = 20;
 
 /// Since when the desired state holds what it holds.
 pub trait Desired {
@@ -36,7 +36,7 @@ struct Needs<'a> {
 }
 
 /// A verdict of a proxy as a sentence.
-pub(super) fn not_live(entry: &NotLive) -> String {
+pub(crate) fn not_live(entry: &NotLive) -> String {
     format!("{} is not live: {} ({})", entry.resource, entry.message, entry.code)
 }
 
@@ -123,7 +123,7 @@ impl Report {
     }
 
     /// How many agents have an object live. A follower does not know.
-    pub(super) fn liveness(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> Option<Liveness> {
+    pub(crate) fn liveness(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> Option<Liveness> {
         if !self.leads() || !self.drafts.contains_key(object) {
             return None;
         }
@@ -165,7 +165,7 @@ impl Report {
     }
 
     /// Whether all of the newest version of an object is in the configuration.
-    pub(super) fn is_whole(&self, object: &ObjectId) -> bool {
+    pub(crate) fn is_whole(&self, object: &ObjectId) -> bool {
         self.served(object) == Served::Full && !self.is_superseded(object)
     }
 

@@ -8,7 +8,7 @@ pub(crate) struct Marks<const N: usize>(VecDeque<(u64, u64)>);
 
 impl<const N: usize> Marks<N> {
     /// Notes a value, unless it was reached before. The oldest mark is never dropped; of the others the newest stay.
-    pub(super) fn note(&mut self, value: u64, at_us: u64) {
+    pub(crate) fn note(&mut self, value: u64, at_us: u64) {
         if self.0.back().is_some_and(|(last, _)| *last >= value) {
             return;
         }
@@ -19,7 +19,7 @@ impl<const N: usize> Marks<N> {
     }
 
     /// When a value was reached at the latest; none if it was not.
-    pub(super) fn reached(&self, value: u64) -> Option<u64> {
+    pub(crate) fn reached(&self, value: u64) -> Option<u64> {
         self.0.get(self.0.partition_point(|(marked, _)| *marked < value)).map(|(_, at_us)| *at_us)
     }
 }

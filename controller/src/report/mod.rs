@@ -5,7 +5,7 @@
 mod agents;
 pub(crate) mod certificates;
 mod document;
-mod events;
+pub(crate) mod events;
 mod health;
 mod liveness;
 mod marks;
@@ -13,9 +13,7 @@ mod objects;
 mod proxy_fleets;
 mod roster;
 mod stream;
-mod subjects;
-pub(crate) mod write_back;
-pub mod writer;
+pub(crate) mod subjects;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -32,8 +30,8 @@ use marks::Marks;
 pub use roster::{ExpectedPods, ProxyPod};
 pub use stream::Stream;
 
-use crate::authority::Told;
-use crate::watch::directory::{FileFinding, shown};
+use crate::ca::Told;
+use crate::source::directory::{FileFinding, shown};
 
 /// Kinds that are always in the status document, whether they are ours or not.
 const LISTED_KINDS: [&str; 7] = ["Ingress", "Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];

@@ -7,17 +7,17 @@ use translate::{Draft, FleetName, ObjectId, Served, Severity};
 use super::{FleetReport, Report};
 
 /// Changes of more objects than this at once are told as a number.
-pub(super) const TALK: usize = 20;
+pub(crate) const TALK: usize = 20;
 /// So many generations are remembered per fleet to say when their objects are live.
-pub(super) const GENERATIONS: usize = 1024;
+pub(crate) const GENERATIONS: usize = 1024;
 
 /// Whether its owner has something to mend.
-pub(super) fn has_warning(draft: &Draft) -> bool {
+pub(crate) fn has_warning(draft: &Draft) -> bool {
     draft.served != Served::Full || draft.findings.iter().any(|finding| finding.severity == Severity::Warning)
 }
 
 /// Says that an object's draft changed, when what its owner would see did.
-pub(super) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
+pub(crate) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
     let said = |draft: Option<&Draft>| {
         draft.map(|d| {
             (d.served, d.findings.iter().filter(|f| f.severity == Severity::Warning).cloned().collect::<Vec<_>>())
@@ -60,7 +60,7 @@ impl FleetReport {
 
 impl Report {
     /// Says which objects are live everywhere now.
-    pub(super) fn log_landed(&mut self, name: &FleetName, now_us: u64) {
+    pub(crate) fn log_landed(&mut self, name: &FleetName, now_us: u64) {
         let Some(fleet) = self.fleets.get_mut(name) else { return };
         let Some((generation, since, objects)) = fleet.landed() else { return };
         let agents = fleet.agents.values().filter(|agent| agent.connected).count();

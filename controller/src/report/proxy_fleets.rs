@@ -8,7 +8,7 @@ use translate::objects::{FleetCondition, ProxyFleetStatus, StuckAgent};
 
 use super::health::rounded_seconds;
 use super::{Agent, FleetReport, Report};
-use crate::authority::Told;
+use crate::ca::Told;
 
 /// So many agents that are not current are named.
 const NAMED: usize = 20;

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use translate::{Addresses, FleetName, NamespacedName, Object, ObjectId, World};
 
 use super::Report;
-use crate::watch::cluster::{KINDS, Stored};
+use crate::source::cluster::{KINDS, Stored};
 
 /// An object at the API server.
 #[derive(Clone, Debug)]
-pub(super) struct Subject {
-    pub(super) stored: Arc<Stored>,
+pub(crate) struct Subject {
+    pub(crate) stored: Arc<Stored>,
     /// Whether the report speaks of this very version. It does not while a change is being published, or is held.
-    pub(super) is_translated: bool,
+    pub(crate) is_translated: bool,
 }
 
 /// What may have another status than when it was looked at last.
@@ -27,19 +27,19 @@ struct Touched {
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Subjects {
-    pub(super) all: BTreeMap<ObjectId, Subject>,
+pub(crate) struct Subjects {
+    pub(crate) all: BTreeMap<ObjectId, Subject>,
     /// Of every ProxyFleet.
-    pub(super) addresses: BTreeMap<FleetName, Addresses>,
+    pub(crate) addresses: BTreeMap<FleetName, Addresses>,
     /// The Gateways of our classes.
-    pub(super) gateways: BTreeSet<NamespacedName>,
+    pub(crate) gateways: BTreeSet<NamespacedName>,
     /// None while nobody writes.
     touched: Option<Touched>,
 }
 
 impl Subjects {
     /// Something that is said of an object may be different.
-    pub(super) fn touch(&mut self, object: &ObjectId) {
+    pub(crate) fn touch(&mut self, object: &ObjectId) {
         if let Some(touched) = &mut self.touched
             && self.all.contains_key(object)
         {
@@ -54,7 +54,7 @@ impl Subjects {
     }
 
     /// Another version of an object is about to be published.
-    pub(super) fn changes(&mut self, object: &ObjectId) {
+    pub(crate) fn changes(&mut self, object: &ObjectId) {
         if let Some(subject) = self.all.get_mut(object) {
             subject.is_translated = false;
         }
@@ -99,7 +99,7 @@ impl Report {
     }
 
     /// Whether an object at the API server is a Gateway of another controller, or a route to none of ours.
-    pub(super) fn is_foreign(&self, object: &ObjectId) -> bool {
+    pub(crate) fn is_foreign(&self, object: &ObjectId) -> bool {
         let subject = (object.kind() != "Ingress").then(|| self.subjects.all.get(object)).flatten();
         let Some(Object::Gateway(it)) = subject.and_then(|subject| subject.stored.object.as_deref()) else {
             return false;
@@ -112,7 +112,7 @@ impl Report {
     }
 
     /// The addresses of an object's fleet; none when no ProxyFleet declares that.
-    pub(super) fn addresses_of(&self, object: &ObjectId) -> Option<&[String]> {
+    pub(crate) fn addresses_of(&self, object: &ObjectId) -> Option<&[String]> {
         let addresses = self.subjects.addresses.get(self.fleets_of(object).first()?)?;
         Some(addresses.as_deref().unwrap_or_default())
     }
@@ -124,13 +124,13 @@ impl Report {
     }
 
     /// Begins to note what is touched, which is everything at first; or ends that.
-    pub(super) fn note_touched(&mut self, is_wanted: bool) {
+    pub(crate) fn note_touched(&mut self, is_wanted: bool) {
         self.subjects.touched = is_wanted.then(Touched::default);
         self.subjects.touch_kinds(Stored::is_kept_of);
     }
 
     /// Takes out one of the objects that were touched. It may be gone.
-    pub(super) fn next_touched(&mut self) -> Option<ObjectId> {
+    pub(crate) fn next_touched(&mut self) -> Option<ObjectId> {
         let touched = self.subjects.touched.as_mut()?;
         while let Some((kind, after)) = touched.kinds.pop_first() {
             let next = self.subjects.all.range((Bound::Excluded(ObjectId::new(kind, after)), Bound::Unbounded)).next();

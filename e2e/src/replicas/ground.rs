@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use ::controller::api_server::ApiServer;
+use ::controller::source::api_server::ApiServer;
 use anyhow::Result;
 use kube::Client;
 use push::authority_folder;

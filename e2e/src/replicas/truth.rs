@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use controller::pipeline::{Translator, convert};
+use controller::fleets::convert;
+use controller::pipeline::Translator;
 use http::Request;
 use kube::Client;
 use proxy_api::Digest;

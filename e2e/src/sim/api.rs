@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::ObjectRef;
-use controller::watch::cluster::{Event, Item, Trace, Uid, Version};
+use controller::source::cluster::{Event, Item, Trace, Uid, Version};
 use translate::Object;
 
 use super::manifests::Objects;

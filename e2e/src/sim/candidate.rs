@@ -1,7 +1,7 @@
 //! One controller process: the shipped elector, office and pipeline, wired as the shipped process wires them.
 
-use controller::election::{Effect, Elector, Input, Moment, Settings, Standing};
-use controller::leadership::Office;
+use controller::leader::election::{Effect, Elector, Input, Moment, Settings, Standing};
+use controller::leader::leadership::Office;
 use controller::report::AgentNews;
 use push::server_session::{Event, Role};
 use translate::FleetName;

@@ -1,6 +1,6 @@
 //! The clocks of one machine: one that never goes back and has a rate of its own, and a time of day that jumps.
 
-use controller::election::Moment;
+use controller::leader::election::Moment;
 
 use super::rng::Rng;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::election::{Failed, Input, Observed, Record, WriteFailed};
+use controller::leader::election::{Failed, Input, Observed, Record, WriteFailed};
 
 use super::faults::Faults;
 use super::rng::Rng;

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use controller::deletion_guard::{Before, Gates};
+use controller::fleets::convert;
 use controller::hub::Hub;
-use controller::pipeline::{Translator, convert};
-use controller::store::{Before, Gates};
-use controller::watch::Listing;
-use controller::watch::cluster::Out;
+use controller::pipeline::Translator;
+use controller::source::Listing;
+use controller::source::cluster::Out;
 use proxy_api::Key;
 use proxy_api::digest::leaf;
 use push::fleet::Fleet;

@@ -1,6 +1,6 @@
 //! How one controller follows the API server: the shipped watch of each kind, at the end of a slow and broken line.
 
-use controller::watch::cluster::{
+use controller::source::cluster::{
     Class, Event, Failure, KINDS, KindWatch, Moment, Out, Pace, Request, RequestId, Version,
 };
 

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
 use arc_swap::ArcSwap;
-use controller::identity::SERVER_NAME;
-use controller::pipeline::convert;
-use controller::watch::directory::Directory;
+use controller::auth::SERVER_NAME;
+use controller::fleets::convert;
+use controller::source::directory::Directory;
 use futures_util::{Stream, StreamExt};
 use prost::Message;
 use proto::v1::controller_message::Message as ToAgent;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use controller::election::Standing;
+use controller::leader::election::Standing;
 use stateright::{Model, Property};
 
 use super::settle::settles;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use controller::election::{Effect, Failed, Input, Observed, Standing, WriteFailed};
+use controller::leader::election::{Effect, Failed, Input, Observed, Standing, WriteFailed};
 
 use super::sessions::{OBJECTS, Push, Taken};
 use super::world::{Action, Broken, Controller, Office, Planted, Request, State, Where, Write, controller};

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use controller::election::{Elector, Input, Moment, Observed, Record, Settings, Standing};
+use controller::leader::election::{Elector, Input, Moment, Observed, Record, Settings, Standing};
 
 use super::sessions::{Agent, OBJECTS, Push, Versions};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use controller::api_server::ApiServer;
+use controller::source::api_server::ApiServer;
 use e2e::cluster::{ControlPlane, Pod, Settings};
 use e2e::http_client::get;
 use e2e::process::until;

@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result, ensure};
-use controller::timeline::{Lane, Stage};
+use controller::telemetry::timeline::{Lane, Stage};
 use e2e::machine::descriptors::allow_more;
 use e2e::process::{below, until};
 use e2e::replicas::HTTP;

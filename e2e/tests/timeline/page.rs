@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use anyhow::{Context, Result, ensure};
-use controller::metrics::Row;
+use controller::telemetry::metrics::Row;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
 
@@ -59,7 +59,7 @@ fn all_in(text: &str, registry: &impl Debug) -> Result<Vec<Row>> {
 pub(crate) fn declared() -> Result<[Vec<Row>; 3]> {
     let (proxy, agent) = (scalwsd::metrics::Metrics::new(), agent::status::Status::default());
     Ok([
-        controller::metrics::Metrics::default().rows(),
+        controller::telemetry::metrics::Metrics::default().rows(),
         all_in(&proxy.text(), &proxy)?,
         all_in(&agent.metrics().context("no metrics")?, &agent)?,
     ])

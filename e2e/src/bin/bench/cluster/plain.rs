@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
-use controller::api_server::ApiServer;
+use controller::source::api_server::ApiServer;
 use e2e::replicas::ground::Ground;
 use e2e::replicas::relay::Relay;
 use e2e::swarm::world::serial_of;

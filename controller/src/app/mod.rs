@@ -1,0 +1,52 @@
+//! Starts the process: its log, then the way it was told to run.
+
+mod process;
+mod replica;
+mod service;
+mod supervised;
+
+use std::process::ExitCode;
+
+use anyhow::{Context, bail};
+
+use crate::args::{Args, LogFormat, SourceKind};
+
+/// Runs the controller until a signal, the end of its supervisor, or a fault.
+pub fn run(args: &Args) -> ExitCode {
+    let format = match args.log {
+        LogFormat::Text => logging::Format::Text,
+        LogFormat::Json => logging::Format::Json,
+    };
+    logging::start(format, LOGGED);
+    match start(args) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            tracing::error!(error = %format_args!("{error:#}"), "the controller cannot go on");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// What is logged when nobody asks for something else. The client of the API server would call each request without an answer an
+/// error, several a second while there is no API server; whoever sends a request says it once.
+const LOGGED: &str = "info,kube_client::client::builder=off";
+
+fn start(args: &Args) -> anyhow::Result<()> {
+    process::no_core_dumps().context("core dumps cannot be forbidden")?;
+    if args.http == args.https {
+        bail!("--http and --https are both {}; a proxy needs a port for each", args.http);
+    }
+    if let (SourceKind::Cluster, Some(folder)) = (args.source, &args.manifests) {
+        bail!("--manifests {} is not read with --source cluster; give one of them", folder.display());
+    }
+    if args.supervised {
+        return supervised::run(args);
+    }
+    if args.replica.authority.is_none() && args.replica.ca_secret.is_none() {
+        bail!(
+            "nothing proves who an agent is: give --authority DIR (`scalwsctl authority DIR` makes one) or in a cluster \
+             --ca-secret NAMESPACE/NAME, or let `scalwsctl up` start the controller for a folder of manifests"
+        );
+    }
+    replica::run(args)
+}

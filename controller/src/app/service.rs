@@ -1,0 +1,152 @@
+//! The parts that every controller has, put together and run until one of them ends.
+
+use std::future::Future;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::{Context, anyhow};
+use arc_swap::ArcSwap;
+use futures_util::future::OptionFuture;
+use push::authority::Authority;
+use push::grpc::{accept, enroll, server};
+use tokio::net::{TcpListener, UnixListener};
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use crate::args::Args;
+use crate::auth::Membership;
+use crate::ca::server_certificate;
+use crate::deletion_guard::Memory;
+use crate::hub::Hub;
+use crate::leader::leadership::Lead;
+use crate::pipeline::{Worker, WorkerHandle};
+use crate::report::ProxyPod;
+use crate::sessions::Sessions;
+use crate::source::Source;
+use crate::{admin, status_writer};
+
+/// The parts, with the pipeline running already.
+pub(crate) struct Service {
+    /// The fleets.
+    pub(crate) hub: Arc<Hub>,
+    /// The pipeline.
+    pub(crate) worker: WorkerHandle,
+    worker_end: oneshot::Receiver<std::io::Result<()>>,
+    memory: Memory,
+    socket: UnixListener,
+    probes: Option<TcpListener>,
+    status: Option<TcpListener>,
+    args: Args,
+}
+
+impl Service {
+    /// Opens the source and begins to read it, into fleets of this epoch.
+    ///
+    /// # Errors
+    /// When there is no source, or no socket.
+    pub(crate) async fn start(args: &Args, epoch: u64) -> anyhow::Result<Service> {
+        let settings = args.settings();
+        let hub = Arc::new(Hub::new(settings.fleets.keys().cloned(), epoch));
+        crate::telemetry::timeline::export::start(&args.traces, &hub)?;
+        if !args.expect_agent.is_empty() {
+            let serving = |name: &String| (name.clone(), ProxyPod { node: String::new(), ready: true });
+            hub.set_expected_pods(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
+        }
+        let source = Source::open(args, hub.metrics().watch_states()).await?;
+        let run = args.socket.parent().unwrap_or(&args.socket);
+        let memory = Memory::new(&args.state, run);
+        let (worker, handle) = Worker::new(source, settings, memory.clone(), args.allow_empty, Arc::clone(&hub))
+            .context("no descriptor for the pipeline")?;
+        let (worker_ended, worker_end) = oneshot::channel();
+        std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
+            // Nobody listens when the process is ending already.
+            let _ = worker_ended.send(worker.run());
+        })?;
+        let socket = admin::bind(&args.socket).with_context(|| format!("the socket {}", args.socket.display()))?;
+        let probes = listen("--metrics-listen", args.metrics_listen).await?;
+        if let Some(listener) = &probes {
+            tracing::info!(address = %listener.local_addr()?, "serving health and metrics");
+        }
+        let status = listen("--status-listen", args.status_listen).await?;
+        if let Some(listener) = &status {
+            tracing::info!(address = %listener.local_addr()?, "serving the status");
+        }
+        Ok(Service { hub, worker: handle, worker_end, memory, socket, probes, status, args: args.clone() })
+    }
+
+    /// Serves on these listeners (enrollment, push) until `ended` gives the reason to stop, or a part ends, which is a fault.
+    ///
+    /// # Errors
+    /// Why it could not go on.
+    pub(crate) async fn run<R: enroll::Authenticator>(
+        self,
+        authority: Arc<ArcSwap<Authority>>,
+        authenticator: R,
+        (enroll_listener, push_listener): (TcpListener, TcpListener),
+        lead: Lead,
+        membership: Option<Membership>,
+        ended: impl Future<Output = anyhow::Result<&'static str>>,
+    ) -> anyhow::Result<()> {
+        let Service { hub, worker, worker_end, memory, socket, probes, status, args } = self;
+        let (enroll_tls, push_tls) = server_certificate::slots(&authority.load(), hub.metrics())?;
+        let api = admin::Api {
+            hub: Arc::clone(&hub),
+            worker,
+            page: args.status_page,
+            confirm_with: match args.supervised {
+                true => format!("scalwsctl confirm --state {}", args.state.display()),
+                false => "scalwsctl confirm".to_owned(),
+            },
+        };
+        let probed = OptionFuture::from(probes.map(|listener| admin::serve_probes(listener, api.clone())));
+        let asked =
+            OptionFuture::from(status.map(|listener| admin::serve_status(listener, args.supervised, api.clone())));
+        let stop = CancellationToken::new();
+        let enrollment = enroll::serve(
+            enroll_listener,
+            Arc::clone(&enroll_tls),
+            accept::Limits::default(),
+            enroll::Rate::default(),
+            Arc::clone(&authority),
+            authenticator,
+            stop.clone().cancelled_owned(),
+        );
+        let sessions = Arc::new(Sessions::new(Arc::clone(&hub), lead, membership));
+        let push = server::serve(
+            push_listener,
+            Arc::clone(&push_tls),
+            accept::Limits::default(),
+            sessions,
+            stop.clone().cancelled_owned(),
+        );
+        let statuses =
+            status_writer::file::run(Arc::clone(&hub), args.state.join("status").join("objects.json"), memory);
+        let why = tokio::select! {
+            ended = ended => ended,
+            end = worker_end => match end {
+                Ok(Ok(())) => Ok("the pipeline ended"),
+                Ok(Err(error)) => Err(anyhow!(error).context("the pipeline")),
+                Err(_) => Err(anyhow!("the pipeline broke")),
+            },
+            end = enrollment => Err(end.err().map_or_else(|| anyhow!("enrollment ended"), anyhow::Error::from)),
+            end = push => Err(end.err().map_or_else(|| anyhow!("the push ended"), anyhow::Error::from)),
+            () = admin::serve(socket, api) => Err(anyhow!("the local API ended")),
+            never = hub.keep_reviewing() => match never {},
+            Some(()) = asked => Err(anyhow!("the listener for the status ended")),
+            Some(()) = probed => Err(anyhow!("the listener for probes ended")),
+            () = statuses => Err(anyhow!("the status writer ended")),
+            error = server_certificate::renew(&authority, &enroll_tls, &push_tls, hub.metrics()) => Err(error),
+        };
+        stop.cancel();
+        // A file that is left behind is replaced at the next start.
+        let _ = std::fs::remove_file(&args.socket);
+        tracing::info!(why = why?, "controller stops");
+        Ok(())
+    }
+}
+
+/// Listens where a flag says, if it is given.
+async fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {
+    let Some(address) = address else { return Ok(None) };
+    TcpListener::bind(address).await.map(Some).with_context(|| format!("{flag} {address}: cannot listen there"))
+}

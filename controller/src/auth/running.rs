@@ -1,0 +1,91 @@
+//! What is read of a pod beyond that it is there, and the rosters that follow: for people, never for a decision on identity.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+
+use super::bound_token;
+use super::presence::Presence;
+use crate::fleets::declared::{Workload, WorkloadKind};
+use crate::hub::Hub;
+use crate::report::ProxyPod;
+
+/// The shortest time between two rosters: while a thousand pods roll, each of them changes several times.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A pod of a workload that runs and is not ending.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Running {
+    pub(super) name: String,
+    pub(super) workload: Workload,
+    pub(super) pod: ProxyPod,
+}
+
+impl Running {
+    /// None for a pod that has not begun, is ending, or is of no workload.
+    pub(super) fn of(pod: &Pod) -> Option<Running> {
+        let status = pod.status.as_ref()?;
+        if status.phase.as_deref() != Some("Running") || pod.metadata.deletion_timestamp.is_some() {
+            return None;
+        }
+        let owner = bound_token::controller(&pod.metadata).ok()?;
+        let workload = match bound_token::workload_kind(&owner) {
+            Some(kind) => Workload { kind, name: owner.name },
+            // A Deployment names its ReplicaSets by itself and a hash (Kubernetes concepts, "Deployments").
+            None => Workload { kind: WorkloadKind::Deployment, name: owner.name.rsplit_once('-')?.0.to_owned() },
+        };
+        let ready = status
+            .conditions
+            .iter()
+            .flatten()
+            .any(|condition| condition.type_ == "Ready" && condition.status == "True");
+        let node = pod.spec.as_ref()?.node_name.clone().unwrap_or_default();
+        Some(Running { name: pod.metadata.name.clone()?, workload, pod: ProxyPod { node, ready } })
+    }
+}
+
+/// Tells the hub which pods each fleet has, for ever.
+pub(crate) async fn tell_expected_pods(presence: Arc<Presence>, hub: Arc<Hub>) {
+    let (mut declared, mut told) = (hub.declared(), BTreeMap::new());
+    loop {
+        let now = Arc::clone(&declared.borrow());
+        for (fleet, declaration) in &now.fleets {
+            // Whoever may make a ProxyFleet must not be able to raise an alert by naming some workload in it.
+            let workload = declaration.workload.as_ref().filter(|_| declaration.consented);
+            let roster = workload.map(|workload| presence.roster(&fleet.namespace, workload)).unwrap_or_default();
+            if told.get(fleet) != Some(&roster) {
+                hub.set_expected_pods(fleet, roster.clone());
+                told.insert(fleet.clone(), roster);
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+        tokio::select! {
+            () = presence.changed() => {}
+            // A fleet may have ended and begun again.
+            _ = declared.changed() => told.clear(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_pod_counts_for_its_own_workload_from_its_start_until_it_is_asked_to_end() {
+        let workload = |kind: &str, owner: &str, phase: &str, deleted: Option<&str>| {
+            let owner = json!({ "apiVersion": "apps/v1", "kind": kind, "name": owner, "uid": "u", "controller": true });
+            let metadata = json!({ "name": "p", "ownerReferences": [owner], "deletionTimestamp": deleted });
+            let pod = json!({ "metadata": metadata, "spec": { "containers": [] }, "status": { "phase": phase } });
+            Running::of(&serde_json::from_value(pod).unwrap()).map(|running| running.workload.to_string())
+        };
+        assert_eq!(workload("ReplicaSet", "edge-two-7f9c", "Running", None).unwrap(), "Deployment/edge-two");
+        assert_eq!(workload("DaemonSet", "edge-two", "Running", None).unwrap(), "DaemonSet/edge-two");
+        assert_eq!(workload("DaemonSet", "edge", "Pending", None), None);
+        assert_eq!(workload("DaemonSet", "edge", "Running", Some("2026-01-01T00:00:00Z")), None);
+    }
+}

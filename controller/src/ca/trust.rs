@@ -1,0 +1,105 @@
+//! The certificates of the authority in ConfigMaps, for proxies to trust: the one of the flag, and one of its name in every other namespace
+//! with a ProxyFleet.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt as _, stream};
+use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::api::{Patch, PatchParams};
+use kube::{Api, Client};
+use push::authority_folder::CERTIFICATE;
+
+use super::{RequestFailed, within};
+use crate::args::Named;
+use crate::fleets::declared::Declared;
+use crate::leader::election::Term;
+
+/// Whose the certificates in a ConfigMap are (server-side apply).
+const MANAGER: &str = "scalws-controller";
+/// Says in a ConfigMap that it is ours.
+const LABEL: &str = "app.kubernetes.io/managed-by";
+/// In so many namespaces at a time: one in which writes hang holds up no other.
+const AT_ONCE: usize = 16;
+
+/// Whether the ConfigMap of each namespace is as it should be; if not, why.
+pub(crate) type Told = BTreeMap<String, Result<(), String>>;
+
+/// Who keeps them.
+pub(super) struct Trust {
+    client: Client,
+    named: Named,
+    told: Told,
+}
+
+impl Trust {
+    pub(super) fn new(client: Client, named: Named) -> Trust {
+        Trust { client, named, told: Told::new() }
+    }
+
+    /// Looks at each of them, and writes those that hold something else. What is wrong is said once.
+    pub(super) async fn tell(&mut self, declared: &Declared, certificates: &str, term: &Term) -> Told {
+        let fleets = declared.fleets.iter().filter(|(_, declaration)| declaration.workload.is_some());
+        let mut namespaces: BTreeSet<String> = fleets.map(|(name, _)| name.namespace.to_string()).collect();
+        namespaces.insert(self.named.namespace.clone());
+        let all = stream::iter(namespaces).map(|namespace| self.tell_one(namespace, certificates, term));
+        let told: Told = all.buffer_unordered(AT_ONCE).collect().await;
+        for (namespace, told) in &told {
+            if let Err(error) = told
+                && self.told.get(namespace) != Some(&Err(error.clone()))
+            {
+                let name = &self.named.name;
+                tracing::error!(config_map = %format_args!("{namespace}/{name}"), error, "new proxies there do not trust the controllers");
+            }
+        }
+        self.told = told;
+        self.told.clone()
+    }
+
+    async fn tell_one(&self, namespace: String, certificates: &str, term: &Term) -> (String, Result<(), String>) {
+        let told = self.write(&namespace, certificates, term).await;
+        (namespace, told)
+    }
+
+    async fn write(&self, namespace: &str, certificates: &str, term: &Term) -> Result<(), String> {
+        let Named { namespace: own, name } = &self.named;
+        let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
+        if let Some(map) = within(api.get_opt(name)).await.map_err(with_way_out)? {
+            let is_ours = map.metadata.labels.is_some_and(|labels| labels.get(LABEL).is_some_and(|by| by == MANAGER));
+            // Whoever named the ConfigMap gave it to us. Elsewhere one of its name may be somebody's own.
+            if !is_ours && namespace != own {
+                return Err(format!(
+                    "the ConfigMap has no label {LABEL}={MANAGER}, so it is somebody else's; delete it, and it is made anew"
+                ));
+            }
+            if map.data.is_some_and(|data| data.get(CERTIFICATE).is_some_and(|known| known == certificates)) {
+                return Ok(());
+            }
+        }
+        if !term.holds() {
+            return Ok(());
+        }
+        let metadata = ObjectMeta {
+            namespace: Some(namespace.to_owned()),
+            name: Some(name.clone()),
+            labels: Some(BTreeMap::from([(LABEL.to_owned(), MANAGER.to_owned())])),
+            ..ObjectMeta::default()
+        };
+        let data = Some(BTreeMap::from([(CERTIFICATE.to_owned(), certificates.to_owned())]));
+        let map = ConfigMap { metadata, data, ..ConfigMap::default() };
+        let by = PatchParams::apply(MANAGER).force();
+        within(api.patch(name, &by, &Patch::Apply(&map))).await.map_err(with_way_out)?;
+        tracing::info!(config_map = %format_args!("{namespace}/{name}"), "the trust bundle was written");
+        Ok(())
+    }
+}
+
+fn with_way_out(error: RequestFailed) -> String {
+    match error {
+        RequestFailed::Api(kube::Error::Api(status)) if status.code == 403 => format!(
+            "{}; a Role there has to let the controllers get, create and patch it, as the chart has it with controller.enabled=false",
+            status.message
+        ),
+        error => error.to_string(),
+    }
+}

@@ -1,0 +1,5 @@
+//! Elects one controller replica as the leader and fences off earlier leaders with epochs.
+
+pub mod election;
+pub mod epoch;
+pub mod leadership;

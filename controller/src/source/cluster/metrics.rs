@@ -1,0 +1,111 @@
+//! What is measured of the watches. Labels are kinds and fixed words.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::time::Instant;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+
+use super::state::{WatchState, WatchStates};
+use super::talk::Standing;
+use crate::telemetry::metrics::Table;
+
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct KindLabels {
+    kind: &'static str,
+}
+
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct StateLabels {
+    kind: &'static str,
+    state: &'static str,
+}
+
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct ReasonLabels {
+    kind: &'static str,
+    reason: &'static str,
+}
+
+/// The metrics of all watches.
+#[derive(Debug)]
+pub struct WatchMetrics {
+    watches: Family<StateLabels, Gauge>,
+    objects: Family<KindLabels, Gauge>,
+    lists: Family<KindLabels, Counter>,
+    comparisons: Family<KindLabels, Counter>,
+    restarts: Family<ReasonLabels, Counter>,
+    silence: Family<KindLabels, Gauge<f64, AtomicU64>>,
+}
+
+/// What the watches of one kind come to.
+#[derive(Default)]
+struct Sum {
+    standings: BTreeMap<Standing, i64>,
+    objects: usize,
+    lists: u64,
+    agreements: u64,
+    restarts: BTreeMap<&'static str, u64>,
+    silence: f64,
+}
+
+impl Sum {
+    fn add(&mut self, state: &WatchState, now: Instant) {
+        *self.standings.entry(state.standing).or_default() += 1;
+        self.objects += state.objects;
+        self.lists += state.counts.lists;
+        self.agreements += state.counts.agreements;
+        for (reason, count) in &state.counts.restarts {
+            *self.restarts.entry(reason).or_default() += count;
+        }
+        self.silence = self.silence.max(now.saturating_duration_since(state.heard).as_secs_f64());
+    }
+}
+
+/// Brings a counter to a figure that only grows.
+fn raise(counter: &Counter, to: u64) {
+    counter.inc_by(to.saturating_sub(counter.get()));
+}
+
+impl WatchMetrics {
+    /// Declares them.
+    pub fn new(table: &mut Table) -> WatchMetrics {
+        WatchMetrics {
+            watches: table.add("watches", &["kind", "state"], "Watches of the API server: `listing`, `watching`, `waiting` (something failed and is tried again; what \
+                 was known stays in force) or `absent` (the kind is not served, and looked for again). None with a folder", Family::default()),
+            objects: table.add("watch_objects", &["kind"], "Objects that the API server has, readable or not", Family::default()),
+            lists: table.add("watch_lists", &["kind"], "Lists that were read to their end; more than one a watch means that it had to begin anew", Family::default()),
+            comparisons: table.add("watch_comparisons", &["kind"], "Comparisons of uids and versions with the API server that found no difference", Family::default()),
+            restarts: table.add("watch_restarts", &["kind", "reason"], "Watches and lists that ended: `ended` (properly), `expired` (410), `forbidden` (403), `not_served` (404), \
+                 `busy` (429), `refused` (any other status), `unreachable`, `broken` (cut or no sense), `silent`, `differs` \
+                 (a comparison found what no event had told)", Family::default()),
+            silence: table.add("watch_silence_seconds", &["kind"], "Since the API server said something last, of the most silent watch of the kind", Family::default()),
+        }
+    }
+
+    /// Brings them to what is now.
+    pub fn update(&self, states: &WatchStates) {
+        let now = Instant::now();
+        let mut kinds: BTreeMap<&'static str, Sum> = BTreeMap::new();
+        for ((kind, _), state) in &states.all() {
+            kinds.entry(kind).or_default().add(state, now);
+        }
+        for (kind, sum) in kinds {
+            for standing in Standing::ALL {
+                let count = sum.standings.get(&standing).copied().unwrap_or(0);
+                self.watches.get_or_create(&StateLabels { kind, state: standing.as_str() }).set(count);
+            }
+            let labels = KindLabels { kind };
+            self.objects.get_or_create(&labels).set(i64::try_from(sum.objects).unwrap_or(i64::MAX));
+            raise(&self.lists.get_or_create(&labels), sum.lists);
+            raise(&self.comparisons.get_or_create(&labels), sum.agreements);
+            self.silence.get_or_create(&labels).set(sum.silence);
+            for (reason, count) in sum.restarts {
+                raise(&self.restarts.get_or_create(&ReasonLabels { kind, reason }), count);
+            }
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Sources of cluster objects: a folder of manifests, or an API server.
+
+pub mod api_server;
+mod batch;
+pub mod cluster;
+pub mod directory;
+mod dispatch;
+
+pub use batch::{Batch, Listing, Seen};
+pub use dispatch::Source;

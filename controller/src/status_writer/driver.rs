@@ -1,0 +1,180 @@
+//! Drives one queue for as long as a lead lasts: looks at what was touched, sends what has its turn, takes in the answers.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use k8s_openapi::jiff::Timestamp;
+use tokio::task::JoinSet;
+use translate::{NamespacedName, ObjectId};
+
+use super::Writer;
+use super::api::{self, Fault};
+use super::event::EventId;
+use super::plan::{Look, Plan, Write};
+use super::queue::{Key, Need, Pace, Part, Queue, SECOND};
+use crate::report::Report;
+use crate::source::api_server::Connections;
+use crate::source::cluster::Stored;
+
+/// How often the report is asked for news. It is asked and does not tell, so that a push wakes nobody here.
+const TICK: Duration = Duration::from_millis(100);
+/// So many requests are under way at most.
+const AT_ONCE: usize = 8;
+/// So many objects are looked at before other tasks run.
+const PART: usize = 32;
+
+type Answer = (Key, Write, Result<String, Fault>);
+
+/// See the module. Dropping it ends the requests that are under way.
+pub(super) struct Driver<'a> {
+    writer: &'a Writer,
+    connections: Connections,
+    queue: Queue,
+    plan: Plan,
+    requests: JoinSet<Answer>,
+    /// Our part of the depth in the metrics.
+    depth: i64,
+}
+
+impl<'a> Driver<'a> {
+    pub(super) fn new(writer: &'a Writer, pace: Pace) -> Driver<'a> {
+        let mut connections = writer.connections.clone();
+        connections.leave();
+        let (queue, plan, requests) = (Queue::new(pace), Plan::default(), JoinSet::new());
+        Driver { writer, connections, queue, plan, requests, depth: 0 }
+    }
+
+    /// Writes the status of ProxyFleets.
+    pub(super) async fn fleets(mut self) -> Infallible {
+        let mut news = self.writer.hub.subscribe();
+        news.mark_changed();
+        let mut sweep_us = 0;
+        loop {
+            let mut touched = Vec::new();
+            if news.borrow_and_update().has_changed() {
+                let before = std::mem::take(&mut self.plan.fleets);
+                for (fleet, status) in self.writer.hub.read(Report::proxy_fleets) {
+                    let fleet = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
+                    touched.extend((before.get(&fleet) != Some(&status)).then(|| fleet.clone()));
+                    self.plan.fleets.insert(fleet, status);
+                }
+            }
+            // Somebody else may have written to them.
+            if self.writer.hub.now_us() >= sweep_us {
+                sweep_us = self.writer.hub.now_us() + SECOND;
+                touched = self.plan.fleets.keys().cloned().collect();
+            }
+            touched.into_iter().for_each(|fleet| self.look(&(fleet, Part::Status)));
+            self.step(false).await;
+        }
+    }
+
+    /// Writes everything else.
+    pub(super) async fn objects(mut self) -> Infallible {
+        let Writer { hub, namespaces, .. } = self.writer;
+        // Without them each costs a request, which its name makes the API server refuse.
+        if let Err(error) = api::find_events(self.connections.client(), namespaces, &mut self.plan.inherited).await {
+            tracing::warn!(%error, "the Events of earlier leaders cannot be listed");
+        }
+        hub.tell(|report| report.note_touched(true));
+        loop {
+            let touched: Vec<_> = hub.tell(|report| std::iter::from_fn(|| report.next_touched()).take(PART).collect());
+            for key in touched.iter().flat_map(|it| [Part::Status, Part::Events].map(|part| (it.clone(), part))) {
+                self.queue.touched(&key);
+                self.look(&key);
+            }
+            self.step(touched.len() == PART).await;
+        }
+    }
+
+    /// Does what is due, and waits for an answer or the next tick unless there is more to look at.
+    async fn step(&mut self, has_more: bool) {
+        let hub = &self.writer.hub;
+        let due: Vec<_> = std::iter::from_fn(|| self.queue.due(hub.now_us())).take(PART).collect();
+        due.iter().for_each(|key| self.look(key));
+        for _ in 0..PART {
+            let may_send = self.requests.len() < AT_ONCE && self.writer.term.holds();
+            let Some(key) = may_send.then(|| self.queue.turn(hub.now_us())).flatten() else { break };
+            match self.need(&key) {
+                Need::Write(write) => self.send(key, write),
+                need => self.queue.looked(&key, &need, hub.now_us()),
+            }
+        }
+        self.show_depth(self.queue.depth());
+        tokio::select! {
+            biased;
+            Some(Ok(answer)) = self.requests.join_next() => self.answered(answer),
+            () = tokio::task::yield_now(), if has_more || due.len() == PART => {}
+            () = tokio::time::sleep(TICK) => {}
+        }
+    }
+
+    /// The report is locked for one key at a time.
+    fn need(&mut self, key: &Key) -> Need<Write> {
+        let hub = &*self.writer.hub;
+        let (now_us, time) = (hub.now_us(), Timestamp::now());
+        let awaited_us = self.queue.awaited_us(key, now_us);
+        hub.read(|report| self.plan.need(key, &Look { report, desired: hub, now_us, time, awaited_us }))
+    }
+
+    fn look(&mut self, key: &Key) {
+        let need = self.need(key);
+        self.queue.looked(key, &need, self.writer.hub.now_us());
+    }
+
+    fn send(&mut self, key: Key, write: Write) {
+        self.queue.sent(&key, self.writer.hub.now_us());
+        let (client, instance) = (self.connections.client().clone(), Arc::clone(&self.writer.instance));
+        self.requests.spawn(async move {
+            let answer = api::send(&client, &key.0, &write, &instance).await;
+            (key, write, answer)
+        });
+    }
+
+    fn answered(&mut self, (key, write, answer): Answer) {
+        let (now_us, metrics) = (self.writer.hub.now_us(), self.writer.hub.metrics().statuses());
+        let kind = if key.1 == Part::Events { "Event" } else { key.0.kind() };
+        metrics.count(kind, answer.as_ref().map_or_else(Fault::as_str, |_| "written"));
+        match (&write, &answer) {
+            (Write::Status(old, _), _) => {
+                self.plan.patched(&key.0, answer.as_ref().ok().and_then(|json| Stored::read(&old.api_version, json)));
+            }
+            (Write::Event(stored, event), Ok(_) | Err(Fault::Conflict | Fault::Gone)) => {
+                self.plan.said(&key.0, EventId::of(stored, event));
+            }
+            (Write::Event(..), Err(_)) => {}
+        }
+        match answer {
+            Ok(_) => metrics.lag(Duration::from_micros(self.queue.written(&key, now_us))),
+            Err(fault) => self.failed(&key, kind, &fault, now_us),
+        }
+        self.look(&key);
+    }
+
+    fn failed(&mut self, key: &Key, kind: &str, fault: &Fault, now_us: u64) {
+        self.queue.failed(key, now_us);
+        match fault {
+            // The watch is about to say what is there.
+            Fault::Conflict | Fault::Gone => return,
+            Fault::Refused(_) => {}
+            Fault::Busy { retry_after_s } => self.queue.pause(now_us + u64::from(*retry_after_s).clamp(1, 60) * SECOND),
+            Fault::Unanswered(_) => {
+                self.connections.leave();
+                self.queue.pause(now_us + SECOND);
+            }
+        }
+        tracing::warn!(object = %key.0, kind, error = %fault, repeats = true, "a status or an Event cannot be written");
+    }
+
+    fn show_depth(&mut self, depth: usize) {
+        let depth = i64::try_from(depth).unwrap_or(0);
+        self.writer.hub.metrics().statuses().depth.inc_by(depth - std::mem::replace(&mut self.depth, depth));
+    }
+}
+
+impl Drop for Driver<'_> {
+    fn drop(&mut self) {
+        self.show_depth(0);
+    }
+}

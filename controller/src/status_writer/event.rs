@@ -1,0 +1,112 @@
+//! Events as objects of `events.k8s.io`: one for each generation and reason, under a name that every replica comes to. Pure.
+
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
+use status::{Event, EventType};
+use translate::ObjectId;
+
+use crate::source::cluster::{FIELD_MANAGER, Stored};
+
+/// The label by which a new leader finds our Events; its value is [`FIELD_MANAGER`].
+pub(super) const LABEL: &str = "app.kubernetes.io/managed-by";
+/// The longest `note` that an API server takes, in bytes.
+const NOTE_BYTES: usize = 1024;
+/// How much of an object's name fits before a dot and an [`EventId`] into 253 bytes.
+const NAME_BYTES: usize = 236;
+
+/// What makes an Event the same as another: the end of its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct EventId(u64);
+
+impl EventId {
+    /// Of an event about this version of an object.
+    pub(super) fn of(stored: &Stored, event: &Event) -> EventId {
+        // Annotations change without a new generation, and whoever tries another one has to hear of that too.
+        let detail = if event.message.starts_with("metadata.annotations") { &*event.message } else { "" };
+        let is_warning = event.kind == EventType::Warning;
+        let text = format!("{} {} {is_warning} {} {detail}", stored.uid, stored.generation, event.reason);
+        let mut id = [0; 8];
+        blake3::Hasher::new().update(text.as_bytes()).finalize_xof().fill(&mut id);
+        EventId(u64::from_be_bytes(id))
+    }
+
+    /// Of the Event with this name.
+    pub(super) fn in_name(name: &str) -> Option<EventId> {
+        u64::from_str_radix(name.rsplit_once('.')?.1, 16).ok().map(EventId)
+    }
+}
+
+/// One event for each type and reason, with all their messages: not one for each path, nor for each agent.
+pub(super) fn folded(events: Vec<Event>) -> Vec<Event> {
+    let mut folded: Vec<Event> = Vec::new();
+    for event in events {
+        match folded.iter_mut().find(|first| first.kind == event.kind && first.reason == event.reason) {
+            Some(first) if first.message.len() > NOTE_BYTES => {}
+            Some(first) => first.message.extend([" | ", &event.message]),
+            None => folded.push(event),
+        }
+    }
+    folded
+}
+
+/// The object to create. `instance` names this replica.
+pub(super) fn object(about: &ObjectId, stored: &Stored, event: &Event, instance: &str, now: Timestamp) -> Value {
+    const MORE: &str = "... (`scalwsctl why` says all)";
+    let (namespace, name) = (&about.key().namespace, &about.key().name);
+    let short = name[..name.floor_char_boundary(NAME_BYTES)].trim_end_matches(['.', '-']);
+    let mut note = event.message.clone();
+    if note.len() > NOTE_BYTES {
+        note.replace_range(note.floor_char_boundary(NOTE_BYTES - MORE.len()).., MORE);
+    }
+    json!({
+        "apiVersion": "events.k8s.io/v1", "kind": "Event",
+        "metadata": {
+            "namespace": namespace, "name": format!("{short}.{:016x}", EventId::of(stored, event).0),
+            "labels": { LABEL: FIELD_MANAGER },
+        },
+        "regarding": {
+            "apiVersion": stored.api_version, "kind": about.kind(), "namespace": namespace, "name": name,
+            "uid": stored.uid, "resourceVersion": stored.version.to_string(),
+        },
+        "type": event.kind, "reason": event.reason, "note": note, "action": "Serve", "eventTime": format!("{now:.6}"),
+        "reportingController": "scalws.io/controller", "reportingInstance": instance,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use translate::NamespacedName;
+
+    use super::*;
+
+    fn stored(uid: &str, generation: i64) -> Stored {
+        Stored::read("v1", &json!({ "metadata": { "uid": uid, "generation": generation } }).to_string()).unwrap()
+    }
+
+    fn warning(reason: &str, message: &str) -> Event {
+        Event { kind: EventType::Warning, reason: reason.to_owned(), message: message.to_owned() }
+    }
+
+    #[test]
+    fn an_event_is_another_by_object_generation_reason_and_annotation_only() {
+        let id = |uid, generation, reason, message| EventId::of(&stored(uid, generation), &warning(reason, message));
+        assert_eq!(id("u", 1, "A", "at one agent"), id("u", 1, "A", "at another"));
+        for other in [id("v", 1, "A", ""), id("u", 2, "A", ""), id("u", 1, "B", "")] {
+            assert_ne!(id("u", 1, "A", ""), other);
+        }
+        assert_ne!(id("u", 1, "A", "metadata.annotations[a]: no"), id("u", 1, "A", "metadata.annotations[b]: no"));
+    }
+
+    #[test]
+    fn the_verdicts_of_a_thousand_agents_are_one_event_within_the_limits_of_the_api() {
+        let events = folded((0..1_000).map(|agent| warning("NotLive", &format!("ééééé {agent}"))).collect());
+        let [event] = &events[..] else { panic!("{} events", events.len()) };
+        let about = ObjectId::new("Ingress", NamespacedName::new("team", "a.".repeat(126) + "a"));
+        let object = object(&about, &stored("u", 1), event, "one", Timestamp::UNIX_EPOCH);
+        let name = object["metadata"]["name"].as_str().unwrap();
+        assert!(name.len() <= 253 && !name.contains(".."), "{name}");
+        assert_eq!(EventId::in_name(name), Some(EventId::of(&stored("u", 1), event)));
+        assert!(object["note"].as_str().unwrap().len() <= NOTE_BYTES);
+        assert_eq!(object["eventTime"], "1970-01-01T00:00:00.000000Z");
+    }
+}

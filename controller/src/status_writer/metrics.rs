@@ -1,0 +1,62 @@
+//! What is measured of the writes of statuses and Events. Labels are kinds and fixed words.
+
+use std::time::Duration;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
+
+use crate::telemetry::metrics::Table;
+
+/// Upper bounds of the lag's buckets, in seconds.
+const LAG_BUCKETS: [f64; 13] = [0.01, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 1800.0];
+
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct WriteLabels {
+    kind: String,
+    result: &'static str,
+}
+
+/// The metrics of the writer.
+#[derive(Debug)]
+pub(crate) struct StatusMetrics {
+    lag: Histogram,
+    writes: Family<WriteLabels, Counter>,
+    pub(super) depth: Gauge,
+}
+
+impl StatusMetrics {
+    /// Declares them.
+    pub(crate) fn new(table: &mut Table) -> StatusMetrics {
+        StatusMetrics {
+            lag: table.add(
+                "status_lag_seconds",
+                &[],
+                "From noticing that a status or an Event is missing until the API server has it",
+                Histogram::new(LAG_BUCKETS),
+            ),
+            writes: table.add(
+                "status_writes",
+                &["kind", "result"],
+                "Writes of statuses and Events: `written`, `conflict` (somebody else was first), `gone` or `failed`",
+                Family::default(),
+            ),
+            depth: table.add(
+                "status_queue_depth",
+                &[],
+                "Statuses and Events that wait to be written",
+                Gauge::default(),
+            ),
+        }
+    }
+
+    pub(super) fn count(&self, kind: &str, result: &'static str) {
+        self.writes.get_or_create(&WriteLabels { kind: kind.to_owned(), result }).inc();
+    }
+
+    pub(super) fn lag(&self, lag: Duration) {
+        self.lag.observe(lag.as_secs_f64());
+    }
+}

@@ -1,0 +1,246 @@
+//! What is counted of each fleet's pushes and streams. Every series is there, at 0, for as long as its fleet is.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use push::server_session::measure::Push;
+use push::server_session::{Close, FLEET_ENDED};
+
+use super::seconds;
+use super::table::{Series, Table};
+use crate::telemetry::timeline::{Lane, Stage};
+
+/// Upper bounds of the buckets of times, in seconds.
+const TIMES: [f64; 16] =
+    [0.0005, 0.001, 0.002, 0.003, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
+
+/// The codes that agents of this release refuse with. An agent may say anything: the last stands for all else.
+const CODES: [&str; 16] = [
+    "base_lost",
+    "body",
+    "broken",
+    "crashed",
+    "died",
+    "fenced",
+    "invalid",
+    "invalid_body",
+    "read_back",
+    "root_mismatch",
+    "secret_missing",
+    "too_large",
+    "too_many_secrets",
+    "unusable",
+    "volume",
+    "other",
+];
+
+/// Why a served stream ends; the last stands for all else.
+const REASONS: [&str; 8] = ["gone", "silent", "expired", "revoked", "protocol", "superseded", "not_leader", "other"];
+
+fn listed(words: &[&str]) -> String {
+    format!("`{}`", words.join("`, `"))
+}
+
+/// Of all fleets.
+#[derive(Clone, Debug)]
+pub(crate) struct PushMetrics {
+    lag: Series<Histogram, 2>,
+    stages: Series<Histogram, 3>,
+    pushes: Series<Counter, 3>,
+    sizes: Series<Histogram, 2>,
+    items: Series<Histogram, 2>,
+    resyncs: Series<Counter, 2>,
+    refusals: Series<Counter, 2>,
+    connects: Series<Counter, 1>,
+    disconnects: Series<Counter, 2>,
+    not_admitted: Series<Counter, 1>,
+}
+
+impl PushMetrics {
+    pub(super) fn new(table: &mut Table) -> PushMetrics {
+        let times = || Histogram::new(TIMES);
+        PushMetrics {
+            lag: table.series(
+                "push_lag_seconds",
+                ["fleet", "lane"],
+                "From seeing a change to an agent's acknowledgement that it is applied; once for each acknowledgement, \
+                 from the oldest change that it covers",
+                times,
+            ),
+            stages: table.series(
+                "push_stage_seconds",
+                ["fleet", "lane", "stage"],
+                &format!("Time in each stage of a change: {}", listed(&Stage::ALL.map(Stage::as_str))),
+                times,
+            ),
+            pushes: table.series(
+                "pushes",
+                ["fleet", "lane", "mode"],
+                "Transfers of configuration, and messages about one member set, to one agent: `delta`, or `full` \
+                 (everything, whole buckets or a whole set)",
+                Counter::default,
+            ),
+            sizes: table.series("push_size_bytes", ["fleet", "lane"], "Length of a push, before gRPC and TLS", || {
+                Histogram::new(exponential_buckets(64.0, 4.0, 11))
+            }),
+            items: table.series(
+                "push_items",
+                ["fleet", "lane"],
+                "Resources and secrets, or members, that a push puts or removes",
+                || Histogram::new(exponential_buckets(1.0, 4.0, 9)),
+            ),
+            resyncs: table.series(
+                "resyncs",
+                ["fleet", "lane"],
+                "Times that an agent had to say what it holds, because no difference was known to fit",
+                Counter::default,
+            ),
+            refusals: table.series(
+                "refusals",
+                ["fleet", "code"],
+                &format!("Generations and member sets that an agent refused: {}", listed(&CODES)),
+                Counter::default,
+            ),
+            connects: table.series(
+                "connects",
+                ["fleet"],
+                "Streams of agents that began to be served",
+                Counter::default,
+            ),
+            disconnects: table.series(
+                "disconnects",
+                ["fleet", "reason"],
+                &format!("Served streams that ended: {}", listed(&REASONS)),
+                Counter::default,
+            ),
+            not_admitted: table.series(
+                "admission_refusals",
+                ["fleet"],
+                "Agents that were told to come again, because too many were being brought up",
+                Counter::default,
+            ),
+        }
+    }
+
+    /// Makes the series of a fleet.
+    pub(crate) fn begin(&self, fleet: &str) -> FleetSeries {
+        let lane = |which: Lane| {
+            let lane = which.as_str();
+            LaneSeries {
+                lag: self.lag.of([fleet, lane]),
+                stages: Stage::ALL
+                    .map(|stage| stage.is_of(which).then(|| self.stages.of([fleet, lane, stage.as_str()]))),
+                full: self.pushes.of([fleet, lane, "full"]),
+                delta: self.pushes.of([fleet, lane, "delta"]),
+                sizes: self.sizes.of([fleet, lane]),
+                items: self.items.of([fleet, lane]),
+                resyncs: self.resyncs.of([fleet, lane]),
+            }
+        };
+        FleetSeries {
+            lanes: Lane::ALL.map(lane),
+            refusals: CODES.map(|code| self.refusals.of([fleet, code])),
+            disconnects: REASONS.map(|reason| self.disconnects.of([fleet, reason])),
+            connects: self.connects.of([fleet]),
+            not_admitted: self.not_admitted.of([fleet]),
+        }
+    }
+
+    /// Takes them away. What its sessions count after that is shown nowhere.
+    pub(crate) fn end(&self, fleet: &str) {
+        let PushMetrics { lag, stages, pushes, sizes, items, resyncs, refusals, connects, disconnects, not_admitted } =
+            self;
+        stages.forget(fleet);
+        pushes.forget(fleet);
+        [lag, sizes, items].iter().for_each(|series| series.forget(fleet));
+        [resyncs, refusals, disconnects].iter().for_each(|series| series.forget(fleet));
+        [connects, not_admitted].iter().for_each(|series| series.forget(fleet));
+    }
+}
+
+/// Of one fleet: counting makes no label and allocates nothing.
+#[derive(Debug)]
+pub(crate) struct FleetSeries {
+    lanes: [LaneSeries; 2],
+    refusals: [Counter; CODES.len()],
+    disconnects: [Counter; REASONS.len()],
+    pub(crate) connects: Counter,
+    pub(crate) not_admitted: Counter,
+}
+
+/// Counts a word of a list, or else the last of it.
+fn count<const N: usize>(words: &[&str; N], counters: &[Counter; N], word: &str) {
+    counters[words.iter().position(|known| *known == word).unwrap_or(N - 1)].inc();
+}
+
+impl FleetSeries {
+    pub(crate) fn lane(&self, lane: Lane) -> &LaneSeries {
+        &self.lanes[lane as usize]
+    }
+
+    pub(crate) fn refused(&self, code: &str) {
+        count(&CODES, &self.refusals, code);
+    }
+
+    pub(crate) fn disconnected(&self, close: &Close) {
+        let reason = match close {
+            Close::Gone => "gone",
+            Close::Silent | Close::NoHello => "silent",
+            Close::Expired => "expired",
+            Close::Revoked | Close::Farewell(FLEET_ENDED) => "revoked",
+            Close::Protocol(_) => "protocol",
+            Close::Farewell(word) => word,
+        };
+        count(&REASONS, &self.disconnects, reason);
+    }
+}
+
+/// Of one lane of a fleet.
+#[derive(Debug)]
+pub(crate) struct LaneSeries {
+    lag: Histogram,
+    stages: [Option<Histogram>; Stage::ALL.len()],
+    full: Counter,
+    delta: Counter,
+    sizes: Histogram,
+    items: Histogram,
+    pub(crate) resyncs: Counter,
+}
+
+impl LaneSeries {
+    pub(crate) fn pushed(&self, push: Push) {
+        if push.full { &self.full } else { &self.delta }.inc();
+        self.sizes.observe(push.bytes as f64);
+        self.items.observe(push.items as f64);
+    }
+
+    pub(crate) fn lag(&self, us: u64) {
+        self.lag.observe(seconds(us));
+    }
+
+    /// Notes stages with their microseconds, but for those that the lane does not have.
+    pub(crate) fn stages(&self, stages: impl IntoIterator<Item = (Stage, u64)>) {
+        for (stage, us) in stages {
+            if let Some(histogram) = &self.stages[stage as usize] {
+                histogram.observe(seconds(us));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_chooses_no_label_and_a_fleet_that_ended_leaves_no_series() {
+        let mut table = Table::default();
+        let metrics = PushMetrics::new(&mut table);
+        let [ends, stays] = ["a/ends", "a/stays"].map(|fleet| metrics.begin(fleet));
+        stays.refused("made_up");
+        metrics.end("a/ends");
+        ends.disconnected(&Close::Gone);
+        let text = table.text();
+        assert!(text.contains("refusals_total{fleet=\"a/stays\",code=\"other\"} 1"), "{text}");
+        assert!(!text.contains("made_up") && !text.contains("a/ends"), "{text}");
+    }
+}

@@ -1,0 +1,4 @@
+//! Provides the Prometheus metrics registry and measures each change on its way to the agents.
+
+pub mod metrics;
+pub mod timeline;

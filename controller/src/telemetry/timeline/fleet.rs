@@ -1,0 +1,100 @@
+//! The time line of one fleet as the hub and its sessions feed it: locks, the clock, and what it measures made metrics.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use push::agent_session::Timings;
+use push::server_session::measure::{Position, Push, Remark};
+use push::server_session::{BUSY, Close, Event};
+
+use super::line::Line;
+use super::{Clock, Lane, Origin, lock, spans};
+use crate::telemetry::metrics::FleetSeries;
+
+/// Both lanes of a fleet. Their locks are the innermost: none other is taken under them.
+#[derive(Debug)]
+pub(crate) struct FleetLine {
+    pub(super) name: String,
+    lines: [Mutex<Line>; 2],
+    series: FleetSeries,
+    clock: Clock,
+}
+
+impl FleetLine {
+    pub(super) fn new(name: String, series: FleetSeries, clock: Clock) -> FleetLine {
+        FleetLine { name, lines: Default::default(), series, clock }
+    }
+
+    pub(super) fn line(&self, lane: Lane) -> MutexGuard<'_, Line> {
+        lock(&self.lines[lane as usize])
+    }
+
+    pub(super) fn published(&self, position: Position, origin: &Origin) {
+        let (lane, now) = (Lane::of(position), self.clock.now_us());
+        self.line(lane).published(position, origin, now);
+        self.series.lane(lane).stages(origin.stages(now));
+    }
+
+    /// A push begins. Gives its `traceparent` if it is traced.
+    pub(crate) fn pushing(&self, session: u64, push: Push) -> Option<String> {
+        let lane = Lane::of(push.towards);
+        self.series.lane(lane).pushed(push);
+        let trace = self.line(lane).sent(session, push.towards, self.clock.now_us())?;
+        Some(spans::traceparent(trace, lane, session))
+    }
+
+    pub(crate) fn remark(&self, session: u64, remark: Remark) {
+        match remark {
+            Remark::ConfigurationResync => _ = self.series.lane(Lane::Configuration).resyncs.inc(),
+            Remark::MembersResync => _ = self.series.lane(Lane::Members).resyncs.inc(),
+            Remark::ConfigurationTook(us) => self.line(Lane::Configuration).took(session, us),
+            Remark::MembersTook(us) => self.line(Lane::Members).took(session, us),
+        }
+    }
+
+    pub(crate) fn event(&self, session: u64, agent: &str, event: &Event) {
+        let now = self.clock.now_us();
+        let acknowledged = |position, steps| {
+            let lane = Lane::of(position);
+            let Some(landed) = self.line(lane).acknowledged(session, position, steps, now) else { return };
+            self.series.lane(lane).lag(landed.lag_us);
+            self.series.lane(lane).stages(landed.stages);
+        };
+        let refused = |lane, position, code: &str| {
+            self.series.refused(code);
+            self.line(lane).refused(session, position, code, now);
+        };
+        match event {
+            Event::Welcomed => {
+                let agent = Arc::from(agent);
+                let [new, _] = Lane::ALL.map(|lane| self.line(lane).came(session, &agent, now));
+                self.series.connects.inc_by(new.into());
+            }
+            Event::Applied { version, timings, .. } => acknowledged(Position::Configuration(*version), *timings),
+            Event::MembersCurrent { member_version } => {
+                acknowledged(Position::Members(*member_version), Timings::default())
+            }
+            Event::Refused { version, code, .. } => {
+                refused(Lane::Configuration, Some(Position::Configuration(*version)), code)
+            }
+            Event::MembersRefused { code, .. } => refused(Lane::Members, None, code),
+            Event::Closed(close) => {
+                let [served, _] = Lane::ALL.map(|lane| self.line(lane).left(session, now));
+                if served {
+                    self.series.disconnected(close);
+                }
+                if *close == Close::Farewell(BUSY) {
+                    self.series.not_admitted.inc();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// How many agents have not acknowledged a change that they were sent.
+    pub(super) fn awaited(&self) -> usize {
+        let mut sessions = BTreeSet::new();
+        Lane::ALL.into_iter().for_each(|lane| sessions.extend(self.line(lane).awaited()));
+        sessions.len()
+    }
+}

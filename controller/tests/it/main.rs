@@ -1,0 +1,9 @@
+//! Tests the controller through its library API and as a process.
+
+mod api;
+mod cluster_watch;
+mod directory;
+mod election;
+mod fleets;
+mod process;
+mod replicas;
