@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use proxy_api::admin::{ConfigAnswer, PatchMembers, ReloadAnswer, ReloadRequest};
-use proxy_api::client::AdminError;
+use proxy_api::admin::AdminError;
+use proxy_api::admin::{ConfigResponse, PatchMembers, ReloadRequest, ReloadResponse};
 use proxy_api::{AdminClient, Digest};
 use tokio::sync::{mpsc, watch};
 
@@ -40,7 +40,7 @@ pub enum Event {
         /// Counts connections.
         connection: u64,
         /// What runs.
-        answer: ConfigAnswer,
+        answer: ConfigResponse,
     },
     /// It dropped.
     Down {
@@ -173,7 +173,7 @@ pub async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call>, even
     }
 }
 
-async fn first_answer(socket: &Path, events: &mpsc::Sender<Event>) -> Option<(AdminClient, ConfigAnswer)> {
+async fn first_answer(socket: &Path, events: &mpsc::Sender<Event>) -> Option<(AdminClient, ConfigResponse)> {
     let mut said = false;
     loop {
         let tried = async {
@@ -201,7 +201,7 @@ async fn configuration_call(client: &mut AdminClient, call: Call) -> Input {
     match call.effect {
         Effect::Reload { journal, commit } => {
             let request = ReloadRequest { journal: Some(journal.to_string()), commit: Some(commit) };
-            let result: Result<ReloadAnswer, CallError> = within(RELOAD, client.reload(&request)).await;
+            let result: Result<ReloadResponse, CallError> = within(RELOAD, client.reload(&request)).await;
             let timings = Timings { journal_us: call.journal_us, reload_us: micros(began), ..Timings::default() };
             Input::Reloaded { result, timings }
         }
@@ -238,7 +238,9 @@ async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, AdminEr
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(AdminError::Gone { .. })) | Err(_) => Err(CallError::Gone),
         Ok(Err(AdminError::Conflict { digest })) => Err(CallError::Conflict(digest)),
-        Ok(Err(e @ (AdminError::Refused { .. } | AdminError::Answer { .. }))) => Err(CallError::Refused(e.to_string())),
+        Ok(Err(e @ (AdminError::Refused { .. } | AdminError::InvalidResponse { .. }))) => {
+            Err(CallError::Refused(e.to_string()))
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use proxy_api::Key;
-use proxy_api::check::CheckLine;
+use proxy_api::admin::CheckLine;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 

@@ -15,7 +15,7 @@ use crate::bootstrap::{BootstrapError, Descriptor};
 use crate::driver::{Driver, End, Options};
 use crate::replicas::Replicas;
 use crate::status::Status;
-use crate::{check, hardening, link, replicas, status, swap, volume};
+use crate::{check, link, replicas, status, swap, volume};
 
 /// How log lines look.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -90,10 +90,10 @@ Examples:
 pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let format = match arguments.log {
-        Log::Text => logging::Format::Text,
-        Log::Json => logging::Format::Json,
+        Log::Text => process::logging::Format::Text,
+        Log::Json => process::logging::Format::Json,
     };
-    logging::start(format, "info");
+    process::logging::start(format, "info");
     match run(&arguments) {
         Ok(code) => code,
         Err(e) => {
@@ -104,9 +104,10 @@ pub fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
-    hardening::seal().context("cannot forbid core dumps")?;
+    process::hardening::disable_core_dumps().context("cannot forbid core dumps")?;
     if arguments.supervised {
-        hardening::hear_of_parents_death().context("cannot ask to end with the parent process")?;
+        process::hardening::signal_on_parent_exit(process::hardening::Signal::HUP)
+            .context("cannot ask to end with the parent process")?;
     }
     let folder = &arguments.volume;
     let look = || format!("the volume {} cannot be used; it has to be a folder on tmpfs", folder.display());

@@ -12,7 +12,6 @@ pub mod cli;
 pub mod core;
 pub mod driver;
 pub mod faults;
-pub mod hardening;
 pub mod link;
 pub mod replicas;
 pub mod status;

@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use proxy_api::mutants::{self, Mutant};
-use proxy_api::{Anew, CONFIG_FILE, Compacted, Compaction, Digest, JournalFile, KEYS_FOLDER, MEMBERS_FILE};
+use proxy_api::{CONFIG_FILE, Compacted, Compaction, Digest, JournalFile, KEYS_DIR, MEMBERS_FILE, Rewrite};
 use zeroize::Zeroizing;
 
 use crate::core::{Effect, File, VolumeImage};
@@ -30,7 +30,7 @@ impl Volume {
     /// # Errors
     /// When the folder cannot be read or written.
     pub fn open(folder: &Path) -> io::Result<(Volume, VolumeImage)> {
-        let keys = folder.join(KEYS_FOLDER);
+        let keys = folder.join(KEYS_DIR);
         match DirBuilder::new().mode(0o700).create(&keys) {
             // Whoever made it: it is ours, and for nobody else.
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
@@ -124,7 +124,7 @@ pub fn forget_epoch(folder: &Path) -> io::Result<()> {
     let path = folder.join(CONFIG_FILE);
     let text = read_or_empty(&path)?;
     let mut anew = Vec::new();
-    Anew::without_epoch(&text, &format!("{:032x}-forgot", rand::random::<u128>()))?.write_to(&mut anew)?;
+    Rewrite::without_epoch(&text, &format!("{:032x}-forgot", rand::random::<u128>()))?.write_to(&mut anew)?;
     JournalFile::open(&path)?.replace(&anew)
 }
 
@@ -133,7 +133,7 @@ pub fn forget_epoch(folder: &Path) -> io::Result<()> {
 /// # Errors
 /// When they cannot be removed.
 pub fn remove_keys(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(folder.join(KEYS_FOLDER)) {
+    match fs::remove_dir_all(folder.join(KEYS_DIR)) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
         _ => Ok(()),
     }

@@ -241,7 +241,7 @@ fn nothing_is_laid_at_a_member_set(ends: &dyn Fn() -> Vec<Input>) {
     for start in ["x", "y", "z"] {
         assert!(said.iter().any(|effect| matches!(effect, Effect::Reload { .. })), "{start}: {said:?}");
         said = ends().into_iter().flat_map(|end| world.core.step(end)).collect();
-        let answer = proxy_api::admin::ConfigAnswer { start: start.to_owned(), ..world.scalwsd.config() };
+        let answer = proxy_api::admin::ConfigResponse { start: start.to_owned(), ..world.scalwsd.config() };
         said.extend(world.core.step(Input::Up(answer)));
         if said.iter().any(|effect| matches!(effect, Effect::Check { .. })) {
             said.extend(world.core.step(Input::Checked { dead: Vec::new() }));

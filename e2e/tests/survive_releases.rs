@@ -445,7 +445,7 @@ fn held(release: &Path) -> Result<Held> {
     let mut sets = BTreeMap::new();
     for set in upstreams["sets"].as_array().into_iter().flatten() {
         let name = set[0].as_str().context("a set without a name")?;
-        let members = ask(&proxy_api::client::upstream_path(name))?["members"].clone();
+        let members = ask(&proxy_api::admin::upstream_path(name))?["members"].clone();
         sets.insert(name.to_owned(), serde_json::from_value(members)?);
     }
     let not_live: Vec<proxy_api::admin::NotLive> = serde_json::from_value(config["not_live"].clone())?;

@@ -15,7 +15,7 @@ const DOCUMENTED: usize = 3;
 const PROGRAMS: [(&str, &[&str]); 3] = [
     ("scalws-controller", &["controller", "push"]),
     ("scalws-agent", &["agent", "journal"]),
-    ("scalwsd", &["scalwsd", "keeper"]),
+    ("scalwsd", &["scalwsd", "process"]),
 ];
 /// What stands before the generated part.
 const HEAD: &str = r#"# Logs

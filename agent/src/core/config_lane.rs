@@ -8,7 +8,7 @@ mod volume;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use proxy_api::admin::{ConfigAnswer, NotLive};
+use proxy_api::admin::{ConfigResponse, NotLive};
 use proxy_api::mutants::{self, Mutant};
 use proxy_api::{Digest, Head, Key, Record, Replay, Stored, Tree, digest};
 use push::Version;
@@ -256,7 +256,7 @@ impl ConfigLane {
         self.stream += 1;
     }
 
-    pub(super) fn up(&mut self, answer: ConfigAnswer, out: &mut Vec<Effect>) {
+    pub(super) fn up(&mut self, answer: ConfigResponse, out: &mut Vec<Effect>) {
         self.forget_calls();
         self.heard(&answer);
         self.take_not_live(answer.not_live, out);
@@ -287,7 +287,7 @@ impl ConfigLane {
         }
     }
 
-    fn heard(&mut self, answer: &ConfigAnswer) {
+    fn heard(&mut self, answer: &ConfigResponse) {
         self.up = Some(Running {
             start: answer.start.clone(),
             journal: answer.journal.clone(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use proxy_api::admin::{ConfigAnswer, NotLive, ReloadAnswer};
+use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse};
 use proxy_api::{Digest, Key};
 use push::agent_session::{MembersChange, Timings, Transfer};
 use push::{Prefix, Secret, Version};
@@ -72,7 +72,7 @@ pub enum Input {
     /// The stream that the last transfers and member changes came on is gone.
     StreamEnded,
     /// A connection to `scalwsd` stands, and this is what it runs.
-    Up(ConfigAnswer),
+    Up(ConfigResponse),
     /// The connection dropped.
     Down,
     /// Time to read back what `scalwsd` runs.
@@ -82,14 +82,14 @@ pub enum Input {
     /// The answer to [`Effect::Reload`].
     Reloaded {
         /// What it said.
-        result: Result<ReloadAnswer, CallError>,
+        result: Result<ReloadResponse, CallError>,
         /// `journal_us` and `reload_us` are filled in.
         timings: Timings,
     },
     /// The answer to [`Effect::ReadBack`].
     ReadBack {
         /// What it runs.
-        result: Result<ConfigAnswer, CallError>,
+        result: Result<ConfigResponse, CallError>,
         /// Microseconds.
         took_us: u64,
     },

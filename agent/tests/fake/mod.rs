@@ -15,7 +15,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use proxy_api::admin::{ErrorAnswer, MembersAnswer, PatchMembers, PutMembers, ReloadRequest, UpstreamsAnswer};
+use proxy_api::admin::{ErrorResponse, MembersResponse, PatchMembers, PutMembers, ReloadRequest, UpstreamsResponse};
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, digest};
 use serde::Serialize;
@@ -110,7 +110,7 @@ async fn answer(folder: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<Incomi
             match scalwsd.reload(&volume, &request.journal.unwrap(), request.commit.unwrap()) {
                 Ok(answer) => json(StatusCode::OK, &answer),
                 Err(CallError::Refused(why)) => {
-                    json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorAnswer { errors: vec![why] })
+                    json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors: vec![why] })
                 }
                 Err(_) => {
                     // The connection breaks off, and the process lives.
@@ -122,11 +122,11 @@ async fn answer(folder: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<Incomi
         }
         (&Method::GET, "/v1/upstreams") => {
             let sets = scalwsd.sets.iter().map(|(name, set)| (name.to_string(), set.digest)).collect();
-            json(StatusCode::OK, &UpstreamsAnswer { root: None, sets })
+            json(StatusCode::OK, &UpstreamsResponse { root: None, sets })
         }
         (method, path) => {
             let Some(name) = path.strip_prefix("/v1/upstreams/").map(decode) else {
-                return json(StatusCode::NOT_FOUND, &ErrorAnswer { errors: vec!["no such call".to_owned()] });
+                return json(StatusCode::NOT_FOUND, &ErrorResponse { errors: vec!["no such call".to_owned()] });
             };
             match *method {
                 Method::PUT => {
@@ -134,25 +134,25 @@ async fn answer(folder: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<Incomi
                     let set = MemberSet::new(&name, arcs(put.members));
                     let digest = set.digest;
                     scalwsd.sets.insert(name.as_str().into(), set);
-                    json(StatusCode::OK, &MembersAnswer { digest })
+                    json(StatusCode::OK, &MembersResponse { digest })
                 }
                 Method::PATCH => {
                     let patch: PatchMembers = serde_json::from_slice(&body).unwrap();
                     let held = scalwsd.sets.get(name.as_str());
                     let digest = held.map_or(digest::members(&name, []), |held| held.digest);
                     match held.filter(|held| held.digest == patch.base) {
-                        None => json(StatusCode::CONFLICT, &MembersAnswer { digest }),
+                        None => json(StatusCode::CONFLICT, &MembersResponse { digest }),
                         Some(held) => {
                             let set = held.changed(&name, &arcs(patch.add), &arcs(patch.remove));
                             let digest = set.digest;
                             scalwsd.sets.insert(name.as_str().into(), set);
-                            json(StatusCode::OK, &MembersAnswer { digest })
+                            json(StatusCode::OK, &MembersResponse { digest })
                         }
                     }
                 }
                 _ => match scalwsd.sets.remove(name.as_str()) {
-                    Some(set) => json(StatusCode::OK, &MembersAnswer { digest: set.digest }),
-                    None => json(StatusCode::NOT_FOUND, &ErrorAnswer { errors: vec!["no such set".to_owned()] }),
+                    Some(set) => json(StatusCode::OK, &MembersResponse { digest: set.digest }),
+                    None => json(StatusCode::NOT_FOUND, &ErrorResponse { errors: vec!["no such set".to_owned()] }),
                 },
             }
         }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use agent::core::{AgentCore, CallError, Effect, File, Input, MemberChange, Report, VolumeImage};
 use bytes::Bytes;
-use proxy_api::admin::{ConfigAnswer, NotLive, ReloadAnswer};
+use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse};
 use proxy_api::members::{MemberSet, MembersReplay};
-use proxy_api::{Anew, Digest, Key, MemberTree, Replay, Tree, digest};
+use proxy_api::{Digest, Key, MemberTree, Replay, Rewrite, Tree, digest};
 use push::agent_session::{MembersChange, Timings, Transfer, TransferPut};
 use push::{Prefix, Secret, Version};
 
@@ -89,7 +89,7 @@ impl Volume {
     /// Writes the configuration journal anew, beside the old one; false when there was no room.
     fn compact(&mut self, journal: &str, settled: u64) -> bool {
         let settled = usize::try_from(settled).expect("a file in memory");
-        let anew = Anew::of(&self.config[..settled], journal).expect("what settled can be read");
+        let anew = Rewrite::of(&self.config[..settled], journal).expect("what settled can be read");
         let mut new = Vec::new();
         anew.write_to(&mut new).unwrap();
         assert_eq!(new.len() as u64, anew.len(), "it is as long as it said");
@@ -143,8 +143,8 @@ impl Scalwsd {
         self.sets = MembersReplay::of(&volume.members).sets;
     }
 
-    pub fn config(&self) -> ConfigAnswer {
-        ConfigAnswer {
+    pub fn config(&self) -> ConfigResponse {
+        ConfigResponse {
             start: format!("start-{}", self.starts),
             version: "test".to_owned(),
             schema: 1,
@@ -185,7 +185,7 @@ impl Scalwsd {
         Some((state, puts))
     }
 
-    pub fn reload(&mut self, volume: &Volume, journal: &str, commit: u64) -> Result<ReloadAnswer, CallError> {
+    pub fn reload(&mut self, volume: &Volume, journal: &str, commit: u64) -> Result<ReloadResponse, CallError> {
         let Some((state, _)) = Scalwsd::read(volume, journal, commit) else {
             return Err(CallError::Refused(format!("no commit {commit}")));
         };
@@ -197,7 +197,7 @@ impl Scalwsd {
         }
         self.state = state;
         (self.journal, self.commit) = (Some(journal.to_owned()), commit);
-        Ok(ReloadAnswer { root: self.root(), changed: 0, not_live: self.not_live.clone() })
+        Ok(ReloadResponse { root: self.root(), changed: 0, not_live: self.not_live.clone() })
     }
 }
 

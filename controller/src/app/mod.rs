@@ -1,6 +1,5 @@
 //! Starts the process: its log, then the way it was told to run.
 
-mod process;
 mod replica;
 mod service;
 mod supervised;
@@ -14,10 +13,10 @@ use crate::args::{Args, LogFormat, SourceKind};
 /// Runs the controller until a signal, the end of its supervisor, or a fault.
 pub fn run(args: &Args) -> ExitCode {
     let format = match args.log {
-        LogFormat::Text => logging::Format::Text,
-        LogFormat::Json => logging::Format::Json,
+        LogFormat::Text => process::logging::Format::Text,
+        LogFormat::Json => process::logging::Format::Json,
     };
-    logging::start(format, LOGGED);
+    process::logging::start(format, LOGGED);
     match start(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -32,7 +31,7 @@ pub fn run(args: &Args) -> ExitCode {
 const LOGGED: &str = "info,kube_client::client::builder=off";
 
 fn start(args: &Args) -> anyhow::Result<()> {
-    process::no_core_dumps().context("core dumps cannot be forbidden")?;
+    process::hardening::disable_core_dumps().context("core dumps cannot be forbidden")?;
     if args.http == args.https {
         bail!("--http and --https are both {}; a proxy needs a port for each", args.http);
     }

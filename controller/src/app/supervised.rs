@@ -16,7 +16,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{oneshot, watch};
 use zeroize::Zeroizing;
 
-use crate::app::process;
 use crate::app::service::Service;
 use crate::args::Args;
 use crate::auth::descriptor::{CaPem, Descriptor};
@@ -30,7 +29,8 @@ const REDEEM: Duration = Duration::from_secs(5);
 
 /// Runs until a signal, the end of the supervisor, or a fault.
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    process::die_with_parent().context("the end of the supervisor cannot be followed")?;
+    process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)
+        .context("the end of the supervisor cannot be followed")?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("no runtime")?;
     let (ended, input_ended) = oneshot::channel();
     let (authority, descriptor) = Descriptor::start(io::stdin(), Box::new(io::stdout()), move || {

@@ -104,8 +104,9 @@ impl Key {
 
 /// The text of a kind. Those that are usual have one copy in a process: there is one for each resource.
 fn shared_kind(kind: &str) -> Arc<str> {
-    static USUAL: OnceLock<[Arc<str>; 6]> = OnceLock::new();
-    let usual = USUAL.get_or_init(|| ["fragment", "host", "pool", "certificate", "listener", "policy"].map(Arc::from));
+    static COMMON_KINDS: OnceLock<[Arc<str>; 6]> = OnceLock::new();
+    let usual =
+        COMMON_KINDS.get_or_init(|| ["fragment", "host", "pool", "certificate", "listener", "policy"].map(Arc::from));
     usual.iter().find(|known| ***known == *kind).map_or_else(|| kind.into(), Arc::clone)
 }
 
@@ -331,13 +332,13 @@ impl<K: Bucketed> Buckets<K> {
 
     /// The root. Costs what changed since it was last asked for.
     pub fn root(&mut self) -> Digest {
-        self.settle();
+        self.refresh();
         self.root
     }
 
     /// The digests of all 256 buckets.
     pub fn bucket_digests(&mut self) -> &[Digest] {
-        self.settle();
+        self.refresh();
         &self.digests
     }
 
@@ -365,7 +366,7 @@ impl<K: Bucketed> Buckets<K> {
         digests
     }
 
-    fn settle(&mut self) {
+    fn refresh(&mut self) {
         if self.stale.is_empty() {
             return;
         }
@@ -455,8 +456,12 @@ mod tests {
                         None => after.remove(key),
                     };
                 }
-                let said = (tree.root_after(&changes), tree.digests_after(&changes));
-                assert_eq!(said, (after.root(), after.bucket_digests().to_vec()), "{there} leaves, {changed} changes");
+                let predicted = (tree.root_after(&changes), tree.digests_after(&changes));
+                assert_eq!(
+                    predicted,
+                    (after.root(), after.bucket_digests().to_vec()),
+                    "{there} leaves, {changed} changes"
+                );
             }
         }
     }

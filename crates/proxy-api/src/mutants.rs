@@ -121,7 +121,7 @@ mod switch {
     }
 
     /// How often the code with the bug was reached since it was switched on.
-    pub fn asked() -> u64 {
+    pub fn requested() -> u64 {
         ASKED.get()
     }
 
@@ -136,9 +136,9 @@ mod switch {
 
     /// The one lock of a planted bug; given back when dropped.
     #[derive(Debug)]
-    pub struct Held(bool);
+    pub struct Located(bool);
 
-    impl Drop for Held {
+    impl Drop for Located {
         fn drop(&mut self) {
             if self.0 {
                 HELD.set(false);
@@ -147,16 +147,16 @@ mod switch {
     }
 
     /// The lock, if nobody has it; without the bug there is none to wait for.
-    pub fn hold(mutant: Mutant) -> Option<Held> {
+    pub fn hold(mutant: Mutant) -> Option<Located> {
         if !active(mutant) {
-            return Some(Held(false));
+            return Some(Located(false));
         }
-        (!HELD.replace(true)).then(|| Held(true))
+        (!HELD.replace(true)).then(|| Located(true))
     }
 }
 
 #[cfg(feature = "mutants")]
-pub use switch::{Held, activate, active, asked, hold};
+pub use switch::{Located, activate, active, hold, requested};
 
 /// Whether this bug is on: never, in a program that is not built to test tests.
 #[cfg(not(feature = "mutants"))]
@@ -168,11 +168,11 @@ pub const fn active(_: Mutant) -> bool {
 /// The lock of a planted bug, which nobody waits for here.
 #[cfg(not(feature = "mutants"))]
 #[derive(Debug)]
-pub struct Held;
+pub struct Located;
 
 /// The lock: always to be had, in a program that is not built to test tests.
 #[cfg(not(feature = "mutants"))]
 #[inline]
-pub const fn hold(_: Mutant) -> Option<Held> {
-    Some(Held)
+pub const fn hold(_: Mutant) -> Option<Located> {
+    Some(Located)
 }

@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use proxy_api::admin::{
-    ErrorAnswer, MembersAnswer, PatchMembers, PutMembers, ReloadRequest, UpstreamAnswer, UpstreamsAnswer,
+    ErrorResponse, MembersResponse, PatchMembers, PutMembers, ReloadRequest, UpstreamResponse, UpstreamsResponse,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -97,7 +97,7 @@ impl Admin {
             (&Method::POST, "/v1/reload") => match read::<ReloadRequest>(body).await {
                 Ok(request) => match self.loader.reload(&request).await {
                     Ok(answer) => json(StatusCode::OK, &answer),
-                    Err(unusable) => json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorAnswer { errors: unusable.0 }),
+                    Err(unusable) => json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors: unusable.0 }),
                 },
                 Err(answer) => answer,
             },
@@ -108,7 +108,7 @@ impl Admin {
             (&Method::GET, "/v1/config") => json(StatusCode::OK, &self.loader.config()),
             (&Method::GET, "/v1/upstreams") => {
                 let (root, sets) = self.members.digests();
-                json(StatusCode::OK, &UpstreamsAnswer { root: Some(root), sets })
+                json(StatusCode::OK, &UpstreamsResponse { root: Some(root), sets })
             }
             (&Method::GET, "/healthz") => text(StatusCode::OK, "ok\n"),
             (&Method::GET, "/readyz") => {
@@ -140,7 +140,7 @@ impl Admin {
                 return match self.members.get(set) {
                     Some(found) => {
                         let members = found.members.iter().map(ToString::to_string).collect();
-                        json(StatusCode::OK, &UpstreamAnswer { digest: found.digest, members })
+                        json(StatusCode::OK, &UpstreamResponse { digest: found.digest, members })
                     }
                     None => error(StatusCode::NOT_FOUND, "there is no such set"),
                 };
@@ -164,8 +164,8 @@ impl Admin {
         };
         self.proxy.metrics.member_updates.inc();
         match result {
-            Ok(digest) => json(StatusCode::OK, &MembersAnswer { digest }),
-            Err(MembersError::Base(digest)) => json(StatusCode::CONFLICT, &MembersAnswer { digest }),
+            Ok(digest) => json(StatusCode::OK, &MembersResponse { digest }),
+            Err(MembersError::Base(digest)) => json(StatusCode::CONFLICT, &MembersResponse { digest }),
             Err(refused) => error(StatusCode::BAD_REQUEST, &refused.to_string()),
         }
     }
@@ -192,7 +192,7 @@ fn json(status: StatusCode, body: &impl Serialize) -> Answer {
 }
 
 fn error(status: StatusCode, why: &str) -> Answer {
-    json(status, &ErrorAnswer { errors: vec![why.to_owned()] })
+    json(status, &ErrorResponse { errors: vec![why.to_owned()] })
 }
 
 fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn set_names_are_one_percent_encoded_segment() {
         for name in ["demo/web%3A80/tcp", "ü/..:", ""] {
-            let path = proxy_api::client::upstream_path(name);
+            let path = proxy_api::admin::upstream_path(name);
             assert_eq!(decode(path.strip_prefix("/v1/upstreams/").unwrap()).as_deref(), Some(name));
         }
         for bad in ["a/b", "%", "%2", "%zz", "%ff", "%+1"] {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use config::{Kind, Name, ResourceId};
-use proxy_api::check::CheckLine;
-use proxy_api::{CONFIG_FILE, Follower, KEYS_FOLDER, Key};
+use proxy_api::admin::CheckLine;
+use proxy_api::{CONFIG_FILE, JournalReader, KEYS_DIR, Key};
 
 use crate::build::Builder;
 use crate::cli::Check;
@@ -84,7 +84,7 @@ fn check_volume(volume: &Path, options: &Check, out: &mut impl Write) -> std::io
         Ok(resources) => resources,
         Err(error) => return Ok(Err(vec![error])),
     };
-    let builder = match builder(Keys::Folder(volume.join(KEYS_FOLDER))) {
+    let builder = match builder(Keys::Folder(volume.join(KEYS_DIR))) {
         Ok(builder) => builder,
         Err(errors) => return Ok(Err(errors)),
     };
@@ -124,7 +124,7 @@ impl Bodies for Listed<'_> {
 
 /// The accepted state, or what a commit makes of it.
 fn resources(journal: &Path, options: &Check) -> Result<BTreeMap<Key, Bytes>, String> {
-    let (mut follower, accepted) = Follower::open(journal).map_err(|e| format!("{}: {e}", journal.display()))?;
+    let (mut follower, accepted) = JournalReader::open(journal).map_err(|e| format!("{}: {e}", journal.display()))?;
     let mut resources = BTreeMap::new();
     for key in accepted.map(|_| follower.keys()).into_iter().flatten() {
         let body = follower.body(key).map_err(|e| format!("{}: {e}", journal.display()))?;

@@ -26,11 +26,11 @@ pub mod metrics;
 pub mod not_live;
 mod pipe;
 // Never in an optimised build: one of the whole workspace has the features of its tests.
+pub mod os;
 #[cfg(all(feature = "poison", debug_assertions))]
 pub mod poison;
 pub mod policy;
 pub mod pool;
-pub mod process;
 pub mod proxy;
 pub mod proxy_protocol;
 pub mod route;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::{ListenerName, Transport};
-use keeper::KeeperError;
+use process::sockets::KeeperError;
 use proxy_api::admin::codes;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -24,7 +24,7 @@ use crate::tls::handshake;
 #[derive(Debug)]
 pub enum Sockets {
     /// From the keeper.
-    Keeper(keeper::client::Client),
+    Keeper(process::sockets::Client),
     /// Opened here.
     Own,
 }
@@ -83,13 +83,13 @@ impl Listeners {
 
     async fn open(&mut self, name: ListenerName) -> Result<Running, KeeperError> {
         let transport = match name.transport {
-            Transport::Tcp => keeper::Transport::Tcp,
-            Transport::Udp => keeper::Transport::Udp,
+            Transport::Tcp => process::sockets::Transport::Tcp,
+            Transport::Udp => process::sockets::Transport::Udp,
         };
-        let of_system = |error: io::Error| KeeperError::of_bind(transport, name.port, &error);
+        let of_system = |error: io::Error| KeeperError::from_bind(transport, name.port, &error);
         let socket = match &mut self.sockets {
             Sockets::Keeper(keeper) => keeper.listen(transport, name.port).await?,
-            Sockets::Own => keeper::socket::bind(transport, name.port).map_err(of_system)?,
+            Sockets::Own => process::sockets::bind(transport, name.port).map_err(of_system)?,
         };
         let listener = TcpListener::from_std(StdListener::from(socket)).map_err(of_system)?;
         let (stop, stopping) = watch::channel(false);
@@ -106,7 +106,7 @@ impl Listeners {
         }
         tracing::info!(listener = %name, "closed");
         if let Sockets::Keeper(keeper) = &mut self.sockets {
-            let transport = keeper::Transport::Tcp;
+            let transport = process::sockets::Transport::Tcp;
             if let Err(error) = keeper.release(transport, name.port).await {
                 tracing::warn!(listener = %name, %error, "the keeper could not be told that the port is free");
             }

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use config::{Kind, Name, ResourceId};
-use proxy_api::admin::{ConfigAnswer, NotLive, ReloadAnswer, ReloadRequest, codes};
+use proxy_api::admin::{ConfigResponse, NotLive, ReloadRequest, ReloadResponse, codes};
 use proxy_api::members::MembersReplay;
-use proxy_api::{Digest, Follower, Head, Key};
+use proxy_api::{Digest, Head, JournalReader, Key};
 use tokio::sync::Mutex;
 
 use crate::build::Builder;
@@ -30,7 +30,7 @@ const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs
 /// Where the configuration comes from.
 pub enum Source {
     /// The journal on a volume.
-    Volume(Box<Follower>),
+    Volume(Box<JournalReader>),
     /// A hand-written file.
     File(StandAlone),
 }
@@ -146,14 +146,14 @@ impl Loader {
     ///
     /// # Errors
     /// When the whole is unusable. Nothing changed.
-    pub async fn reload(self: &Arc<Self>, request: &ReloadRequest) -> Result<ReloadAnswer, Unusable> {
+    pub async fn reload(self: &Arc<Self>, request: &ReloadRequest) -> Result<ReloadResponse, Unusable> {
         let (loader, request) = (Arc::clone(self), request.clone());
         let reloading = tokio::spawn(async move { loader.reload_to_the_end(&request).await });
         // A panic ended the process; what is left is the end of the runtime.
         reloading.await.unwrap_or_else(|why| Err(why.to_string().into()))
     }
 
-    async fn reload_to_the_end(&self, request: &ReloadRequest) -> Result<ReloadAnswer, Unusable> {
+    async fn reload_to_the_end(&self, request: &ReloadRequest) -> Result<ReloadResponse, Unusable> {
         let began = Instant::now();
         let mut inner = self.inner.lock().await;
         let _guard = EndsWithPanic;
@@ -174,13 +174,13 @@ impl Loader {
         self.proxy.metrics.reloads.inc();
         self.proxy.metrics.reload_duration.observe(began.elapsed().as_secs_f64());
         tracing::debug!(changed, not_live = not_live.len(), took = ?began.elapsed(), "loaded");
-        Ok(ReloadAnswer { root: inner.loaded.root(), changed, not_live })
+        Ok(ReloadResponse { root: inner.loaded.root(), changed, not_live })
     }
 
     /// What really runs. Waits for no load that is under way.
-    pub fn config(&self) -> ConfigAnswer {
+    pub fn config(&self) -> ConfigResponse {
         let runs = self.runs.load();
-        ConfigAnswer {
+        ConfigResponse {
             start: self.start.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             schema: config::SCHEMA_VERSION,

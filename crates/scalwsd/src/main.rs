@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use scalwsd::cli::{Cli, Command, LogForm};
-use scalwsd::{check, process, run, worker};
+use scalwsd::{check, run, worker};
 
 fn main() -> ExitCode {
     match start() {
@@ -23,8 +23,8 @@ fn start() -> anyhow::Result<ExitCode> {
         Some(Command::Check(_)) | None => &cli.common,
     };
     let json = common.log == LogForm::Json;
-    logging::start(if json { logging::Format::Json } else { logging::Format::Text }, "info");
-    process::seal()?;
+    process::logging::start(if json { process::logging::Format::Json } else { process::logging::Format::Text }, "info");
+    process::hardening::disable_core_dumps()?;
     let threads = || tokio::runtime::Builder::new_multi_thread().enable_all().build();
     match &cli.command {
         Some(Command::Check(options)) => {
@@ -32,9 +32,9 @@ fn start() -> anyhow::Result<ExitCode> {
         }
         Some(Command::Run(options) | Command::Worker(options)) => {
             if options.supervised {
-                process::die_with_parent()?;
+                process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)?;
             }
-            process::raise_descriptors();
+            scalwsd::os::raise_descriptors();
             if options.keeper.is_some() {
                 threads()?.block_on(worker::run(options))?;
             } else {
@@ -45,7 +45,7 @@ fn start() -> anyhow::Result<ExitCode> {
         }
         None => match &cli.config {
             Some(file) => {
-                process::raise_descriptors();
+                scalwsd::os::raise_descriptors();
                 threads()?.block_on(worker::stand_alone(file, common))?;
             }
             None => {

@@ -6,7 +6,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use keeper::server::Keeper;
+use process::sockets::Keeper;
 use rustix::process::{Pid, Signal};
 use tokio::process::{Child, Command};
 

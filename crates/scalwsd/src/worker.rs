@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use proxy_api::admin::ReloadRequest;
-use proxy_api::{CONFIG_FILE, Follower, KEYS_FOLDER, MEMBERS_FILE};
+use proxy_api::{CONFIG_FILE, JournalReader, KEYS_DIR, MEMBERS_FILE};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -19,7 +19,6 @@ use crate::listeners::{Listeners, Sockets};
 use crate::loader::{Loader, Source};
 use crate::members::Members;
 use crate::metrics::Metrics;
-use crate::process;
 use crate::proxy::Proxy;
 use crate::standalone::StandAlone;
 use crate::tls::Tls;
@@ -86,10 +85,10 @@ pub async fn run(options: &Run) -> anyhow::Result<()> {
     let default = if options.supervised { Destination::Off } else { Destination::Stdout };
     let (metrics, log) = observe(common, default)?;
     let keeper = options.keeper.as_deref().context("a worker needs --keeper")?;
-    let sockets = Sockets::Keeper(keeper::client::Client::connect(keeper).await?);
+    let sockets = Sockets::Keeper(process::sockets::Client::connect(keeper).await?);
     let journal = options.volume.join(CONFIG_FILE);
-    let (follower, accepted) = Follower::open(&journal).with_context(|| journal.display().to_string())?;
-    let keys = Keys::Folder(options.volume.join(KEYS_FOLDER));
+    let (follower, accepted) = JournalReader::open(&journal).with_context(|| journal.display().to_string())?;
+    let keys = Keys::Folder(options.volume.join(KEYS_DIR));
     let rules = AddressRules::of_this_machine(common.allow_loopback);
     let worker = Worker::new(Source::Volume(Box::new(follower)), keys, sockets, rules, metrics, log)?;
     let admin = common.admin.clone().unwrap_or_else(|| options.volume.join("admin.sock"));
@@ -205,7 +204,7 @@ impl Ends {
         let supervised = self.supervised;
         let supervisor = async move {
             if supervised {
-                process::stdin_ended().await;
+                crate::os::stdin_ended().await;
             } else {
                 std::future::pending::<()>().await;
             }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use agent::core::{CallError, Effect, File, VolumeImage};
 use bytes::Bytes;
 use config::{Body, Kind, MemberSource, Name, ResourceId, Share, State};
-use proxy_api::admin::{ConfigAnswer, NotLive, ReloadAnswer, codes};
+use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse, codes};
 use proxy_api::members::{MemberSet, MembersReplay};
-use proxy_api::{Anew, Digest, Key, Replay, Tree, digest};
+use proxy_api::{Digest, Key, Replay, Rewrite, Tree, digest};
 use push::Version;
 
 use super::manifests::{DEADLY, UNBUILT};
@@ -62,7 +62,7 @@ impl Volume {
         let settled = usize::try_from(settled).unwrap_or(usize::MAX);
         let old = self.config.get(..settled).expect("what settled is in the file");
         let mut new = Vec::new();
-        Anew::of(old, journal).and_then(|anew| anew.write_to(&mut new)).expect("what settled can be read");
+        Rewrite::of(old, journal).and_then(|anew| anew.write_to(&mut new)).expect("what settled can be read");
         new.truncate(if half { new.len() / 2 } else { new.len() });
         self.beside = Some(new);
     }
@@ -216,8 +216,8 @@ impl Proxy {
     }
 
     /// `GET /v1/config`.
-    pub(crate) fn config(&self) -> ConfigAnswer {
-        ConfigAnswer {
+    pub(crate) fn config(&self) -> ConfigResponse {
+        ConfigResponse {
             start: format!("start-{}", self.starts),
             version: "simulated".to_owned(),
             schema: 1,
@@ -268,7 +268,7 @@ impl Proxy {
         readings: &mut Readings,
         journal: &str,
         commit: u64,
-    ) -> Result<ReloadAnswer, CallError> {
+    ) -> Result<ReloadResponse, CallError> {
         if self.refuses {
             return Err(CallError::Refused("unusable".to_owned()));
         }
@@ -282,7 +282,7 @@ impl Proxy {
         self.state = state;
         (self.journal, self.commit) = (Some(journal.to_owned()), commit);
         self.judge(readings);
-        Ok(ReloadAnswer { root: self.root(), changed: 0, not_live: self.not_live.clone() })
+        Ok(ReloadResponse { root: self.root(), changed: 0, not_live: self.not_live.clone() })
     }
 
     /// `scalwsd check`: the puts of a commit on which it dies.

@@ -72,7 +72,7 @@ impl ProxyPod {
     /// Begins or ends a fault.
     pub(crate) fn suffer(&self, fault: Fault, begins: bool) -> Result<()> {
         let signal = if begins { Signal::STOP } else { Signal::CONT };
-        let [keys, away] = [proxy_api::KEYS_FOLDER, "away"].map(|name| self.proxy.volume().join(name));
+        let [keys, away] = [proxy_api::KEYS_DIR, "away"].map(|name| self.proxy.volume().join(name));
         match fault {
             Fault::Blackholed => {
                 self.relays.iter().for_each(|relay| relay.set(if begins { Way::Silent } else { Way::Open }))

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proxy_api::admin::{ConfigAnswer, ReloadAnswer};
+use proxy_api::admin::{ConfigResponse, ReloadResponse};
 use proxy_api::mutants::{self, Mutant};
 use proxy_api::record::encode_transaction;
 use proxy_api::{Digest, Head, Key, Record, Stored};
@@ -127,7 +127,7 @@ impl ConfigLane {
 
     pub(in crate::core) fn reloaded(
         &mut self,
-        result: Result<ReloadAnswer, CallError>,
+        result: Result<ReloadResponse, CallError>,
         timings: Timings,
         out: &mut Vec<Effect>,
     ) {
@@ -158,7 +158,7 @@ impl ConfigLane {
 
     pub(in crate::core) fn read_back(
         &mut self,
-        result: Result<ConfigAnswer, CallError>,
+        result: Result<ConfigResponse, CallError>,
         took_us: u64,
         out: &mut Vec<Effect>,
     ) {

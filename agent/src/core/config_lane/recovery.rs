@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use proxy_api::admin::ReloadAnswer;
+use proxy_api::admin::ReloadResponse;
 use proxy_api::{Digest, Key, Record, digest};
 
 use super::{ConfigLane, Phase, QUARANTINED, leaves, version_of};
@@ -79,7 +79,7 @@ impl ConfigLane {
         self.pump(out);
     }
 
-    pub(super) fn repaired(&mut self, result: Result<ReloadAnswer, CallError>, out: &mut Vec<Effect>) {
+    pub(super) fn repaired(&mut self, result: Result<ReloadResponse, CallError>, out: &mut Vec<Effect>) {
         match result {
             Ok(answer) => {
                 let good = self.head.is_some_and(|head| head.root == answer.root);

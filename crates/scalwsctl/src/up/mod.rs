@@ -17,9 +17,8 @@ pub mod supervisor;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
-use keeper::server::Keeper;
-use keeper::{KeeperError, Transport};
-use rustix::process::{DumpableBehavior, Resource, Rlimit};
+use process::sockets::Keeper;
+use process::sockets::{KeeperError, Transport};
 
 use crate::cli::UpArguments;
 use crate::commands::{DONE, FAILED};
@@ -46,7 +45,7 @@ pub fn run(arguments: &UpArguments) -> u8 {
 }
 
 fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
-    refuse_core_dumps().context("core dumps cannot be switched off")?;
+    process::hardening::disable_core_dumps().context("core dumps cannot be switched off")?;
     orphans::adopt().context("cannot become the parent of orphans")?;
     let manifests = folder(&arguments.manifests)?;
     let programs = plan::find_programs()?;
@@ -125,15 +124,7 @@ fn apart(manifests: &std::path::Path, state: &std::path::Path) -> Result<()> {
 }
 
 fn pin(keeper: &Keeper, port: u16) -> Result<u16> {
-    keeper.pin(port).map_err(|error| KeeperError::of_bind(Transport::Tcp, port, &error).into())
-}
-
-/// This process holds the authority's key: no core file, and no other process of this user may look into it. The limit
-/// is inherited by the children.
-fn refuse_core_dumps() -> std::io::Result<()> {
-    rustix::process::setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
-    rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
-    Ok(())
+    keeper.pin(port).map_err(|error| KeeperError::from_bind(Transport::Tcp, port, &error).into())
 }
 
 #[cfg(test)]

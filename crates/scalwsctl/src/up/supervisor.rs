@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use keeper::server::Keeper;
+use process::sockets::Keeper;
 use rand::Rng as _;
 use rustix::process::Signal;
 use tokio::net::UnixListener;

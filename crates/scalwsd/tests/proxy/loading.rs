@@ -131,7 +131,7 @@ async fn a_taken_port_is_reported_hurts_nothing_else_and_is_opened_when_it_is_fr
 #[tokio::test]
 async fn an_empty_volume_is_not_ready() {
     let dir = tempfile::tempdir().unwrap();
-    let (follower, accepted) = proxy_api::Follower::open(&dir.path().join("config.jsonl")).unwrap();
+    let (follower, accepted) = proxy_api::JournalReader::open(&dir.path().join("config.jsonl")).unwrap();
     let metrics: Arc<scalwsd::metrics::Metrics> = Arc::default();
     let log = scalwsd::trace::access_log::AccessLog::open(&Destination::Off, Arc::clone(&metrics)).unwrap();
     let worker = scalwsd::worker::Worker::new(

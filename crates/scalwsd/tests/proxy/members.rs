@@ -91,7 +91,7 @@ async fn the_admin_api_puts_patches_and_drops_sets() {
     let patch = PatchMembers { base: first, add: members(&["10.0.0.3:80"]), remove: members(&["10.0.0.1:80"]) };
     let second = client.patch_members(set.as_str(), &patch).await.unwrap();
     let conflict = client.patch_members(set.as_str(), &patch).await.unwrap_err();
-    assert!(matches!(conflict, proxy_api::client::AdminError::Conflict { digest } if digest == second), "{conflict}");
+    assert!(matches!(conflict, proxy_api::admin::AdminError::Conflict { digest } if digest == second), "{conflict}");
     let found = client.upstream(set.as_str()).await.unwrap().unwrap();
     assert_eq!((found.digest, found.members), (second, members(&["10.0.0.2:80", "10.0.0.3:80"])));
     let all = client.upstreams().await.unwrap();

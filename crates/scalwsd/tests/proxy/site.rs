@@ -9,10 +9,10 @@ use config::{
     MemberSetName, MemberSource, Name, ObjectRef, OrderKey, PathMatch, PolicyName, PoolBody, PoolName, Resource,
     ResourceId, RouteAction, SecretDigest, Share, Timeouts, Transport, UnknownName, UpstreamProtocol,
 };
-use keeper::server::Keeper;
-use proxy_api::admin::{NotLive, ReloadAnswer, ReloadRequest};
+use process::sockets::Keeper;
+use proxy_api::admin::{NotLive, ReloadRequest, ReloadResponse};
 use proxy_api::record::encode_transaction;
-use proxy_api::{CONFIG_FILE, Digest, Follower, JournalFile, KEYS_FOLDER, Key, MEMBERS_FILE, Record, Tree, digest};
+use proxy_api::{CONFIG_FILE, Digest, JournalFile, JournalReader, KEYS_DIR, Key, MEMBERS_FILE, Record, Tree, digest};
 use scalwsd::dns::AddressRules;
 use scalwsd::keys::Keys;
 use scalwsd::listeners::Sockets;
@@ -54,7 +54,7 @@ impl Site {
         let listener = tokio::net::UnixListener::bind(dir.path().join("keeper")).unwrap();
         let serving = keeper.clone();
         tokio::spawn(async move { serving.serve(listener).await });
-        std::fs::create_dir(dir.path().join(KEYS_FOLDER)).unwrap();
+        std::fs::create_dir(dir.path().join(KEYS_DIR)).unwrap();
         let mut journal = JournalFile::open(&dir.path().join(CONFIG_FILE)).unwrap();
         let mut line = Vec::new();
         Record::Journal { id: JOURNAL.to_owned() }.encode_into(&mut line);
@@ -72,7 +72,7 @@ impl Site {
     }
 
     /// Commits, reloads and accepts.
-    pub(crate) async fn commit(&mut self, edits: impl IntoIterator<Item = Edit>) -> ReloadAnswer {
+    pub(crate) async fn commit(&mut self, edits: impl IntoIterator<Item = Edit>) -> ReloadResponse {
         let request = self.write(edits);
         let answer = self.worker.loader.reload(&request).await.unwrap();
         assert_eq!(answer.root, self.tree.root());
@@ -144,7 +144,7 @@ impl Site {
     /// Writes a key file as the agent does.
     pub(crate) fn write_key(&self, pem: &str) -> SecretDigest {
         let digest = SecretDigest(Digest::of(pem.as_bytes()).to_string().into());
-        std::fs::write(self.dir.path().join(KEYS_FOLDER).join(&*digest.0), pem).unwrap();
+        std::fs::write(self.dir.path().join(KEYS_DIR).join(&*digest.0), pem).unwrap();
         digest
     }
 
@@ -155,13 +155,13 @@ impl Site {
 }
 
 async fn start(volume: PathBuf, log: Destination) -> Worker {
-    let client = keeper::client::Client::connect(volume.join("keeper")).await.unwrap();
-    let (follower, accepted) = Follower::open(&volume.join(CONFIG_FILE)).unwrap();
+    let client = process::sockets::Client::connect(volume.join("keeper")).await.unwrap();
+    let (follower, accepted) = JournalReader::open(&volume.join(CONFIG_FILE)).unwrap();
     let metrics = Arc::default();
     let log = AccessLog::open(&log, Arc::clone(&metrics)).unwrap();
     let rules = AddressRules { allow_loopback: true, own: Vec::new() };
     let source = Source::Volume(Box::new(follower));
-    let keys = Keys::Folder(volume.join(KEYS_FOLDER));
+    let keys = Keys::Folder(volume.join(KEYS_DIR));
     let worker = Worker::new(source, keys, Sockets::Keeper(client), rules, metrics, log).unwrap();
     worker.loader.load_volume(accepted, Some(volume.join(MEMBERS_FILE))).await.unwrap();
     worker

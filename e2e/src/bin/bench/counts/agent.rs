@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use prost::Message;
 use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::Digest;
-use proxy_api::admin::{ConfigAnswer, ReloadAnswer};
+use proxy_api::admin::{ConfigResponse, ReloadResponse};
 use push::agent_session::{self as session, AgentSession, HelloFacts, Timings};
 use push::limits;
 
@@ -17,7 +17,7 @@ pub(super) struct Agent {
     core: AgentCore,
     session: AgentSession,
     /// What `scalwsd` would run.
-    runs: ConfigAnswer,
+    runs: ConfigResponse,
     /// The root of the transfer that is under way.
     loads: Option<Digest>,
     inputs: VecDeque<Input>,
@@ -32,7 +32,7 @@ impl Agent {
     pub(super) fn connect() -> Result<Agent> {
         let (mut core, effects) = AgentCore::open(VolumeImage::default(), "counts");
         let root = core.facts().root;
-        let runs = ConfigAnswer {
+        let runs = ConfigResponse {
             start: "counts".to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             schema: config::SCHEMA_VERSION,
@@ -114,7 +114,7 @@ impl Agent {
                 Effect::Reload { journal, commit } => {
                     self.runs.root = self.loads.take().context("a reload without a transfer")?;
                     (self.runs.journal, self.runs.commit) = (Some((*journal).to_owned()), commit);
-                    let answer = ReloadAnswer { root: self.runs.root, changed: 0, not_live: Vec::new() };
+                    let answer = ReloadResponse { root: self.runs.root, changed: 0, not_live: Vec::new() };
                     Input::Reloaded { result: Ok(answer), timings: Timings::default() }
                 }
                 Effect::ReadBack => Input::ReadBack { result: Ok(self.runs.clone()), took_us: 0 },

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
-use crate::compaction::Anew;
+use super::compaction::Rewrite;
 
 /// Appends to one file. Others may read it at the same time.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ impl JournalFile {
     /// # Errors
     /// When that fails; the old file stays.
     pub fn replace(&mut self, content: &[u8]) -> io::Result<()> {
-        let written = write_beside(&self.path, content.len() as u64, |out| out.write_all(content))?;
+        let written = write_temp(&self.path, content.len() as u64, |out| out.write_all(content))?;
         self.adopt(written).map(drop)
     }
 }
@@ -127,8 +127,8 @@ impl Compaction {
         if text.len() as u64 != self.settled {
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the journal is shorter than what settled in it"));
         }
-        let anew = Anew::of(&text, &self.id)?;
-        write_beside(&self.path, anew.len(), |out| anew.write_to(out))
+        let rewrite = Rewrite::of(&text, &self.id)?;
+        write_temp(&self.path, rewrite.len(), |out| rewrite.write_to(out))
     }
 }
 
@@ -145,7 +145,7 @@ impl Compacted {
 }
 
 /// Writes a file of `len` bytes beside `path`, whole or not at all.
-fn write_beside(
+fn write_temp(
     path: &Path,
     len: u64,
     write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,

@@ -14,13 +14,13 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 
 use crate::admin::{
-    ConfigAnswer, ErrorAnswer, MembersAnswer, PatchMembers, PutMembers, ReloadAnswer, ReloadRequest, UpstreamAnswer,
-    UpstreamsAnswer,
+    ConfigResponse, ErrorResponse, MembersResponse, PatchMembers, PutMembers, ReloadRequest, ReloadResponse,
+    UpstreamResponse, UpstreamsResponse,
 };
 use crate::{Digest, MemberTree};
 
 /// The longest answer that is read, in bytes.
-const ANSWER_LIMIT: usize = 256 << 20;
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
 /// Why a call gave nothing.
 #[derive(Debug, thiserror::Error)]
@@ -51,7 +51,7 @@ pub enum AdminError {
     },
     /// The answer cannot be read.
     #[error("scalwsd answered {call} with something else: {why}")]
-    Answer {
+    InvalidResponse {
         /// Method and path.
         call: String,
         /// What is wrong.
@@ -60,7 +60,7 @@ pub enum AdminError {
 }
 
 /// One connection to a running `scalwsd`. When it drops, `scalwsd` has restarted; connect again and look at
-/// [`ConfigAnswer::start`].
+/// [`ConfigResponse::start`].
 #[derive(Debug)]
 pub struct AdminClient {
     path: PathBuf,
@@ -100,7 +100,7 @@ impl AdminClient {
     ///
     /// # Errors
     /// [`AdminError::Refused`] with 422 when the whole is unusable.
-    pub async fn reload(&mut self, request: &ReloadRequest) -> Result<ReloadAnswer, AdminError> {
+    pub async fn reload(&mut self, request: &ReloadRequest) -> Result<ReloadResponse, AdminError> {
         self.json(Method::POST, "/v1/reload", Some(request)).await
     }
 
@@ -109,8 +109,9 @@ impl AdminClient {
     /// # Errors
     /// When it is refused or `scalwsd` is gone.
     pub async fn put_members(&mut self, set: &str, members: Vec<String>) -> Result<Digest, AdminError> {
-        let answer: MembersAnswer = self.json(Method::PUT, &upstream_path(set), Some(&PutMembers { members })).await?;
-        Ok(answer.digest)
+        let response: MembersResponse =
+            self.json(Method::PUT, &upstream_path(set), Some(&PutMembers { members })).await?;
+        Ok(response.digest)
     }
 
     /// `PATCH /v1/upstreams/{set}`: gives the digest that it has then.
@@ -118,8 +119,8 @@ impl AdminClient {
     /// # Errors
     /// [`AdminError::Conflict`] when it has another base.
     pub async fn patch_members(&mut self, set: &str, patch: &PatchMembers) -> Result<Digest, AdminError> {
-        let answer: MembersAnswer = self.json(Method::PATCH, &upstream_path(set), Some(patch)).await?;
-        Ok(answer.digest)
+        let response: MembersResponse = self.json(Method::PATCH, &upstream_path(set), Some(patch)).await?;
+        Ok(response.digest)
     }
 
     /// `DELETE /v1/upstreams/{set}`: the set is gone. A set that is not there is no error.
@@ -138,7 +139,7 @@ impl AdminClient {
     ///
     /// # Errors
     /// When `scalwsd` is gone.
-    pub async fn config(&mut self) -> Result<ConfigAnswer, AdminError> {
+    pub async fn config(&mut self) -> Result<ConfigResponse, AdminError> {
         self.json(Method::GET, "/v1/config", None::<&()>).await
     }
 
@@ -146,25 +147,25 @@ impl AdminClient {
     ///
     /// # Errors
     /// When `scalwsd` is gone.
-    pub async fn upstreams(&mut self) -> Result<UpstreamsAnswer, AdminError> {
-        let mut answer: UpstreamsAnswer = self.json(Method::GET, "/v1/upstreams", None::<&()>).await?;
-        if answer.root.is_none() {
+    pub async fn upstreams(&mut self) -> Result<UpstreamsResponse, AdminError> {
+        let mut response: UpstreamsResponse = self.json(Method::GET, "/v1/upstreams", None::<&()>).await?;
+        if response.root.is_none() {
             let mut tree = MemberTree::default();
-            for (name, digest) in &answer.sets {
+            for (name, digest) in &response.sets {
                 tree.insert(name.as_str().into(), *digest);
             }
-            answer.root = Some(tree.root());
+            response.root = Some(tree.root());
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// `GET /v1/upstreams/{set}`; `None` when it has no such set.
     ///
     /// # Errors
     /// When `scalwsd` is gone.
-    pub async fn upstream(&mut self, set: &str) -> Result<Option<UpstreamAnswer>, AdminError> {
+    pub async fn upstream(&mut self, set: &str) -> Result<Option<UpstreamResponse>, AdminError> {
         match self.json(Method::GET, &upstream_path(set), None::<&()>).await {
-            Ok(answer) => Ok(Some(answer)),
+            Ok(response) => Ok(Some(response)),
             Err(AdminError::Refused { status: 404, .. }) => Ok(None),
             Err(e) => Err(e),
         }
@@ -207,16 +208,16 @@ impl AdminClient {
         body: Option<&B>,
     ) -> Result<A, AdminError> {
         let call = format!("{method} {path}");
-        let (status, answer) = self.call(method, path, body).await?;
+        let (status, response) = self.call(method, path, body).await?;
         if status == StatusCode::CONFLICT
-            && let Ok(MembersAnswer { digest }) = serde_json::from_slice(&answer)
+            && let Ok(MembersResponse { digest }) = serde_json::from_slice(&response)
         {
             return Err(AdminError::Conflict { digest });
         }
         if !status.is_success() {
-            return Err(refused(&call, status, &answer));
+            return Err(refused(&call, status, &response));
         }
-        serde_json::from_slice(&answer).map_err(|e| AdminError::Answer { call, why: e.to_string() })
+        serde_json::from_slice(&response).map_err(|e| AdminError::InvalidResponse { call, why: e.to_string() })
     }
 
     async fn call<B: Serialize>(
@@ -228,7 +229,7 @@ impl AdminClient {
         let call = format!("{method} {path}");
         let bytes = match body {
             Some(body) => serde_json::to_vec(body)
-                .map_err(|e| AdminError::Answer { call: call.clone(), why: e.to_string() })?
+                .map_err(|e| AdminError::InvalidResponse { call: call.clone(), why: e.to_string() })?
                 .into(),
             None => Bytes::new(),
         };
@@ -238,20 +239,20 @@ impl AdminClient {
             .header(HOST, "scalwsd")
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(bytes))
-            .map_err(|e| AdminError::Answer { call: call.clone(), why: e.to_string() })?;
+            .map_err(|e| AdminError::InvalidResponse { call: call.clone(), why: e.to_string() })?;
         let path = self.path.clone();
         let gone = |why: String| AdminError::Gone { path: path.clone(), why };
         self.sender.ready().await.map_err(|e| gone(e.to_string()))?;
-        let answer = self.sender.send_request(request).await.map_err(|e| gone(e.to_string()))?;
-        let (head, body) = answer.into_parts();
-        let body = Limited::new(body, ANSWER_LIMIT).collect().await.map_err(|e| gone(e.to_string()))?.to_bytes();
+        let response = self.sender.send_request(request).await.map_err(|e| gone(e.to_string()))?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|e| gone(e.to_string()))?.to_bytes();
         Ok((head.status, body))
     }
 }
 
 fn refused(call: &str, status: StatusCode, body: &[u8]) -> AdminError {
-    let errors = match serde_json::from_slice::<ErrorAnswer>(body) {
-        Ok(answer) => answer.errors,
+    let errors = match serde_json::from_slice::<ErrorResponse>(body) {
+        Ok(response) => response.errors,
         Err(_) => vec![String::from_utf8_lossy(body).trim().to_owned()],
     };
     AdminError::Refused { call: call.to_owned(), status: status.as_u16(), errors }

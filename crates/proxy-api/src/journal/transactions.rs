@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::record::{Commit, Read, Record, checksum};
 use crate::digest::{self, Place};
-use crate::record::{Commit, Read, Record, checksum};
 use crate::{Digest, Key};
 
 /// One change of a transaction.
@@ -80,7 +80,7 @@ pub(crate) enum Event {
 
 /// Takes lines one by one.
 #[derive(Debug, Default)]
-pub(crate) struct Machine {
+pub(crate) struct Parser {
     named: bool,
     last_commit: u64,
     changes: Vec<Change>,
@@ -89,10 +89,10 @@ pub(crate) struct Machine {
     open: Option<Transaction>,
 }
 
-impl Machine {
+impl Parser {
     /// For lines that follow the named commit of a journal.
-    pub(crate) fn after(last_commit: u64) -> Machine {
-        Machine { named: true, last_commit, ..Machine::default() }
+    pub(crate) fn after(last_commit: u64) -> Parser {
+        Parser { named: true, last_commit, ..Parser::default() }
     }
 
     /// The commit that waits for `accepted`.
@@ -137,11 +137,11 @@ impl Machine {
                 Ok(Some(Event::Journal(id)))
             }
             Record::Epoch { highest } => {
-                self.void();
+                self.discard_pending();
                 Ok(Some(Event::Epoch(highest)))
             }
             Record::Quarantined { leaves } => {
-                self.void();
+                self.discard_pending();
                 Ok(Some(Event::Quarantined(leaves)))
             }
             // Read above.
@@ -194,7 +194,7 @@ impl Machine {
         self.changes.push(change);
     }
 
-    fn void(&mut self) {
+    fn discard_pending(&mut self) {
         self.open = None;
         self.changes.clear();
     }

@@ -4,9 +4,14 @@
 //! that dies loses none of them. The protocol is one JSON line each way over a unix stream socket; the descriptor
 //! travels beside the answer (`SCM_RIGHTS`, unix(7)).
 
-pub mod client;
+mod bind;
+mod client;
 mod protocol;
-pub mod server;
-pub mod socket;
+mod server;
+#[cfg(test)]
+mod tests;
 
+pub use bind::{bind, local_port};
+pub use client::Client;
 pub use protocol::{KeeperError, Transport, codes};
+pub use server::Keeper;

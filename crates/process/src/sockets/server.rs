@@ -5,22 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Interest};
 use tokio::net::{UnixListener, UnixStream};
 
-use crate::protocol::{Answer, LINE_LIMIT, Port, Request};
-use crate::{KeeperError, Transport, codes, socket};
+use super::protocol::{LINE_LIMIT, Port, Request, Response};
+use super::{KeeperError, Transport, bind, codes, local_port};
 
 /// How long a port stays open after its last asker vanished without releasing it: long enough for a worker to be
 /// started again, so that the connections which wait in the queue are not lost.
-pub const GRACE: Duration = Duration::from_secs(30);
+const GRACE: Duration = Duration::from_secs(30);
 
 /// How many askers may be connected at the same time.
-const MAX_ASKERS: usize = 256;
+const MAX_CLIENTS: usize = 256;
 
 /// The sockets, and who holds them. Clones share them.
 #[derive(Clone, Debug)]
@@ -31,20 +32,20 @@ pub struct Keeper {
 
 #[derive(Debug, Default)]
 struct Sockets {
-    kept: BTreeMap<Port, Kept>,
-    askers: usize,
-    turns: u64,
+    open: BTreeMap<Port, OpenSocket>,
+    clients: usize,
+    last_version: u64,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct OpenSocket {
     socket: Arc<OwnedFd>,
     /// Never closed.
     pinned: bool,
     /// Connected askers that hold it.
     holders: usize,
     /// Changes with every change of holders, so that an old timer does not close what is in use again.
-    turn: u64,
+    version: u64,
 }
 
 impl Default for Keeper {
@@ -67,23 +68,23 @@ impl Keeper {
     /// Opens a TCP port now and keeps it for as long as the keeper lives. Port 0 lets the kernel choose; gives the port.
     ///
     /// # Errors
-    /// What the operating system says; [`KeeperError::of_bind`] puts it into words.
+    /// What the operating system says; [`KeeperError::from_bind`] puts it into words.
     pub fn pin(&self, port: u16) -> io::Result<u16> {
         let mut sockets = self.lock();
-        if let Some(kept) = sockets.kept.get_mut(&Port { transport: Transport::Tcp, port }) {
-            kept.pinned = true;
+        if let Some(open) = sockets.open.get_mut(&Port { transport: Transport::Tcp, port }) {
+            open.pinned = true;
             return Ok(port);
         }
-        let opened = socket::bind(Transport::Tcp, port)?;
-        let port = socket::local_port(&opened)?;
-        let kept = Kept { socket: Arc::new(opened), pinned: true, holders: 0, turn: 0 };
-        sockets.kept.insert(Port { transport: Transport::Tcp, port }, kept);
+        let opened = bind(Transport::Tcp, port)?;
+        let port = local_port(&opened)?;
+        let open = OpenSocket { socket: Arc::new(opened), pinned: true, holders: 0, version: 0 };
+        sockets.open.insert(Port { transport: Transport::Tcp, port }, open);
         Ok(port)
     }
 
     /// The ports that are open, as `tcp/443`.
     pub fn open_ports(&self) -> Vec<String> {
-        self.lock().kept.keys().map(|p| format!("{}/{}", p.transport, p.port)).collect()
+        self.lock().open.keys().map(|p| format!("{}/{}", p.transport, p.port)).collect()
     }
 
     /// Answers askers on a unix listener until the future is dropped.
@@ -94,20 +95,20 @@ impl Keeper {
         loop {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
-                Err(error) if is_passing(&error) => {
+                Err(error) if is_transient(&error) => {
                     tracing::warn!(%error, repeats = true, "an asker could not be accepted");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 }
                 Err(error) => return Err(error),
             };
-            if self.lock().askers >= MAX_ASKERS {
-                tracing::warn!(limit = MAX_ASKERS, repeats = true, "too many askers: one was turned away");
+            if self.lock().clients >= MAX_CLIENTS {
+                tracing::warn!(limit = MAX_CLIENTS, repeats = true, "too many askers: one was turned away");
                 continue;
             }
-            let asker = Asker::new(self.clone());
+            let session = Session::new(self.clone());
             tokio::spawn(async move {
-                if let Err(error) = asker.converse(stream).await {
+                if let Err(error) = session.exchange(stream).await {
                     tracing::debug!(%error, "an asker broke off");
                 }
             });
@@ -115,7 +116,7 @@ impl Keeper {
     }
 
     fn lock(&self) -> MutexGuard<'_, Sockets> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     fn take(&self, port: Port, first: bool) -> Result<Arc<OwnedFd>, KeeperError> {
@@ -123,36 +124,36 @@ impl Keeper {
             return Err(KeeperError::new(codes::BAD_REQUEST, "port 0 cannot be shared"));
         }
         let mut sockets = self.lock();
-        sockets.turns += 1;
-        let turn = sockets.turns;
-        let kept = match sockets.kept.entry(port) {
+        sockets.last_version += 1;
+        let version = sockets.last_version;
+        let open = match sockets.open.entry(port) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
-                let opened = socket::bind(port.transport, port.port)
-                    .map_err(|error| KeeperError::of_bind(port.transport, port.port, &error))?;
-                entry.insert(Kept { socket: Arc::new(opened), pinned: false, holders: 0, turn })
+                let opened = bind(port.transport, port.port)
+                    .map_err(|error| KeeperError::from_bind(port.transport, port.port, &error))?;
+                entry.insert(OpenSocket { socket: Arc::new(opened), pinned: false, holders: 0, version })
             }
         };
         if first {
-            kept.holders += 1;
-            kept.turn = turn;
+            open.holders += 1;
+            open.version = version;
         }
-        Ok(Arc::clone(&kept.socket))
+        Ok(Arc::clone(&open.socket))
     }
 
     /// One holder less. A port that was released is closed at once, one whose holder vanished after [`GRACE`].
-    fn give_back(&self, port: Port, released: bool) {
+    fn release(&self, port: Port, released: bool) {
         let mut sockets = self.lock();
-        sockets.turns += 1;
-        let turn = sockets.turns;
-        let Some(kept) = sockets.kept.get_mut(&port) else { return };
-        kept.holders = kept.holders.saturating_sub(1);
-        kept.turn = turn;
-        if kept.holders > 0 || kept.pinned {
+        sockets.last_version += 1;
+        let version = sockets.last_version;
+        let Some(open) = sockets.open.get_mut(&port) else { return };
+        open.holders = open.holders.saturating_sub(1);
+        open.version = version;
+        if open.holders > 0 || open.pinned {
             return;
         }
         if released {
-            sockets.kept.remove(&port);
+            sockets.open.remove(&port);
             return;
         }
         drop(sockets);
@@ -162,8 +163,8 @@ impl Keeper {
         runtime.spawn(async move {
             tokio::time::sleep(keeper.grace).await;
             let mut sockets = keeper.lock();
-            if sockets.kept.get(&port).is_some_and(|k| k.turn == turn && !k.pinned) {
-                sockets.kept.remove(&port);
+            if sockets.open.get(&port).is_some_and(|k| k.version == version && !k.pinned) {
+                sockets.open.remove(&port);
                 tracing::info!(transport = %port.transport, port = port.port, "nobody asked for the port again: closed");
             }
         });
@@ -171,7 +172,7 @@ impl Keeper {
 }
 
 /// Errors of accept(2) that pass by themselves.
-fn is_passing(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     use rustix::io::Errno;
     matches!(
         error.raw_os_error().map(Errno::from_raw_os_error),
@@ -180,18 +181,18 @@ fn is_passing(error: &io::Error) -> bool {
 }
 
 /// One connected asker and what it holds; given back when it goes.
-struct Asker {
+struct Session {
     keeper: Keeper,
-    holds: BTreeSet<Port>,
+    ports: BTreeSet<Port>,
 }
 
-impl Asker {
-    fn new(keeper: Keeper) -> Asker {
-        keeper.lock().askers += 1;
-        Asker { keeper, holds: BTreeSet::new() }
+impl Session {
+    fn new(keeper: Keeper) -> Session {
+        keeper.lock().clients += 1;
+        Session { keeper, ports: BTreeSet::new() }
     }
 
-    async fn converse(mut self, stream: UnixStream) -> io::Result<()> {
+    async fn exchange(mut self, stream: UnixStream) -> io::Result<()> {
         let mut stream = BufReader::new(stream);
         loop {
             let mut line = Vec::new();
@@ -201,41 +202,41 @@ impl Asker {
             }
             if line.last() != Some(&b'\n') {
                 let error = KeeperError::new(codes::BAD_REQUEST, "a request is one line of at most 1024 bytes");
-                return send(stream.get_ref(), &Answer::Error(error), None).await;
+                return send(stream.get_ref(), &Response::Error(error), None).await;
             }
-            let (answer, socket) = match serde_json::from_slice::<Request>(&line) {
-                Err(error) => (Answer::Error(KeeperError::new(codes::BAD_REQUEST, error.to_string())), None),
-                Ok(Request::Listen(port)) => match self.keeper.take(port, !self.holds.contains(&port)) {
+            let (response, socket) = match serde_json::from_slice::<Request>(&line) {
+                Err(error) => (Response::Error(KeeperError::new(codes::BAD_REQUEST, error.to_string())), None),
+                Ok(Request::Listen(port)) => match self.keeper.take(port, !self.ports.contains(&port)) {
                     Ok(socket) => {
-                        self.holds.insert(port);
-                        (Answer::Ok { port: port.port }, Some(socket))
+                        self.ports.insert(port);
+                        (Response::Ok { port: port.port }, Some(socket))
                     }
-                    Err(error) => (Answer::Error(error), None),
+                    Err(error) => (Response::Error(error), None),
                 },
                 Ok(Request::Release(port)) => {
-                    if self.holds.remove(&port) {
-                        self.keeper.give_back(port, true);
+                    if self.ports.remove(&port) {
+                        self.keeper.release(port, true);
                     }
-                    (Answer::Ok { port: port.port }, None)
+                    (Response::Ok { port: port.port }, None)
                 }
             };
-            send(stream.get_ref(), &answer, socket.as_deref().map(AsFd::as_fd)).await?;
+            send(stream.get_ref(), &response, socket.as_deref().map(AsFd::as_fd)).await?;
         }
     }
 }
 
-impl Drop for Asker {
+impl Drop for Session {
     fn drop(&mut self) {
-        self.keeper.lock().askers -= 1;
-        for port in std::mem::take(&mut self.holds) {
-            self.keeper.give_back(port, false);
+        self.keeper.lock().clients -= 1;
+        for port in std::mem::take(&mut self.ports) {
+            self.keeper.release(port, false);
         }
     }
 }
 
 /// Writes one line. The descriptor travels with its first byte.
-async fn send(stream: &UnixStream, answer: &Answer, socket: Option<BorrowedFd<'_>>) -> io::Result<()> {
-    let mut line = serde_json::to_vec(answer).map_err(io::Error::other)?;
+async fn send(stream: &UnixStream, response: &Response, socket: Option<BorrowedFd<'_>>) -> io::Result<()> {
+    let mut line = serde_json::to_vec(response).map_err(io::Error::other)?;
     line.push(b'\n');
     let mut sent = 0;
     while sent < line.len() {

@@ -7,10 +7,10 @@ use std::os::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
-use crate::Transport;
+use super::Transport;
 
 /// How many connections may wait to be accepted (the kernel caps it at `net.core.somaxconn`).
-pub const BACKLOG: i32 = 4096;
+const BACKLOG: i32 = 4096;
 
 /// Opens a port on `[::]`, IPv4 included, or on `0.0.0.0` where there is no IPv6. Port 0 lets the kernel choose.
 ///

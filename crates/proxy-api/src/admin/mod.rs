@@ -1,5 +1,10 @@
 //! The types of `scalwsd`'s admin API: what the agent asks and what it answers.
 
+mod check;
+mod client;
+
+pub use check::CheckLine;
+pub use client::{AdminClient, AdminError, upstream_path};
 use serde::{Deserialize, Serialize};
 
 use crate::Digest;
@@ -18,7 +23,7 @@ pub struct ReloadRequest {
 
 /// The 200 answer of `POST /v1/reload`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReloadAnswer {
+pub struct ReloadResponse {
     /// The root of what runs now.
     pub root: Digest,
     /// How many resources changed.
@@ -38,7 +43,7 @@ pub struct NotLive {
     pub message: String,
 }
 
-/// Codes of [`NotLive`] and [`ErrorAnswer`] that programs look at.
+/// Codes of [`NotLive`] and [`ErrorResponse`] that programs look at.
 pub mod codes {
     /// The body could not be read or built.
     pub const INVALID: &str = "invalid";
@@ -61,7 +66,7 @@ pub mod codes {
 
 /// The 4xx answers: nothing changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ErrorAnswer {
+pub struct ErrorResponse {
     /// What was wrong.
     pub errors: Vec<String>,
 }
@@ -91,14 +96,14 @@ pub struct PatchMembers {
 
 /// The 200 answer of PUT and PATCH, and the 409 answer of PATCH: the digest that the set has now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MembersAnswer {
+pub struct MembersResponse {
     /// `digest(set name, sorted members)`.
     pub digest: Digest,
 }
 
 /// `GET /v1/config`: what is really running.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConfigAnswer {
+pub struct ConfigResponse {
     /// A random id of this start of `scalwsd`.
     pub start: String,
     /// The version of `scalwsd`.
@@ -111,7 +116,7 @@ pub struct ConfigAnswer {
     pub commit: u64,
     /// The root of what runs.
     pub root: Digest,
-    /// As in [`ReloadAnswer`].
+    /// As in [`ReloadResponse`].
     pub not_live: Vec<NotLive>,
     /// Listeners that accept connections, such as `tcp/443`.
     pub listening: Vec<String>,
@@ -119,7 +124,7 @@ pub struct ConfigAnswer {
 
 /// `GET /v1/upstreams`: the digest of every set it has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UpstreamsAnswer {
+pub struct UpstreamsResponse {
     /// The member root: [`crate::MemberTree`] over all sets.
     pub root: Option<Digest>,
     /// Set name and digest, sorted by name.
@@ -128,7 +133,7 @@ pub struct UpstreamsAnswer {
 
 /// `GET /v1/upstreams/{set}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UpstreamAnswer {
+pub struct UpstreamResponse {
     /// The digest.
     pub digest: Digest,
     /// Its members, sorted.

@@ -31,17 +31,17 @@ pub enum Format {
 pub fn start(format: Format, filter: &str) {
     let filter = EnvFilter::try_from_env("SCALWS_LOG").unwrap_or_else(|_| EnvFilter::new(filter));
     // Colours are for people who look, unless they do not want any (<https://no-color.org>).
-    let coloured = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    let colored = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     // Fails only when a caller has set up logging already, which is then used.
-    let _ = log(format, filter, coloured, io::stderr).try_init();
+    let _ = log(format, filter, colored, io::stderr).try_init();
 }
 
-fn log<W>(format: Format, filter: EnvFilter, coloured: bool, to: W) -> Dispatch
+fn log<W>(format: Format, filter: EnvFilter, colored: bool, to: W) -> Dispatch
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
     // Whoever read the log may be gone, and telling that to the same place would panic.
-    let lines = tracing_subscriber::fmt::layer().log_internal_errors(false).with_ansi(coloured).with_writer(to);
+    let lines = tracing_subscriber::fmt::layer().log_internal_errors(false).with_ansi(colored).with_writer(to);
     let events = tracing_subscriber::registry().with(filter).with(Repeats::default());
     match format {
         Format::Text => events.with(lines.fmt_fields(debug_fn(field).delimited(" "))).into(),

@@ -5,9 +5,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::record::Record;
-use crate::replay::read_file;
-use crate::transactions::{Corrupt, lines};
+use super::record::Record;
+use super::replay::read_file;
+use super::transactions::{Corrupt, lines};
 use crate::{Digest, MemberTree, digest};
 
 /// One member set.

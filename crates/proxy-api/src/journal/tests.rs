@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use super::record::{check_body, encode_transaction};
+use crate::{Digest, JournalError, JournalFile, JournalReader, Key, Record, Replay, Tree, digest};
 use bytes::Bytes;
 use proptest::prelude::*;
-use proxy_api::record::{check_body, encode_transaction};
-use proxy_api::{Digest, Follower, JournalError, JournalFile, Key, Record, Replay, Tree, digest};
 
 /// A state that transactions are written against.
 #[derive(Clone, Default)]
@@ -110,7 +110,7 @@ proptest! {
         text.truncate(keep);
         text.extend(&noise);
         Replay::of(&text);
-        proxy_api::members::MembersReplay::of(&text);
+        crate::members::MembersReplay::of(&text);
         let _ = Record::decode(&noise);
         let _ = check_body(&Key::new("a", "b"), &noise);
     }
@@ -140,18 +140,18 @@ proptest! {
 
     /// A writer that accepts, refuses (cuts), voids and compacts; the follower must hold what the writer holds.
     #[test]
-    fn a_follower_holds_what_the_writer_committed(steps in steps(), fates in proptest::collection::vec(0u8..6, 5)) {
+    fn a_follower_holds_what_the_writer_committed(steps in steps(), outcomes in proptest::collection::vec(0u8..6, 5)) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("config.jsonl");
         let mut file = JournalFile::open(&path).unwrap();
         let mut id = "one".to_owned();
         file.append(&head()).unwrap();
-        let (mut follower, accepted) = Follower::open(&path).unwrap();
+        let (mut reader, accepted) = JournalReader::open(&path).unwrap();
         prop_assert!(accepted.is_none());
         let mut state = State::default();
-        let mut held: BTreeMap<Key, Bytes> = BTreeMap::new();
+        let mut loaded: BTreeMap<Key, Bytes> = BTreeMap::new();
         let mut commit = 0;
-        for (step, fate) in steps.iter().zip(fates) {
+        for (step, outcome) in steps.iter().zip(outcomes) {
             let settled = file.len();
             let before = state.clone();
             let records = state.apply(step);
@@ -160,9 +160,9 @@ proptest! {
             encode_transaction(records, commit, (1, commit), state.tree.root(), &mut text);
             file.append(&text).unwrap();
             file.append(&line(Record::Try { commit, start: "s".to_owned() })).unwrap();
-            let staged = follower.read_to(&id, commit).unwrap();
+            let staged = reader.read_to(&id, commit).unwrap();
             prop_assert_eq!(staged.root, state.tree.root());
-            match fate {
+            match outcome {
                 // Refused by scalwsd, then cut, or left behind as a commit that never happened.
                 0 => {
                     drop(staged);
@@ -178,17 +178,17 @@ proptest! {
                 _ => {
                     for change in &staged.changes {
                         match &change.body {
-                            Some(body) => held.insert(change.key.clone(), body.clone()),
-                            None => held.remove(&change.key),
+                            Some(body) => loaded.insert(change.key.clone(), body.clone()),
+                            None => loaded.remove(&change.key),
                         };
                     }
-                    follower.keep(staged);
+                    reader.keep(staged);
                     file.append(&line(Record::Accepted { id: commit })).unwrap();
                 }
             }
-            prop_assert_eq!(&held, &state.bodies);
-            prop_assert_eq!(follower.root(), state.tree.root());
-            if fate == 5 {
+            prop_assert_eq!(&loaded, &state.bodies);
+            prop_assert_eq!(reader.root(), state.tree.root());
+            if outcome == 5 {
                 id = format!("journal-{commit}");
                 let old = Replay::of(&std::fs::read(&path).unwrap());
                 let compacted = file.compaction(&id, file.len()).run().unwrap();
@@ -199,11 +199,11 @@ proptest! {
                 prop_assert_eq!((new.head, new.resources), (old.head, old.resources), "the same state in one transaction");
             }
         }
-        let (reopened, accepted) = Follower::open(&path).unwrap();
+        let (reopened, accepted) = JournalReader::open(&path).unwrap();
         prop_assert_eq!(reopened.root(), state.tree.root());
         prop_assert_eq!(accepted.is_some(), reopened.commit() > 0);
-        for follower in [&follower, &reopened] {
-            let read = follower.keys().map(|key| (key.clone(), follower.body(key).unwrap().unwrap()));
+        for reader in [&reader, &reopened] {
+            let read = reader.keys().map(|key| (key.clone(), reader.body(key).unwrap().unwrap()));
             prop_assert_eq!(read.collect::<BTreeMap<_, _>>(), state.bodies.clone(), "bodies are read back as they were put");
         }
     }
@@ -257,12 +257,12 @@ fn a_follower_skips_the_whole_state_of_a_compacted_journal_that_it_holds() {
     encode_transaction(state.apply(&vec![(1, Some(1)), (2, Some(2))]), 1, (1, 1), state.tree.root(), &mut text);
     text.extend(line(Record::Accepted { id: 1 }));
     std::fs::write(&path, &text).unwrap();
-    let (mut follower, _) = Follower::open(&path).unwrap();
+    let (mut reader, _) = JournalReader::open(&path).unwrap();
     // The second commit is held and its `accepted` was not read yet when the journal is written anew.
     encode_transaction(state.apply(&vec![(2, Some(3))]), 2, (1, 2), state.tree.root(), &mut text);
     std::fs::write(&path, &text).unwrap();
-    let staged = follower.read_to("one", 2).unwrap();
-    follower.keep(staged);
+    let staged = reader.read_to("one", 2).unwrap();
+    reader.keep(staged);
     let root = state.tree.root();
     let compacted = |good: bool| {
         let mut text = line(Record::Journal { id: "two".to_owned() });
@@ -285,10 +285,10 @@ fn a_follower_skips_the_whole_state_of_a_compacted_journal_that_it_holds() {
         std::fs::rename(dir.path().join("new"), &path).unwrap();
     };
     rename(&compacted(false));
-    assert!(matches!(follower.read_to("two", 2), Err(JournalError::NoCommit { .. })));
+    assert!(matches!(reader.read_to("two", 2), Err(JournalError::NoCommit { .. })));
     let mut text = compacted(true);
     rename(&text);
-    let staged = follower.read_to("two", 2).unwrap();
+    let staged = reader.read_to("two", 2).unwrap();
     assert!(staged.changes.is_empty());
     encode_transaction(
         state.clone().apply(&vec![(1, None)]),
@@ -302,11 +302,11 @@ fn a_follower_skips_the_whole_state_of_a_compacted_journal_that_it_holds() {
         &mut text,
     );
     rename(&text);
-    let staged = follower.read_to("two", 3).unwrap();
+    let staged = reader.read_to("two", 3).unwrap();
     assert_eq!(staged.changes.len(), 1);
-    follower.keep(staged);
-    assert_eq!((follower.journal(), follower.commit()), (Some("two"), 3));
-    let staged = follower.read_to("two", 2).unwrap();
+    reader.keep(staged);
+    assert_eq!((reader.journal(), reader.commit()), (Some("two"), 3));
+    let staged = reader.read_to("two", 2).unwrap();
     assert_eq!((staged.changes.len(), staged.root), (1, root), "back to the accepted state");
 }
 
@@ -319,29 +319,29 @@ fn a_follower_goes_back_to_the_accepted_state_when_a_kept_commit_was_cut() {
     encode_transaction(state.apply(&vec![(1, Some(1))]), 1, (1, 1), state.tree.root(), &mut text);
     text.extend(line(Record::Accepted { id: 1 }));
     std::fs::write(&path, &text).unwrap();
-    let (mut follower, _) = Follower::open(&path).unwrap();
-    let (root, settled) = (follower.root(), text.len());
+    let (mut reader, _) = JournalReader::open(&path).unwrap();
+    let (root, settled) = (reader.root(), text.len());
     encode_transaction(state.apply(&vec![(1, Some(2)), (2, Some(2))]), 2, (1, 2), state.tree.root(), &mut text);
     std::fs::write(&path, &text).unwrap();
-    let staged = follower.read_to("one", 2).unwrap();
-    follower.keep(staged);
-    assert_eq!((follower.commit(), follower.root()), (2, state.tree.root()));
+    let staged = reader.read_to("one", 2).unwrap();
+    reader.keep(staged);
+    assert_eq!((reader.commit(), reader.root()), (2, state.tree.root()));
     std::fs::write(&path, &text[..settled]).unwrap();
-    let staged = follower.read_to("one", 1).unwrap();
+    let staged = reader.read_to("one", 1).unwrap();
     assert_eq!(staged.changes.len(), 2);
-    follower.keep(staged);
-    assert_eq!((follower.commit(), follower.root()), (1, root));
+    reader.keep(staged);
+    assert_eq!((reader.commit(), reader.root()), (1, root));
 }
 
 #[test]
 fn a_follower_refuses_another_journal_and_a_commit_that_is_not_there() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config.jsonl");
-    let (mut follower, _) = Follower::open(&path).unwrap();
-    assert!(matches!(follower.read_to("one", 1), Err(JournalError::Io { .. })));
+    let (mut reader, _) = JournalReader::open(&path).unwrap();
+    assert!(matches!(reader.read_to("one", 1), Err(JournalError::Io { .. })));
     std::fs::write(&path, head()).unwrap();
-    assert!(matches!(follower.read_to("two", 1), Err(JournalError::OtherJournal { .. })));
-    assert!(matches!(follower.read_to("one", 1), Err(JournalError::NoCommit { .. })));
+    assert!(matches!(reader.read_to("two", 1), Err(JournalError::OtherJournal { .. })));
+    assert!(matches!(reader.read_to("one", 1), Err(JournalError::NoCommit { .. })));
 }
 
 #[test]
@@ -351,8 +351,8 @@ fn a_follower_refuses_a_commit_whose_root_does_not_fit() {
     let mut text = head();
     encode_transaction(State::default().apply(&vec![(1, Some(1))]), 1, (1, 1), Digest([3; 32]), &mut text);
     std::fs::write(&path, text).unwrap();
-    let (mut follower, _) = Follower::open(&path).unwrap();
-    assert!(matches!(follower.read_to("one", 1), Err(JournalError::Root { .. })));
+    let (mut reader, _) = JournalReader::open(&path).unwrap();
+    assert!(matches!(reader.read_to("one", 1), Err(JournalError::Root { .. })));
 }
 
 #[test]

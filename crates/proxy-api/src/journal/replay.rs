@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::transactions::{Change, Corrupt, Event, Parser, Put, Transaction, body_at, lines};
 use crate::mutants::{self, Mutant};
-use crate::transactions::{Change, Corrupt, Event, Machine, Put, Transaction, body_at, lines};
 use crate::{Digest, Key, Tree};
 
 /// A resource as the journal holds it.
@@ -168,19 +168,19 @@ impl Outline {
 
     fn read(text: &[u8]) -> Outline {
         let mut outline = Outline::default();
-        let mut machine = Machine::default();
+        let mut parser = Parser::default();
         for (from, to) in lines(text) {
-            let step = machine.line(text, from, to, 0).and_then(|event| match event {
+            let step = parser.line(text, from, to, 0).and_then(|event| match event {
                 Some(event) => outline.take(event, to as u64),
                 None => Ok(()),
             });
             if let Err(corrupt) = step {
                 outline.corrupt = Some(corrupt);
-                machine.take_open();
+                parser.take_open();
                 break;
             }
         }
-        outline.open = machine.take_open();
+        outline.open = parser.take_open();
         outline
     }
 
@@ -208,7 +208,7 @@ impl Outline {
                 });
                 undo.push((key.clone(), old));
             }
-            self.plant(key, put);
+            self.apply(key, put);
         }
         if self.tree.root() == commit.root {
             let version = (commit.epoch, commit.generation);
@@ -220,12 +220,12 @@ impl Outline {
             (self.tree, self.secrets) = (Tree::default(), BTreeMap::new());
         }
         for (key, old) in undo.into_iter().rev() {
-            self.plant(key, old);
+            self.apply(key, old);
         }
         Err(Corrupt { offset: start, why: format!("commit {} does not lead to the root it names", commit.id) })
     }
 
-    fn plant(&mut self, key: Key, put: Option<Put>) {
+    fn apply(&mut self, key: Key, put: Option<Put>) {
         match put {
             Some(Put { leaf, place, secrets }) => {
                 if secrets.is_empty() {

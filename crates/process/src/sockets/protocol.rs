@@ -49,7 +49,7 @@ pub(crate) enum Request {
 /// An answer. The one to `listen` has a descriptor beside it when it is `Ok`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     /// It is done.
     Ok {
         /// The port.
@@ -91,7 +91,7 @@ impl KeeperError {
     }
 
     /// What a failed bind or listen means.
-    pub fn of_bind(transport: Transport, port: u16, error: &io::Error) -> KeeperError {
+    pub fn from_bind(transport: Transport, port: u16, error: &io::Error) -> KeeperError {
         let errno = error.raw_os_error().map(Errno::from_raw_os_error);
         match errno {
             Some(Errno::ADDRINUSE) => {

@@ -2,17 +2,7 @@
 
 use std::io::{self, Read};
 
-use rustix::process::{DumpableBehavior, Resource, Rlimit, Signal};
-
-/// Keys stay in memory: no core dumps, and nobody of the same user reads this process.
-///
-/// # Errors
-/// When the kernel refuses.
-pub fn seal() -> io::Result<()> {
-    rustix::process::setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
-    rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
-    Ok(())
-}
+use rustix::process::{Resource, Rlimit};
 
 /// Raises the limit of open descriptors to what is allowed: each connection takes one or two.
 pub fn raise_descriptors() {
@@ -21,15 +11,6 @@ pub fn raise_descriptors() {
     if let Err(error) = rustix::process::setrlimit(Resource::Nofile, raised) {
         tracing::warn!(%error, "the limit of open descriptors stays as it is");
     }
-}
-
-/// Asks the kernel for SIGTERM when the parent dies.
-///
-/// # Errors
-/// When the kernel refuses.
-pub fn die_with_parent() -> io::Result<()> {
-    rustix::process::set_parent_process_death_signal(Some(Signal::TERM))?;
-    Ok(())
 }
 
 /// Ends when standard input does: the other end is held by the supervisor alone.

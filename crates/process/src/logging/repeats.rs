@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tracing::callsite::Identifier;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
@@ -14,13 +14,13 @@ use tracing_subscriber::layer::{Context, Layer};
 /// The field by which an event asks for this.
 const MARK: &str = "repeats";
 /// For how long the same is not said again.
-const QUIET: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_secs(60);
 /// How many different things one place in the code may say in that time. A flood at one place silences no other.
-const CAUSES: usize = 100;
+const MAX_CAUSES: usize = 100;
 
 /// What each place in the code said lately.
 #[derive(Default)]
-pub(crate) struct Repeats(Mutex<HashMap<Identifier, Said>>);
+pub(crate) struct Repeats(Mutex<HashMap<Identifier, Recent>>);
 
 impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
@@ -29,20 +29,20 @@ impl<S: Subscriber> Layer<S> for Repeats {
         }
         let mut cause = Cause::default();
         event.record(&mut cause);
-        let mut places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callsites = self.0.lock();
         !cause.repeats
-            || places.entry(event.metadata().callsite()).or_default().admit(cause.text.finish(), Instant::now())
+            || callsites.entry(event.metadata().callsite()).or_default().admit(cause.text.finish(), Instant::now())
     }
 }
 
 /// Digests of causes, and when each was said.
 #[derive(Default)]
-struct Said(Vec<(u64, Instant)>);
+struct Recent(Vec<(u64, Instant)>);
 
-impl Said {
+impl Recent {
     fn admit(&mut self, cause: u64, now: Instant) -> bool {
-        self.0.retain(|(_, at)| now.duration_since(*at) < QUIET);
-        let is_new = self.0.len() < CAUSES && self.0.iter().all(|(said, _)| *said != cause);
+        self.0.retain(|(_, at)| now.duration_since(*at) < INTERVAL);
+        let is_new = self.0.len() < MAX_CAUSES && self.0.iter().all(|(recent, _)| *recent != cause);
         if is_new {
             self.0.push((cause, now));
         }
@@ -78,14 +78,14 @@ mod tests {
 
     #[test]
     fn what_lasts_is_said_again_each_minute() {
-        let (mut said, start) = (Said::default(), Instant::now());
-        let seconds: Vec<u64> = (0..150).filter(|s| said.admit(7, start + Duration::from_secs(*s))).collect();
+        let (mut recent, start) = (Recent::default(), Instant::now());
+        let seconds: Vec<u64> = (0..150).filter(|s| recent.admit(7, start + Duration::from_secs(*s))).collect();
         assert_eq!(seconds, [0, 60, 120]);
     }
 
     #[test]
     fn ever_new_causes_are_bounded() {
-        let (mut said, now) = (Said::default(), Instant::now());
-        assert_eq!((0..1000).filter(|cause| said.admit(*cause, now)).count(), CAUSES);
+        let (mut recent, now) = (Recent::default(), Instant::now());
+        assert_eq!((0..1000).filter(|cause| recent.admit(*cause, now)).count(), MAX_CAUSES);
     }
 }

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
+use super::record::{self, Commit, Record, checksum};
+use super::replay::Outline;
+use super::transactions::{Change, Event, Parser, Put, Transaction, lines};
 use crate::digest::{self, Place};
-use crate::record::{self, Commit, Record, checksum};
-use crate::replay::Outline;
-use crate::transactions::{Change, Event, Machine, Put, Transaction, lines};
 use crate::{Digest, Head, Key, Tree};
 
 /// A resource that changed between what the follower holds and the commit it was asked for.
@@ -35,12 +35,12 @@ pub enum JournalError {
         source: io::Error,
     },
     /// The file is another journal than the one that was named.
-    #[error("journal {asked:?} was asked for, and {path} holds {found:?}")]
+    #[error("journal {requested:?} was asked for, and {path} holds {found:?}")]
     OtherJournal {
         /// The file.
         path: PathBuf,
         /// The id in the request.
-        asked: String,
+        requested: String,
         /// The id in the file.
         found: Option<String>,
     },
@@ -78,12 +78,12 @@ pub struct Staged {
     journal: String,
     commit: u64,
     /// Accepted changes behind the settled offset, and where they end.
-    settled: BTreeMap<Key, Option<Held>>,
+    settled: BTreeMap<Key, Option<Located>>,
     settled_offset: u64,
     settled_commit: u64,
     settled_head: Option<(Digest, (u64, u64))>,
     /// The changes of the commit itself.
-    tail: BTreeMap<Key, Option<Held>>,
+    tail: BTreeMap<Key, Option<Located>>,
     /// Whether `settled` starts from nothing.
     from_start: bool,
     /// Another file, with the places of what is held already in it.
@@ -92,7 +92,7 @@ pub struct Staged {
 }
 
 /// A leaf, and where its body stands.
-type Held = (Digest, Place);
+type Located = (Digest, Place);
 
 /// A first transaction that needs no reading.
 struct Skipped {
@@ -105,7 +105,7 @@ struct Skipped {
 
 /// Follows one journal file. Bodies stay in it: what is kept is where they stand, and each is checked when it is read.
 #[derive(Debug)]
-pub struct Follower {
+pub struct JournalReader {
     path: PathBuf,
     file: Option<File>,
     journal: Option<String>,
@@ -117,18 +117,18 @@ pub struct Follower {
     /// Root and version at `offset`, once something was accepted.
     accepted: Option<(Digest, (u64, u64))>,
     /// What was kept on top of it may not be accepted yet: this is how its keys were before.
-    before: BTreeMap<Key, Option<Held>>,
+    before: BTreeMap<Key, Option<Located>>,
     /// What is held, with that on top.
     tree: Tree,
 }
 
-impl Follower {
+impl JournalReader {
     /// Opens a journal at its last accepted state; gives that too. Without a file it holds nothing, and the first read
     /// finds it.
     ///
     /// # Errors
     /// When the file is there and cannot be read.
-    pub fn open(path: &Path) -> io::Result<(Follower, Option<Head>)> {
+    pub fn open(path: &Path) -> io::Result<(JournalReader, Option<Head>)> {
         let mut text = Vec::new();
         let file = match File::open(path) {
             Ok(mut file) => {
@@ -142,7 +142,7 @@ impl Follower {
         let head = outline.head.filter(|_| outline.journal.is_some());
         let commit = outline.head.map_or(0, |h| h.commit);
         let mut tree = outline.tree;
-        let follower = Follower {
+        let reader = JournalReader {
             path: path.to_owned(),
             // The descriptor stays on the file that was read, whatever is renamed over its path later.
             file: file.filter(|_| outline.journal.is_some()),
@@ -155,7 +155,7 @@ impl Follower {
             before: BTreeMap::new(),
             tree,
         };
-        Ok((follower, head))
+        Ok((reader, head))
     }
 
     /// The keys of what it holds.
@@ -168,10 +168,10 @@ impl Follower {
     /// # Errors
     /// When the file cannot be read, or does not hold what was read from it before.
     pub fn body(&self, key: &Key) -> io::Result<Option<Bytes>> {
-        self.tree.get_at(key).map(|held| self.read_body(key, held)).transpose()
+        self.tree.get_at(key).map(|loaded| self.read_body(key, loaded)).transpose()
     }
 
-    fn read_body(&self, key: &Key, (leaf, place): Held) -> io::Result<Bytes> {
+    fn read_body(&self, key: &Key, (leaf, place): Located) -> io::Result<Bytes> {
         let file = self.file.as_ref().ok_or(io::ErrorKind::NotFound)?;
         let mut body = vec![0; place.len()];
         file.read_exact_at(&mut body, place.offset())?;
@@ -255,10 +255,14 @@ impl Follower {
                 _ => None,
             });
             if found.as_deref() != Some(journal) {
-                return Err(JournalError::OtherJournal { path: self.path.clone(), asked: journal.to_owned(), found });
+                return Err(JournalError::OtherJournal {
+                    path: self.path.clone(),
+                    requested: journal.to_owned(),
+                    found,
+                });
             }
         }
-        let skipped = if known { None } else { self.skip_held_state(text) };
+        let skipped = if known { None } else { self.skip_loaded_state(text) };
         // What is held already is not parsed again, however much it is.
         let (whole, whole_base) = (text, base);
         let (text, base, after) = match &skipped {
@@ -266,7 +270,7 @@ impl Follower {
             None => (text, base, after),
         };
         let from_start = !known && skipped.is_none();
-        let mut machine = if from_start { Machine::default() } else { Machine::after(after) };
+        let mut parser = if from_start { Parser::default() } else { Parser::after(after) };
         let mut staged = Staged {
             changes: Vec::new(),
             root: self.root,
@@ -289,8 +293,8 @@ impl Follower {
             let kept = self.before.keys().map(|key| (key.clone(), self.tree.get_at(key)));
             staged.settled.extend(kept);
             for (key, place) in &places {
-                if let Some(Some(held)) = staged.settled.get_mut(key) {
-                    held.1 = *place;
+                if let Some(Some(loaded)) = staged.settled.get_mut(key) {
+                    loaded.1 = *place;
                 }
             }
             staged.moved = places;
@@ -300,27 +304,27 @@ impl Follower {
                 return Ok(staged);
             }
         }
-        let held = |put: Option<Put>| put.map(|put| (put.leaf, put.place));
+        let loaded = |put: Option<Put>| put.map(|put| (put.leaf, put.place));
         for (from, to) in lines(text) {
-            match machine.line(text, from, to, base).map_err(|e| no_commit(e.to_string()))? {
+            match parser.line(text, from, to, base).map_err(|e| no_commit(e.to_string()))? {
                 Some(Event::Accepted(done)) => {
                     staged.settled_commit = done.commit.id;
                     staged.settled_head = Some((done.commit.root, (done.commit.epoch, done.commit.generation)));
-                    staged.settled.extend(done.changes.into_iter().map(|c| (c.key, held(c.put))));
+                    staged.settled.extend(done.changes.into_iter().map(|c| (c.key, loaded(c.put))));
                     staged.settled_offset = base + to as u64;
                 }
-                Some(Event::Committed) if machine.open().is_some_and(|open| open.commit.id == commit) => break,
+                Some(Event::Committed) if parser.open().is_some_and(|open| open.commit.id == commit) => break,
                 Some(Event::Committed) | None => {}
                 Some(Event::Journal(_) | Event::Epoch(_) | Event::Quarantined(_)) => {
                     staged.settled_offset = base + to as u64;
                 }
             }
         }
-        let Some(Transaction { commit: head, changes, .. }) = machine.take_open().filter(|t| t.commit.id == commit)
+        let Some(Transaction { commit: head, changes, .. }) = parser.take_open().filter(|t| t.commit.id == commit)
         else {
             return Err(no_commit("it ends before it".to_owned()));
         };
-        staged.tail = changes.into_iter().map(|Change { key, put }| (key, held(put))).collect();
+        staged.tail = changes.into_iter().map(|Change { key, put }| (key, loaded(put))).collect();
         (staged.root, staged.version) = (head.root, (head.epoch, head.generation));
         staged.changes = self.difference(&staged, whole, whole_base)?;
         let after = staged.changes.iter().map(|c| (c.key.clone(), c.body.as_ref().map(|b| digest::leaf(&c.key, b))));
@@ -333,7 +337,7 @@ impl Follower {
 
     /// The first transaction of a compacted journal is its whole accepted state. When that is what is held, only its
     /// checksum is looked at.
-    fn skip_held_state(&self, text: &[u8]) -> Option<Skipped> {
+    fn skip_loaded_state(&self, text: &[u8]) -> Option<Skipped> {
         let mut start = None;
         let mut places = Vec::new();
         let mut all = lines(text).skip(1);
@@ -356,8 +360,8 @@ impl Follower {
         let sum = checksum(text.get(start..end)?, head.id, head.epoch, head.generation, &head.root);
         let (from, to_accepted) = all.next().filter(|(from, _)| *from == to)?;
         let accepted = Record::decode(text.get(from..to_accepted - 1)?).ok()?;
-        let held = head.root == self.root && self.commit > 0 && places.len() == self.tree.len();
-        (held && sum == head.checksum && accepted == Record::Accepted { id: head.id }).then_some(Skipped {
+        let loaded = head.root == self.root && self.commit > 0 && places.len() == self.tree.len();
+        (loaded && sum == head.checksum && accepted == Record::Accepted { id: head.id }).then_some(Skipped {
             head,
             len: to_accepted,
             places,
@@ -388,8 +392,8 @@ impl Follower {
                     let body = text.get(from..from.saturating_add(place.len())).unwrap_or_default();
                     Some(Bytes::copy_from_slice(body))
                 }
-                (Some(held), _) => {
-                    let read = self.read_body(key, held);
+                (Some(loaded), _) => {
+                    let read = self.read_body(key, loaded);
                     Some(read.map_err(|source| JournalError::Io { path: self.path.clone(), source })?)
                 }
             };
@@ -399,7 +403,7 @@ impl Follower {
     }
 
     /// What was accepted of a key.
-    fn accepted(&self, key: &Key) -> Option<Held> {
+    fn accepted(&self, key: &Key) -> Option<Located> {
         match self.before.get(key) {
             Some(before) => *before,
             None => self.tree.get_at(key),
@@ -409,8 +413,8 @@ impl Follower {
     /// What was staged is loaded: the next read starts from it.
     pub fn keep(&mut self, staged: Staged) {
         // Back to what was accepted, then all that was accepted since, then the commit on top.
-        for (key, held) in std::mem::take(&mut self.before) {
-            self.put(key, held);
+        for (key, loaded) in std::mem::take(&mut self.before) {
+            self.put(key, loaded);
         }
         if staged.from_start {
             self.tree = Tree::default();
@@ -424,12 +428,12 @@ impl Follower {
             self.file = Some(file);
             self.journal = Some(staged.journal);
         }
-        for (key, held) in staged.settled {
-            self.put(key, held);
+        for (key, loaded) in staged.settled {
+            self.put(key, loaded);
         }
-        for (key, held) in staged.tail {
+        for (key, loaded) in staged.tail {
             let old = self.tree.get_at(&key);
-            self.put(key.clone(), held);
+            self.put(key.clone(), loaded);
             self.before.insert(key, old);
         }
         self.tree.root();
@@ -440,8 +444,8 @@ impl Follower {
         self.root = staged.root;
     }
 
-    fn put(&mut self, key: Key, held: Option<Held>) {
-        match held {
+    fn put(&mut self, key: Key, loaded: Option<Located>) {
+        match loaded {
             Some((leaf, place)) => drop(self.tree.insert_at(key, leaf, place)),
             None => drop(self.tree.remove(&key)),
         }

@@ -11,11 +11,11 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::UnixStream;
 
-use crate::protocol::{Answer, LINE_LIMIT, Port, Request};
-use crate::{KeeperError, Transport};
+use super::protocol::{LINE_LIMIT, Port, Request, Response};
+use super::{KeeperError, Transport};
 
 /// How long the keeper may take for one answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A connection to the keeper. The ports it holds are given back when it is dropped.
 ///
@@ -42,10 +42,10 @@ impl Client {
     /// # Errors
     /// The keeper's answer, or that it cannot be reached.
     pub async fn listen(&mut self, transport: Transport, port: u16) -> Result<OwnedFd, KeeperError> {
-        match self.ask(Request::Listen(Port { transport, port })).await? {
-            (Answer::Ok { .. }, Some(socket)) => Ok(socket),
-            (Answer::Ok { .. }, None) => Err(KeeperError::unreachable("it answered without a socket")),
-            (Answer::Error(error), _) => Err(error),
+        match self.call(Request::Listen(Port { transport, port })).await? {
+            (Response::Ok { .. }, Some(socket)) => Ok(socket),
+            (Response::Ok { .. }, None) => Err(KeeperError::unreachable("it answered without a socket")),
+            (Response::Error(error), _) => Err(error),
         }
     }
 
@@ -62,24 +62,24 @@ impl Client {
     /// # Errors
     /// The keeper's answer, or that it cannot be reached.
     pub async fn release(&mut self, transport: Transport, port: u16) -> Result<(), KeeperError> {
-        match self.ask(Request::Release(Port { transport, port })).await? {
-            (Answer::Ok { .. }, _) => Ok(()),
-            (Answer::Error(error), _) => Err(error),
+        match self.call(Request::Release(Port { transport, port })).await? {
+            (Response::Ok { .. }, _) => Ok(()),
+            (Response::Error(error), _) => Err(error),
         }
     }
 
-    async fn ask(&mut self, request: Request) -> Result<(Answer, Option<OwnedFd>), KeeperError> {
+    async fn call(&mut self, request: Request) -> Result<(Response, Option<OwnedFd>), KeeperError> {
         // Taken out while it is in use: a request that is dropped half way must not leave its answer for the next one.
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
             None => open(&self.path).await?,
         };
-        let answer = tokio::time::timeout(ANSWER_LIMIT, converse(&mut stream, request))
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, exchange(&mut stream, request))
             .await
             .map_err(|_| KeeperError::unreachable("no answer within 5 s"))?
             .map_err(KeeperError::unreachable)?;
         self.stream = Some(stream);
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -87,25 +87,25 @@ async fn open(path: &Path) -> Result<UnixStream, KeeperError> {
     UnixStream::connect(path).await.map_err(|e| KeeperError::unreachable(format!("{}: {e}", path.display())))
 }
 
-async fn converse(stream: &mut UnixStream, request: Request) -> io::Result<(Answer, Option<OwnedFd>)> {
+async fn exchange(stream: &mut UnixStream, request: Request) -> io::Result<(Response, Option<OwnedFd>)> {
     let mut line = serde_json::to_vec(&request).map_err(io::Error::other)?;
     line.push(b'\n');
     stream.write_all(&line).await?;
-    let (mut answer, mut socket) = (Vec::new(), None);
-    while answer.last() != Some(&b'\n') {
+    let (mut response, mut socket) = (Vec::new(), None);
+    while response.last() != Some(&b'\n') {
         stream.readable().await?;
-        match stream.try_io(Interest::READABLE, || receive(stream, &mut answer, &mut socket)) {
+        match stream.try_io(Interest::READABLE, || receive(stream, &mut response, &mut socket)) {
             Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(_) if answer.len() > LINE_LIMIT => return Err(io::Error::other("an answer that is too long")),
+            Ok(_) if response.len() > LINE_LIMIT => return Err(io::Error::other("an answer that is too long")),
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),
         }
     }
-    Ok((serde_json::from_slice(&answer).map_err(io::Error::other)?, socket))
+    Ok((serde_json::from_slice(&response).map_err(io::Error::other)?, socket))
 }
 
-fn receive(stream: &UnixStream, answer: &mut Vec<u8>, socket: &mut Option<OwnedFd>) -> io::Result<usize> {
+fn receive(stream: &UnixStream, response: &mut Vec<u8>, socket: &mut Option<OwnedFd>) -> io::Result<usize> {
     let mut bytes = [0; 512];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -116,6 +116,6 @@ fn receive(stream: &UnixStream, answer: &mut Vec<u8>, socket: &mut Option<OwnedF
             *socket = rights.next().or(socket.take());
         }
     }
-    answer.extend_from_slice(&bytes[..received.bytes]);
+    response.extend_from_slice(&bytes[..received.bytes]);
     Ok(received.bytes)
 }

@@ -1,0 +1,25 @@
+//! The agent writes journals on the shared volume, and `scalwsd` reads them (`docs/reference/volume.md`).
+
+mod compaction;
+mod file;
+pub mod members;
+mod reader;
+pub mod record;
+mod replay;
+#[cfg(test)]
+mod tests;
+mod transactions;
+
+pub use compaction::Rewrite;
+pub use file::{Compacted, Compaction, JournalFile};
+pub use reader::{JournalChange, JournalError, JournalReader, Staged};
+pub use record::Record;
+pub use replay::{Accepted, Head, Outline, Replay, Stored};
+pub use transactions::{Change, Corrupt, Put, Transaction};
+
+/// The name of the configuration journal on a volume.
+pub const CONFIG_FILE: &str = "config.jsonl";
+/// The name of the members journal on a volume.
+pub const MEMBERS_FILE: &str = "members.jsonl";
+/// The folder of secret files on a volume; each is named by the digest of its bytes.
+pub const KEYS_DIR: &str = "keys";
