@@ -1,6 +1,6 @@
 # The rights of a controller with `--source cluster`, and no others: it reads what it translates, writes statuses and Events, and
 # one Lease says who leads.
-# `kubectl apply -f` it as it is; e2e/tests/in_cluster.rs runs a controller with nothing else.
+# `kubectl apply -f` it as it is; e2e/tests/cluster/in_cluster.rs runs a controller with nothing else.
 apiVersion: v1
 kind: Namespace
 metadata: {name: scalws}

@@ -1,6 +1,5 @@
 //! Simulation, process tests, cases and benches: everything that looks at the whole. Nobody imports it.
 
-pub mod checks;
 pub mod cluster;
 pub mod http_client;
 pub mod machine;

@@ -2,7 +2,7 @@
 //!
 //! The steps are in `script.yaml`. [`run`] plays them against anything that answers requests and gives a transcript, in which
 //! versions, uids, times and messages are replaced by what they have in common on both servers. `answers.json` is the transcript
-//! of a real Kubernetes 1.37, which `e2e/tests/api_script.rs` plays the script against again.
+//! of a real Kubernetes 1.37, which `e2e/tests/cluster/api_script.rs` plays the script against again.
 
 pub mod client;
 mod compare;

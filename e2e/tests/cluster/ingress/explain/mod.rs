@@ -1,0 +1,130 @@
+//! `scalwsctl explain` as it is typed: its words and exit codes.
+
+mod property;
+mod random;
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use e2e::process::{SOON, scalwsctl, send, stderr, until};
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::ingress::scene::Scene;
+use crate::ingress::scene::objects::{fleet, ingress, object, rule};
+
+/// Arguments, the exit code, and a part of what is said.
+const TYPED: [(&str, i32, &str); 12] = [
+    ("https://a.test/api --client-ip 192.0.2.7 -H X-Canary:always", 0, "\n  goes to shop/next:8000"),
+    ("https://a.test/api", 1, "gets 403: 203.0.113.1 is not on an allow list"),
+    ("a.test?to=http://b", 0, "gets 308 to https://a.test/?to=http://b"),
+    ("a.test/ -o json", 0, r#""location": "https://a.test/""#),
+    (
+        "https://a.test/ -X POST -H Content-Length:2000000",
+        1,
+        "gets 413: the route takes bodies of 1048576 bytes at most",
+    ),
+    ("b.test/", 1, "gets 404: no route of b.test fits /; it has prefix /refused, prefix /lost"),
+    ("b.test/lost", 1, "Service shop/missing does not exist"),
+    ("b.test/refused", 1, "gets 503: the route is refused"),
+    ("c.test/", 1, "gets 404: no object of this fleet has the host c.test"),
+    ("a.test --fleet no/such", 2, "give --fleet with one of: scalws/default"),
+    ("a.test -H Host:b.test", 2, "write the host into the URL"),
+    ("ftp://a.test", 2, "the scheme is http or https"),
+];
+
+/// The exit code and stdout, or stderr where that is empty.
+fn typed(arguments: &str, (flag, place): (&str, &Path)) -> Result<(Option<i32>, String)> {
+    let place = place.display().to_string();
+    let output = scalwsctl(["explain", flag, &place].into_iter().chain(arguments.split(' ')))?;
+    Ok((
+        output.status.code(),
+        if output.stdout.is_empty() { stderr(&output) } else { String::from_utf8(output.stdout)? },
+    ))
+}
+
+#[test]
+fn the_command_says_why_as_the_guide_shows_and_names_a_proxy_that_may_differ() -> Result<()> {
+    let Some(scene) = Scene::start("explain as it is typed")? else { return Ok(()) };
+    let one = |name, annotations: &[(&str, &str)], host, path, service| {
+        ingress(name, 0, annotations.iter().copied(), &[rule(host, path, "Prefix", service)])
+    };
+    let guarded = [
+        ("whitelist-source-range", "192.0.2.0/24"),
+        ("auth-type", "basic"),
+        ("auth-secret", "users"),
+        ("auth-realm", "API"),
+    ];
+    let mut objects = vec![
+        one("web", &[], "a.test", "/", "web"),
+        one("api", &guarded, "a.test", "/api", "api"),
+        one(
+            "next",
+            &[("canary", "true"), ("canary-weight", "10"), ("canary-by-header", "x-canary")],
+            "a.test",
+            "/api",
+            "next",
+        ),
+        one("lost", &[], "b.test", "/lost", "missing"),
+        one("refused", &[("configuration-snippet", "deny all;")], "b.test", "/refused", "web"),
+    ];
+    objects[1]["spec"]["tls"] = json!([{"hosts": ["a.test"], "secretName": "tls"}]);
+    scene.serve(&[objects, random::ground(&scene)?].concat())?;
+
+    let (folder, controller) = (("--dir", &*scene.path("manifests")), ("--state", &*scene.path("state")));
+    for (arguments, wanted, part) in TYPED {
+        for source in [folder, controller] {
+            let (code, text) = typed(arguments, source)?;
+            ensure!(
+                code == Some(wanted) && text.contains(part),
+                "{arguments} {source:?} should end with {wanted} and say {part:?}: {code:?}\n{text}"
+            );
+        }
+    }
+    let (_, text) = typed("https://a.test/api/cart --client-ip 192.0.2.7", controller)?;
+    let guide = include_str!("../../../../../docs/guides/troubleshooting.md").replace("\n    ", "\n");
+    ensure!(guide.contains(&text), "the troubleshooting guide does not show this:\n{text}");
+
+    let agent = scene.up.children().into_iter().find(|child| child.is("scalws-agent")).context("no agent")?.pid;
+    send(agent, Signal::STOP)?;
+    let late = one("late", &[], "c.test", "/", "web");
+    std::fs::write(scene.path("manifests/late.json"), late.to_string())?;
+    until(SOON, "the controller has the new host", || Ok(typed("c.test", controller)?.1.contains("goes to")))?;
+    let (code, text) = typed("c.test", controller)?;
+    send(agent, Signal::CONT)?;
+    ensure!(
+        code == Some(4) && text.contains("NOT LIVE on 1 of 1") && text.contains("replica-0: "),
+        "the proxy does not have it: {code:?}\n{text}"
+    );
+    Ok(())
+}
+
+#[test]
+fn of_several_fleets_the_one_with_the_host_is_meant_and_none_is_guessed() -> Result<()> {
+    let mut inner = fleet(json!({}));
+    inner["metadata"]["name"] = json!("inner");
+    let parameters = json!({"apiGroup": "scalws.io", "kind": "ProxyFleet", "name": "inner", "namespace": "scalws", "scope": "Namespace"});
+    let class = json!({"spec": {"controller": translate::INGRESS_CONTROLLER, "parameters": parameters}});
+    let mut objects = vec![inner, object("networking.k8s.io/v1", "IngressClass", "/inner", class)];
+    for (name, class, host) in [("a", "nginx", "both.test"), ("b", "inner", "both.test"), ("c", "inner", "inner.test")]
+    {
+        let mut one = ingress::<&str, &str>(name, 0, [], &[rule(host, "/", "Prefix", "web")]);
+        one["spec"]["ingressClassName"] = json!(class);
+        objects.push(one);
+    }
+    let folder = tempfile::tempdir()?;
+    std::fs::write(
+        folder.path().join("all.json"),
+        json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string(),
+    )?;
+    for (arguments, part) in [
+        ("inner.test", "at fleet scalws/inner"),
+        ("both.test", "several fleets have the host"),
+        ("none.test", "no fleet has the host"),
+        ("both.test --fleet scalws/inner", "Ingress/shop/b"),
+    ] {
+        let (_, text) = typed(arguments, ("--dir", folder.path()))?;
+        ensure!(text.contains(part), "{arguments} should say {part:?}:\n{text}");
+    }
+    Ok(())
+}

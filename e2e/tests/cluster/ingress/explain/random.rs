@@ -1,0 +1,205 @@
+//! Random worlds and requests, from so few hosts and paths that they meet.
+
+use anyhow::Result;
+use e2e::sim::Rng;
+use serde_json::{Value, json};
+
+use crate::ingress::scene::Scene;
+use crate::ingress::scene::client::Request;
+use crate::ingress::scene::objects::{backend, fleet, ingress, object, rule, service, tls_secret};
+
+/// Stands wherever people keep credentials.
+pub(super) const TOKEN: &str = "planted-token";
+/// `ann:password`.
+pub(super) const CREDENTIALS: &str = "Basic YW5uOnBhc3N3b3Jk";
+const USERS: &str = "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
+
+const HOSTS: [&str; 7] = ["a.test", "a.test", "a.test", "b.test", "*.w.test", "x.w.test", ""];
+const NAMES: [&str; 12] = [
+    "a.test",
+    "a.test",
+    "a.test",
+    "A.test:81",
+    "b.test",
+    "b.test",
+    "x.w.test",
+    "y.w.test",
+    "z.y.w.test",
+    "www.a.test",
+    "alias.test",
+    "other.test",
+];
+const PATHS: [(&str, &str); 8] = [
+    ("/", "Prefix"),
+    ("/", "Prefix"),
+    ("/", "Prefix"),
+    ("/a", "Prefix"),
+    ("/a", "Exact"),
+    ("/a/b/", "Prefix"),
+    ("/a", "ImplementationSpecific"),
+    ("/a(.*)", "ImplementationSpecific"),
+];
+const TARGETS: [&str; 14] = [
+    "/",
+    "/?q=1",
+    "/a",
+    "/a/",
+    "/a?",
+    "/A/b",
+    "/ab",
+    "/a/b",
+    "/a/b/c?x=%20&y",
+    "/c/../a",
+    "/%61/b",
+    "/a%2Fb",
+    "/a../c",
+    "/a%00",
+];
+
+/// Annotations that belong together, as `name=value`. AUTH and MIRROR are the addresses of those pods.
+const FEATURES: [&str; 35] = [
+    "rewrite-target=/new/$1",
+    "rewrite-target=/new?from=$1",
+    "use-regex=true",
+    "ssl-redirect=false",
+    "force-ssl-redirect=true",
+    "permanent-redirect=https://moved.test$request_uri",
+    "temporal-redirect=https://moved.test/",
+    "app-root=/a",
+    "from-to-www-redirect=true",
+    "server-alias=alias.test",
+    "upstream-vhost=inner.test",
+    "upstream-vhost=$host",
+    "whitelist-source-range=192.0.2.0/28",
+    "denylist-source-range=192.0.2.1",
+    "auth-type=basic auth-secret=users",
+    "auth-type=basic auth-secret=users whitelist-source-range=192.0.2.1 satisfy=any",
+    "auth-type=basic auth-secret=users auth-url=http://AUTH/ auth-signin=https://login.test/ satisfy=any",
+    "auth-url=http://AUTH/TOKEN auth-proxy-set-headers=headers",
+    "auth-url=http://AUTH/ auth-signin=https://login.test/start",
+    "auth-tls-secret=clients ssl-redirect=false",
+    "auth-tls-secret=clients auth-tls-verify-client=optional",
+    "auth-tls-secret=clients auth-tls-match-cn=CN=admin",
+    "limit-rps=1000",
+    "enable-cors=true",
+    "enable-cors=true cors-allow-origin=https://other.test",
+    "proxy-body-size=8",
+    "proxy-body-size=8 enable-cors=true",
+    "default-backend=errors",
+    "default-backend=errors custom-http-errors=400,403,413,503 proxy-body-size=8",
+    "mirror-target=http://MIRROR/TOKEN",
+    "affinity=cookie",
+    "service-upstream=true",
+    "ssl-passthrough=true",
+    "configuration-snippet=anything",
+    "auth-type=basic auth-secret=missing",
+];
+const CANARIES: [&str; 4] = [
+    "canary-weight=50 canary-by-header=x-canary",
+    "canary-weight=100 canary-by-cookie=canary",
+    "canary-by-header=x-canary canary-by-header-pattern=^nev",
+    "canary-by-cookie=canary",
+];
+const HEADERS: [(&str, &str); 10] = [
+    ("authorization", CREDENTIALS),
+    ("tell-auth", "401"),
+    ("x-canary", "always"),
+    ("x-canary", "never"),
+    ("cookie", "canary=always"),
+    ("cookie", "a=b; canary=never"),
+    ("x-forwarded-for", "192.0.2.1"),
+    ("x-forwarded-proto", "https"),
+    ("x-forwarded-host", "b.test"),
+    ("origin", "https://other.test"),
+];
+
+/// What every world has: Services, Secrets and a ConfigMap in each namespace.
+pub(super) fn ground(scene: &Scene) -> Result<Vec<Value>> {
+    let mut objects = Vec::new();
+    for namespace in ["shop", "blog", "scalws"] {
+        let named = |name: &str| format!("{namespace}/{name}");
+        for (name, pods) in [("web", 2), ("api", 1), ("next", 1), ("errors", 1), ("empty", 0)] {
+            let pods: Vec<_> = (0..pods).map(|number| format!("{namespace}-{name}-{number}")).collect();
+            objects.extend(service(&scene.pods, &named(name), &pods));
+        }
+        objects.extend([
+            tls_secret(&named("tls"), &*scene.certificates.issue(&named("tls"), &["a.test", "*.w.test"], Some("ca"))?),
+            object("v1", "Secret", &named("users"), json!({"stringData": {"auth": USERS}})),
+            object(
+                "v1",
+                "Secret",
+                &named("clients"),
+                json!({"stringData": {"ca.crt": scene.certificates.named("ca")?.chain}}),
+            ),
+            object("v1", "ConfigMap", &named("headers"), json!({"data": {"x-token": TOKEN}})),
+        ]);
+    }
+    Ok(objects)
+}
+
+/// The fleet and some Ingresses.
+pub(super) fn world(scene: &Scene, rng: &mut Rng) -> Vec<Value> {
+    let settings = [
+        ("forwarded", json!({"trustedProxies": ["192.0.2.99/32"]})),
+        ("tls", json!({"defaultCertificate": "tls"})),
+        ("tls", json!({"rejectHandshake": true})),
+        ("defaultBackend", json!({"service": "errors"})),
+        ("publicPorts", json!({"http": 8080, "https": 8443})),
+        ("tenancy", json!({"crossNamespacePaths": true})),
+        ("headers", json!({"request": {"x-token": TOKEN}})),
+    ];
+    let settings = Value::from_iter(settings.into_iter().filter(|_| rng.one_in(4)));
+    let mut objects = vec![fleet(json!({"ingress": settings}))];
+    for number in 0..4 + rng.index(9) {
+        objects.extend(ingresses(scene, rng, number));
+    }
+    objects
+}
+
+/// One, and at times its canary.
+fn ingresses(scene: &Scene, rng: &mut Rng, number: usize) -> Vec<Value> {
+    let name = format!("{}/i{number}", rng.pick(&["shop", "shop", "shop", "blog"]));
+    let (host, (path, path_type)) = (*rng.pick(&HOSTS), *rng.pick(&PATHS));
+    let written = |name: &str, created, annotations: &str, service| {
+        let pod = |name| format!("{}:8080", scene.pods.address(name));
+        let text = annotations.replace("AUTH", &pod("auth")).replace("MIRROR", &pod("mirror")).replace("TOKEN", TOKEN);
+        ingress(
+            name,
+            created,
+            text.split(' ').filter_map(|one| one.split_once('=')),
+            &[rule(host, path, path_type, service)],
+        )
+    };
+    let features: Vec<_> = (0..rng.index(4)).map(|_| *rng.pick(&FEATURES)).collect();
+    let service = *rng.pick(&["web", "web", "web", "api", "api", "empty", "missing"]);
+    let mut main = written(&name, rng.index(4), &features.join(" "), service);
+    if !host.is_empty() && rng.one_in(3) {
+        main["spec"]["tls"] = json!([{"hosts": [host], "secretName": rng.pick(&["tls", "tls", "missing"])}]);
+    }
+    if rng.one_in(12) {
+        main["spec"]["defaultBackend"] = backend("api");
+    }
+    let canary = rng.one_in(3).then(|| {
+        let annotations = format!("canary=true {}", rng.pick(&CANARIES));
+        written(&format!("{name}-canary"), 9, &annotations, *rng.pick(&["next", "next", "empty"]))
+    });
+    [main].into_iter().chain(canary).collect()
+}
+
+pub(super) fn request(rng: &mut Rng) -> Request {
+    let mut request =
+        Request::get(&[*rng.pick(&["http://", "https://"]), *rng.pick(&NAMES), *rng.pick(&TARGETS)].concat());
+    request.from = [192, 0, 2, *rng.pick(&[1, 2, 99])].into();
+    request.certificate = rng.pick(&[None, Some("admin"), Some("bob"), Some("stranger")]).map(str::to_owned);
+    HEADERS.iter().filter(|_| rng.one_in(3)).for_each(|(name, value)| request.header(name, value));
+    if rng.one_in(4) {
+        request.method = "OPTIONS".to_owned();
+        request.headers.retain(|(name, _)| name != "origin");
+        request.header("origin", rng.pick(&["https://other.test", "https://third.test"]));
+        request.header("access-control-request-method", "PUT");
+    } else if rng.one_in(3) {
+        (request.method, request.body) = ("POST".to_owned(), "more than eight bytes".into());
+        request.header("content-length", request.body.len());
+    }
+    request
+}

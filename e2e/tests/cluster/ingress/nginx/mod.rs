@@ -1,0 +1,178 @@
+//! The same Ingresses and requests to a real nginx and to us. Every difference must be one that the reference explains.
+
+mod generate;
+mod render;
+mod spelling;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::net::TcpStream;
+use std::process::{Child, Command};
+
+use anyhow::{Context, Result, ensure};
+use e2e::machine::not_run::not_run;
+use e2e::process::{SOON, until};
+use e2e::sim::Rng;
+use serde_json::{Value, json};
+
+use crate::ingress::scene::client::Request;
+use crate::ingress::scene::{Scene, objects};
+use generate::Ingress;
+use render::AMENDMENTS;
+use spelling::SPELLINGS;
+
+const WHAT: &str = "the comparison with nginx";
+const PAGE: &str = include_str!("../../../../../docs/reference/differences-from-nginx.md");
+/// How many worlds, unless `SCALWS_NGINX_SEEDS` says more; within these every class occurs.
+const SEEDS: u64 = 30;
+/// How many requests to each.
+const REQUESTS: u64 = 200;
+/// Of an answer: what each server says of itself, of the connection, and of its own error page.
+const OWN: [&str; 8] =
+    ["x-route", "server", "date", "connection", "content-type", "content-length", "@bytes", "@certificate"];
+
+/// The `status`, the headers of the answer after `< `, and all that a pod got after `> `.
+type Seen = BTreeMap<String, String>;
+
+/// A running nginx, until it is dropped.
+struct Nginx(Child);
+
+impl Nginx {
+    fn start(scene: &Scene, ingresses: &[Ingress]) -> Result<Nginx> {
+        let identity = scene.certificates.named("self-made")?;
+        fs::write(scene.path("tls.pem"), identity.key.serialize_pem() + &identity.chain)?;
+        fs::write(scene.path("nginx.conf"), render::configuration(ingresses, &scene.pods))?;
+        let mut command = Command::new("nginx");
+        command
+            .arg("-p")
+            .arg(scene.path(""))
+            .args(["-c", "nginx.conf"])
+            .stderr(fs::File::create(scene.path("nginx.log"))?);
+        let mut nginx = Nginx(command.spawn()?);
+        until(SOON, "nginx listens", || {
+            ensure!(nginx.0.try_wait()?.is_none(), "nginx ended: {}", fs::read_to_string(scene.path("nginx.log"))?);
+            Ok(TcpStream::connect(("127.0.0.1", render::port(443, AMENDMENTS.len()))).is_ok())
+        })?;
+        Ok(nginx)
+    }
+}
+
+impl Drop for Nginx {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn manifests(scene: &Scene, ingresses: &[Ingress]) -> Vec<Value> {
+    let mut all = Vec::new();
+    for (age, Ingress { name, host, tls, paths, annotations }) in ingresses.iter().enumerate() {
+        let rules: Vec<_> = paths.iter().map(|(path, path_type)| objects::rule(host, path, path_type, name)).collect();
+        let mut ingress = objects::ingress(name, age, annotations, &rules);
+        if *tls {
+            ingress["spec"]["tls"] = json!([{"hosts": [host]}]);
+        }
+        all.push(ingress);
+        all.extend(objects::service(&scene.pods, name, &[name]));
+    }
+    all
+}
+
+fn see(scene: &Scene, request: &Request, port: u16) -> Result<Seen> {
+    let reply =
+        scene.ask(&Request { port, ..request.clone() }).with_context(|| format!("at port {port}: {request:?}"))?;
+    let mut seen = Seen::from([("status".to_owned(), reply.status.to_string())]);
+    let got = scene.pods.reached().into_iter().flat_map(|pod| scene.pods.got(&pod)).flat_map(|fields| fields.0);
+    // What cannot be parsed is answered before any header is added.
+    let answered = reply.fields.0.into_iter().filter(|(name, _)| !OWN.contains(&name.as_str()) && reply.status != 400);
+    for (way, (name, value)) in got.map(|field| ('>', field)).chain(answered.map(|field| ('<', field))) {
+        let drawn = name == "x-request-id" && value.len() == 32;
+        seen.entry(format!("{way} {name}")).or_default().push_str(if drawn { "drawn" } else { &value });
+    }
+    Ok(seen)
+}
+
+/// The location that nginx, with all amendments, chooses for a path.
+fn route(scene: &Scene, request: &Request, path: &str) -> Result<Option<String>> {
+    let port = render::port(request.port, AMENDMENTS.len());
+    Ok(scene.ask(&Request { port, target: path.to_owned(), ..request.clone() })?.fields.get("x-route"))
+}
+
+/// The classes that lead from what nginx does to exactly what we do; none if the two are the same. Otherwise what is left over.
+fn explain(scene: &Scene, request: &Request, ours: &Seen) -> Result<Result<Vec<String>, String>> {
+    let (mut theirs, mut classes) = (see(scene, request, render::port(request.port, 0))?, Vec::new());
+    for (amendment, count) in AMENDMENTS.iter().zip(1..) {
+        if theirs != *ours {
+            let before = std::mem::replace(&mut theirs, see(scene, request, render::port(request.port, count))?);
+            classes.extend((before != theirs).then(|| format!("{amendment:?}")));
+        }
+    }
+    if theirs != *ours {
+        let written = request.target.split('?').next().unwrap_or_default();
+        let routes = [route(scene, request, written)?, route(scene, request, &spelling::other_reading(written))?];
+        let path = &spelling::Path { written, routes };
+        let Some((name, _)) = SPELLINGS.iter().find(|(_, explains)| explains(path, &theirs, ours)) else {
+            return Ok(Err(format!(
+                "nginx with {classes:?} has {:?}, we have {:?}",
+                only(&theirs, ours),
+                only(ours, &theirs)
+            )));
+        };
+        classes.push((*name).to_owned());
+    }
+    Ok(Ok(classes))
+}
+
+/// What one has and the other has not; only who answered and how, if that differs.
+fn only(one: &Seen, other: &Seen) -> Seen {
+    let same_pod = one.get("> @pod") == other.get("> @pod");
+    let tells = |name: &str| same_pod || ["status", "> @pod", "> @target", "< location"].contains(&name);
+    one.clone().into_iter().filter(|(name, value)| tells(name) && other.get(name) != Some(value)).collect()
+}
+
+fn classes() -> BTreeSet<String> {
+    AMENDMENTS.iter().map(|one| format!("{one:?}")).chain(SPELLINGS.map(|(name, _)| name.to_owned())).collect()
+}
+
+#[test]
+fn the_reference_explains_exactly_the_classes_of_differences() {
+    let rows = PAGE.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned()));
+    assert_eq!(rows.collect::<BTreeSet<_>>(), classes(), "the rows of differences-from-nginx.md, and the classes");
+}
+
+#[test]
+fn nginx_answers_the_same_but_for_the_explained_differences() -> Result<()> {
+    if let Err(error) = Command::new("nginx").arg("-v").output() {
+        not_run(WHAT, &format!("nginx: {error}"));
+        return Ok(());
+    }
+    let Some(scene) = Scene::start(WHAT)? else { return Ok(()) };
+    let seeds = std::env::var("SCALWS_NGINX_SEEDS").map_or(Ok(0), |text| text.parse())?.max(SEEDS);
+    let mut counts: BTreeMap<String, u64> = classes().into_iter().map(|class| (class, 0)).collect();
+    let (mut same, mut forwarded, mut unexplained) = (0, 0, Vec::new());
+    for seed in 0..seeds {
+        let mut rng = Rng::new(seed);
+        let ingresses = generate::ingresses(&mut rng);
+        scene.serve(&manifests(&scene, &ingresses))?;
+        let (_nginx, before) = (Nginx::start(&scene, &ingresses)?, unexplained.len());
+        for request in (0..REQUESTS).map(|_| generate::request(&mut rng, &ingresses)) {
+            let Request { from, port, host, target, .. } = &request;
+            let ours = see(&scene, &request, *port)?;
+            forwarded += u64::from(ours.contains_key("> @pod"));
+            match explain(&scene, &request, &ours)? {
+                Ok(classes) if classes.is_empty() => same += 1,
+                Ok(classes) => classes.into_iter().for_each(|class| *counts.entry(class).or_default() += 1),
+                Err(rest) => unexplained.push(format!("seed {seed}, {from} to {port}, {host} {target}: {rest}")),
+            }
+        }
+        if unexplained.len() > before {
+            ingresses.iter().for_each(|ingress| eprintln!("seed {seed} has {ingress:?}"));
+        }
+    }
+    let requests = seeds * REQUESTS;
+    eprintln!("{seeds} worlds, {requests} requests, {forwarded} forwarded; {same} the same as nginx, else {counts:#?}");
+    ensure!(unexplained.is_empty(), "{} differences are not explained:\n{}", unexplained.len(), unexplained.join("\n"));
+    counts.retain(|_, count| *count == 0);
+    ensure!(counts.is_empty(), "these differences are explained, but do not occur: {:?}", counts.keys());
+    Ok(())
+}

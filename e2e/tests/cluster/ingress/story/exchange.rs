@@ -1,0 +1,171 @@
+//! One line of a story's requests: what is sent, `=>`, and what is expected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use e2e::process::until;
+
+use crate::ingress::scene::client::{Reply, Request};
+use crate::ingress::scene::{Fields, Scene};
+
+/// The clients of one story. Of a request that is sent several times, each has one turn.
+pub(super) struct Clients<'a> {
+    scene: &'a Scene,
+    patience: Duration,
+    /// By turn, oldest first.
+    cookies: BTreeMap<usize, Vec<String>>,
+    /// The outcomes of the request before.
+    before: Vec<String>,
+    pub(super) requests: usize,
+}
+
+impl<'a> Clients<'a> {
+    pub(super) fn new(scene: &'a Scene, patience: Duration) -> Clients<'a> {
+        Clients { scene, patience, cookies: BTreeMap::new(), before: Vec::new(), requests: 0 }
+    }
+
+    pub(super) fn exchange(&mut self, line: &str) -> Result<()> {
+        let (sent, expected) = line.split_once(" => ").with_context(|| format!("`{line}` has no =>"))?;
+        let (sent, expected): (Vec<_>, Vec<_>) = (sent.split(" | ").collect(), expected.split(" | ").collect());
+        for url in sent[0].split(' ') {
+            self.ask(url, &sent[1..], &expected).with_context(|| [&[url], &sent[1..]].concat().join(" | "))?;
+        }
+        Ok(())
+    }
+
+    fn ask(&mut self, url: &str, options: &[&str], expected: &[&str]) -> Result<()> {
+        let turns = options.iter().find_map(|option| option.strip_suffix(" times")).map_or(Ok(1), str::parse)?;
+        let (mut outcomes, mut details) = (Vec::new(), Ok(()));
+        for turn in 0..turns {
+            let mut request = Request::get(&if url.starts_with('/') { format!("h.test{url}") } else { url.to_owned() });
+            request.patience = self.patience;
+            for option in options {
+                self.apply(&option.replace("<n>", &turn.to_string()), turn, &mut request)?;
+            }
+            self.requests += 1;
+            if let Some(pod) = expected[0].strip_prefix("waits at ") {
+                self.scene.leave(request);
+                return until(self.patience, expected[0], || Ok(!self.scene.pods.got(pod).is_empty()));
+            }
+            let reply = match self.scene.ask(&request) {
+                Err(_) if expected == ["no answer"] => return Ok(()),
+                reply => reply?,
+            };
+            outcomes.push(self.outcome(&reply));
+            details = details.and_then(|()| expected[1..].iter().try_for_each(|detail| self.judge(detail, &reply)));
+            let cookie = reply.fields.get("set-cookie").and_then(|all| all.split(';').next().map(str::to_owned));
+            self.cookies.entry(turn).or_default().extend(cookie);
+        }
+        let before = std::mem::replace(&mut self.before, outcomes);
+        ensure!(came_out(expected[0], &self.before, &before), "expected {}, not {}", expected[0], runs(&self.before));
+        details
+    }
+
+    fn apply(&self, option: &str, turn: usize, request: &mut Request) -> Result<()> {
+        let cookies = self.cookies.get(&turn).map_or(&[][..], Vec::as_slice);
+        match option.split_once(' ').unwrap_or((option, "")) {
+            ("Host:", host) => request.host = host.to_owned(),
+            (name, value) if name.ends_with(':') => request.header(name.trim_end_matches(':'), value),
+            (_, "times") => {}
+            ("from", address) => request.from = address.parse()?,
+            ("sni", name) => request.sni = Some(name.to_owned()),
+            ("no", "sni") => request.sni = Some("10.0.0.1".to_owned()),
+            ("as", name) => request.certificate = Some(name.to_owned()),
+            ("h2", "") => request.h2 = true,
+            ("target", target) => request.target = target.to_owned(),
+            ("PROXY", _) => request.preface = format!("{option}\r\n"),
+            ("user", pair) => request.header("Authorization", format!("Basic {}", BASE64_STANDARD.encode(pair))),
+            ("last", "cookie") => request.header("Cookie", cookies.last().context("no cookie was set")?),
+            ("all", "cookies") => request.header("Cookie", cookies.join("; ")),
+            ("body", bytes) => {
+                request.header("Content-Length", bytes);
+                request.body = vec![b'x'; bytes.parse()?].into();
+            }
+            (how @ ("chunked" | "unfinished"), bytes) => {
+                let (bytes, end) = (bytes.parse()?, if how == "chunked" { "0\r\n\r\n" } else { "" });
+                request.header("Transfer-Encoding", "chunked");
+                request.body = format!("{bytes:x}\r\n{}\r\n{end}", "x".repeat(bytes)).into();
+            }
+            (method, "") if method.bytes().all(|byte| byte.is_ascii_uppercase()) => request.method = method.to_owned(),
+            _ => bail!("`{option}` is no part of a request"),
+        }
+        Ok(())
+    }
+
+    /// `POD`, `STATUS by POD`, or `STATUS` of the proxy. If a backend was asked before that, it is `STATUS after POD`.
+    fn outcome(&self, reply: &Reply) -> String {
+        match (reply.status, reply.fields.get("x-pod"), self.backends().first()) {
+            (200, Some(pod), _) => pod,
+            (status, Some(pod), _) => format!("{status} by {pod}"),
+            (status, None, Some(pod)) => format!("{status} after {pod}"),
+            (status, None, None) => status.to_string(),
+        }
+    }
+
+    /// The pods that got the request itself. What others get may come at any time.
+    fn backends(&self) -> Vec<String> {
+        let mut reached = self.scene.pods.reached();
+        reached.retain(|pod| !["auth", "mirror", "collector"].contains(&pod.as_str()));
+        reached
+    }
+
+    fn judge(&self, detail: &str, reply: &Reply) -> Result<()> {
+        let pods = &self.scene.pods;
+        let got = |pod, wanted| pods.got(pod).iter().any(|request| has(request, wanted));
+        let logged = |text| Ok(std::fs::read_to_string(self.scene.path("access.log"))?.contains(text));
+        match detail.splitn(3, ' ').collect::<Vec<_>>()[..] {
+            ["log", "gets", text] => until(self.patience, detail, || logged(text))?,
+            ["log", "lacks", text] => ensure!(!logged(text)?, "the access log has {text}"),
+            [count, "asked"] => {
+                ensure!(
+                    self.backends().len() == count.parse::<usize>()?,
+                    "expected {detail}, not {:?}",
+                    self.backends()
+                )
+            }
+            [pod, "got", "nothing"] => ensure!(pods.got(pod).is_empty(), "{pod} got {:?}", pods.got(pod)),
+            [pod, "got", wanted] => ensure!(got(pod, wanted), "expected {detail}, not {:?}", pods.got(pod)),
+            [pod, "gets", wanted] => until(self.patience, detail, || Ok(got(pod, wanted)))?,
+            _ => ensure!(has(&reply.fields, detail), "expected {detail}, not {:?}", reply.fields),
+        }
+        Ok(())
+    }
+}
+
+fn came_out(expected: &str, outcomes: &[String], before: &[String]) -> bool {
+    let distinct: BTreeSet<&str> = outcomes.iter().map(String::as_str).collect();
+    let by_pods = distinct.iter().all(|outcome| outcome.starts_with(char::is_alphabetic));
+    match expected {
+        "as before" => by_pods && outcomes == before,
+        "in turn" => by_pods && outcomes.windows(2).all(|pair| pair[0] != pair[1]),
+        _ if expected.contains(" x ") => runs(outcomes) == expected,
+        _ if expected.contains(" or ") => distinct.is_subset(&expected.split(" or ").collect()),
+        _ => distinct == expected.split(" and ").collect(),
+    }
+}
+
+/// Such as `6 x a, 2 x 503`.
+fn runs(outcomes: &[String]) -> String {
+    outcomes.chunk_by(PartialEq::eq).map(|run| format!("{} x {}", run.len(), run[0])).collect::<Vec<_>>().join(", ")
+}
+
+/// `/target`, `name: value`, `no name` or `no name: value`.
+fn has(fields: &Fields, wanted: &str) -> bool {
+    let is = |name, pattern| fields.get(name).is_some_and(|value| fits(pattern, &value));
+    match (wanted.strip_prefix("no "), wanted.split_once(": ")) {
+        (Some(name), None) => fields.get(name).is_none(),
+        (Some(unwanted), Some(_)) => !has(fields, unwanted),
+        (None, Some((name, pattern))) => is(name, pattern),
+        (None, None) => is("@target", wanted),
+    }
+}
+
+/// Whether a text is the pattern, in which `*` is anything. A pattern that is only `*` is that character, as CORS has it.
+pub(super) fn fits(pattern: &str, text: &str) -> bool {
+    let Some((front, rest)) = pattern.split_once('*').filter(|_| pattern != "*") else { return pattern == text };
+    let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = text.strip_prefix(front).and_then(|text| text.strip_suffix(end));
+    inner.and_then(|inner| middle.split('*').try_fold(inner, |left, part| Some(left.split_once(part)?.1))).is_some()
+}

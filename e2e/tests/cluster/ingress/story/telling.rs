@@ -1,0 +1,164 @@
+//! Tells one story, step by step, and collects all that is not as it says.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use e2e::process::SOON;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::exchange::{Clients, fits};
+use super::world::World;
+use crate::ingress::scene::Scene;
+
+/// How long something is waited for that is expected not to come; longer than the timeouts in the stories.
+const IN_VAIN: Duration = Duration::from_millis(1500);
+/// The most bytes of a finding, whatever the object holds.
+const FINDING_BYTES_MAX: usize = 2048;
+
+/// A change of the world, and what holds after it.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct Step {
+    fleet: Map<String, Value>,
+    ingresses: Map<String, Value>,
+    services: Map<String, Value>,
+    secrets: Map<String, Value>,
+    config_maps: Map<String, Value>,
+    objects: Map<String, Value>,
+    each: Vec<Value>,
+    in_any_order: bool,
+    requests: String,
+    findings: Vec<String>,
+    unsaid: Vec<String>,
+}
+
+impl Step {
+    /// Roughly how much work it is.
+    pub(super) fn size(&self) -> usize {
+        let copies: u64 = self.ingresses.values().filter_map(|ingress| ingress["copies"].as_u64()).sum();
+        1 + self.each.len() + copies as usize
+    }
+
+    /// Whether it gives an annotation to an Ingress that is not refused.
+    pub(super) fn shows(&self, annotation: &str) -> bool {
+        !self.refuses() && self.ingresses.values().any(|ingress| !ingress[annotation].is_null())
+    }
+
+    fn refuses(&self) -> bool {
+        self.findings.iter().any(|finding| finding.contains(" Rejected"))
+    }
+
+    fn change(&self) -> Value {
+        let Step { fleet, ingresses, services, secrets, config_maps, objects, .. } = self;
+        json!({
+            "fleet": fleet, "ingresses": ingresses, "services": services,
+            "secrets": secrets, "configMaps": config_maps, "objects": objects,
+        })
+    }
+}
+
+pub(super) struct Telling<'a> {
+    scene: &'a Scene,
+    /// An annotation that is left out. Then only requests count, where nothing is refused, and the first fault ends the story.
+    without: Option<&'a str>,
+    pub(super) clients: Clients<'a>,
+    pub(super) faults: Vec<String>,
+}
+
+impl<'a> Telling<'a> {
+    pub(super) fn new(scene: &'a Scene, without: Option<&'a str>) -> Telling<'a> {
+        let clients = Clients::new(scene, if without.is_some() { IN_VAIN } else { SOON });
+        Telling { scene, without, clients, faults: Vec::new() }
+    }
+
+    pub(super) fn tell(&mut self, steps: &[Step]) -> Result<()> {
+        // No counter and no last good version of another story stays.
+        self.scene.serve(&[])?;
+        let mut world = World::new();
+        for (step, number) in steps.iter().zip(1..) {
+            world = world.with(&step.change());
+            if step.each.is_empty() {
+                self.hold(&world, step, &format!("step {number}"))?;
+            }
+            for b in &step.each {
+                self.hold(&world.with(&json!({"ingresses": {"b": b}})), step, &format!("step {number} with {b}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn hold(&mut self, world: &World, step: &Step, place: &str) -> Result<()> {
+        if self.without.is_some() && (step.refuses() || !self.faults.is_empty()) {
+            return Ok(());
+        }
+        let objects = world.objects(self.scene, self.without)?;
+        self.scene.serve(&objects)?;
+        for line in step.requests.replace("\n  |", " |").lines() {
+            if let Err(fault) = self.clients.exchange(line) {
+                self.faults.push(format!("{place}: {fault:#}"));
+                if self.without.is_some() {
+                    break;
+                }
+            }
+        }
+        if self.without.is_none() {
+            self.faults.extend(self.judge_findings(step)?.iter().map(|fault| format!("{place}: {fault}")));
+            if step.in_any_order {
+                let (ingresses, others): (Vec<_>, Vec<_>) =
+                    objects.into_iter().partition(|one| one["kind"] == "Ingress");
+                self.arrive(&others, &ingresses, &self.outcome()?)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn judge_findings(&self, step: &Step) -> Result<Vec<String>> {
+        let short =
+            |one: &String| one.trim_start_matches("Ingress/").trim_start_matches("shop/").replacen(" Warning ", " ", 1);
+        let found: Vec<String> = self.scene.findings()?.iter().map(short).collect();
+        let is = |wanted: &str, one: &str| fits(&format!("{wanted}*"), one);
+        let mut faults = Vec::new();
+        for wanted in &step.findings {
+            let (pattern, present) = wanted.strip_prefix("no ").map_or((wanted.as_str(), true), |rest| (rest, false));
+            if found.iter().any(|one| is(pattern, one)) != present {
+                faults.push(format!("expected `{wanted}`, but the findings are {found:?}"));
+            }
+        }
+        for (at, one) in found.iter().enumerate() {
+            if one.split(' ').nth(1) != Some("Normal") && !step.findings.iter().any(|wanted| is(wanted, one)) {
+                faults.push(format!("nobody expected the warning {one:?}"));
+            }
+            if one.len() > FINDING_BYTES_MAX || one.contains(char::is_control) || found[..at].contains(one) {
+                faults.push(format!("a finding is too long, not escaped, or said twice: {one:?}"));
+            }
+        }
+        let said = |text: &&String| found.concat().contains(*text) || self.scene.up.said().contains(*text);
+        faults.extend(step.unsaid.iter().filter(said).map(|text| format!("a finding or the log gives {text:?} away")));
+        Ok(faults)
+    }
+
+    /// The digest of the configuration, and the findings.
+    fn outcome(&self) -> Result<(Value, Vec<String>)> {
+        let root = self.scene.up.status()?["fleets"][0]["root"].take();
+        ensure!(root.is_string(), "the status has no root");
+        Ok((root, self.scene.findings()?))
+    }
+
+    /// Adds the Ingresses one by one, in every order.
+    fn arrive(&self, there: &[Value], coming: &[Value], wanted: &(Value, Vec<String>)) -> Result<()> {
+        for next in 0..coming.len() {
+            self.scene.serve(there)?;
+            let (mut there, mut coming) = (there.to_vec(), coming.to_vec());
+            there.push(coming.remove(next));
+            self.arrive(&there, &coming, wanted)?;
+        }
+        if coming.is_empty() {
+            self.scene.serve(there)?;
+            let order: Vec<_> = there.iter().map(|one| one["metadata"]["name"].to_string()).collect();
+            let outcome = self.outcome()?;
+            ensure!(outcome == *wanted, "in the order {} comes {outcome:?}, not {wanted:?}", order.join(" "));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,23 @@
+//! These tests need root, a real API server or external tools, or wait for long timeouts.
+
+mod api_script;
+mod charts;
+mod clock_skew;
+mod control_plane;
+mod enrollment;
+mod failover;
+mod fleets;
+mod in_cluster;
+mod ingress;
+mod install;
+mod missed_events;
+mod monitoring;
+mod nightly;
+mod partition;
+mod private_files;
+mod resource_limits;
+mod slow_link;
+mod status_accuracy;
+mod status_writes;
+mod telemetry;
+mod two_fleets;

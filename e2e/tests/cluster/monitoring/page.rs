@@ -1,0 +1,144 @@
+//! The status page in Chromium, over real processes. `SCREENSHOTS=DIR` keeps pictures of it.
+
+use std::net::TcpListener;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use e2e::http_client::get;
+use e2e::process::{Options, Up, send};
+use e2e::shop::{Shop, ingress};
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::monitoring::browser::Browser;
+use crate::monitoring::has;
+use crate::monitoring::scene::{STATUS, Scene};
+
+const MARKUP: &str = "<img src=x onerror=alert(1)>";
+/// The lowest contrast of any text to what is behind it (WCAG 2.2, "contrast ratio").
+const CONTRAST: &str = r"{
+  const linear = (c) => (c <= 0.04045 ? c / 12.92 : ((c + 0.055) / 1.055) ** 2.4);
+  const light = (colour) => [0.2126, 0.7152, 0.0722].reduce((sum, w, i) => sum + w * linear(colour.match(/\d+/g)[i] / 255), 0.05);
+  const behind = (e) => ((c) => (c.startsWith('rgba') ? behind(e.parentElement) : c))(getComputedStyle(e).backgroundColor);
+  const ratios = [...document.querySelectorAll('body *')].map((e) => light(getComputedStyle(e).color) / light(behind(e)));
+  Math.min(...ratios.map((ratio) => Math.max(ratio, 1 / ratio)))
+}";
+
+/// At a desk and on a phone, light and dark: nothing sticks out, all can be read, and a screen reader gets these nodes.
+fn is_usable(browser: &mut Browser, name: &str, nodes: &[&str]) -> Result<()> {
+    for (width, scheme) in [(360, "dark"), (1040, "light")] {
+        browser.emulate(width, scheme)?;
+        if let Some(folder) = std::env::var_os("SCREENSHOTS") {
+            browser.screenshot(&Path::new(&folder).join(format!("{name}-{scheme}.png")))?;
+        }
+        let taken = browser.value("document.documentElement.scrollWidth")?;
+        ensure!(taken.as_u64().is_some_and(|taken| taken <= width.into()), "{name} takes {taken} of {width} px");
+        let contrast = browser.value(CONTRAST)?;
+        ensure!(contrast.as_f64() >= Some(4.5), "{name}, {scheme}: a contrast of {contrast}");
+        let tree = browser.accessible()?;
+        let has = |node: &str| tree.iter().any(|found| found == node);
+        for node in nodes.iter().chain(&["main: ", "status: "]) {
+            ensure!(has(node), "{name} at {width} px has no {node:?}: {tree:#?}");
+        }
+        for nameless in ["link: ", "button: ", "textbox: ", "table: ", "image: "] {
+            ensure!(!has(nameless), "{name} has a {nameless:?} without a name: {tree:#?}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn it_names_a_stopped_proxy_leads_from_object_to_reason_and_says_when_it_is_stale() -> Result<()> {
+    if !has("chromium", "the status page") {
+        return Ok(());
+    }
+    let shop = Shop::copy()?;
+    let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+    let more = vec!["--echo".to_owned(), format!("--status-page={port}")];
+    let up = Up::start(&shop.manifests(), &shop.state(), &Options { replicas: 20, more, ..Options::default() })?;
+    up.wait()?;
+    let mut browser = Browser::open(&format!("http://127.0.0.1:{port}/"))?;
+    browser.shows("#verdict", "Every proxy is current")?;
+    browser.value("window.neverReloaded = true")?;
+
+    // What the reader has opened stays open, and the focus stays while things appear around it.
+    browser.tab_to("summary")?;
+    browser.press("Enter")?;
+    shop.write("shop/cart.yaml", &ingress("shop", "cart", "cart.example.com", "basket", 80))?;
+    browser.shows("#view", "Ingress/shop/cart")?;
+    ensure!(browser.is_at("details[open] > summary")?, "an update took the focus, or folded the proxies");
+    browser.press("Enter")?;
+    let link = "a[href='#/Ingress/shop/cart']";
+    browser.tab_to(link)?;
+    let agent = up.find("scalws-agent", "replica-4")?;
+    send(agent.pid, Signal::STOP)?;
+    shop.write("shop/news.yaml", &ingress("shop", "news", "news.example.com", "web", 80))?;
+    let named = browser.shows("#verdict", "replica-4").and_then(|took| {
+        eprintln!("the page names a stopped proxy after {took:.1?}");
+        while_one_is_stopped(&mut browser, &shop, link)
+    });
+    send(agent.pid, Signal::CONT)?;
+    named?;
+    browser.shows("#verdict", "Live on 20 of 20 proxies")?;
+
+    let controller = up.find("scalws-controller", "")?;
+    send(controller.pid, Signal::STOP)?;
+    let stale = browser.shows("#verdict", "Stale").and_then(|_| is_usable(&mut browser, "stale", &[]));
+    send(controller.pid, Signal::CONT)?;
+    stale?;
+    browser.shows("#verdict", "Live on")?;
+    browser.tab_to("#pause")?;
+    for verdict in ["Updates are paused", "Live on"] {
+        browser.press("Enter")?;
+        browser.shows("#verdict", verdict)?;
+    }
+
+    ensure!(browser.value("window.neverReloaded")? == true, "the page was loaded again");
+    ensure!(browser.faults.is_empty(), "{:#?}", browser.faults);
+    ensure!(browser.value("document.body.innerHTML = '<b>'").is_err(), "the policy lets text become markup");
+    up.stop()
+}
+
+fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Result<()> {
+    browser.shows("tbody tr", "replica-4")?;
+    is_usable(browser, "overview", &["rowheader: replica-4", "columnheader: Push lag", "link: Ingress/shop/cart"])?;
+
+    let hostile = ingress("shop", &"a".repeat(200), &format!("'{MARKUP}'"), "web", 80);
+    shop.write("shop/a.yaml", &hostile)?;
+    browser.shows("#view", MARKUP)?;
+    ensure!(browser.value("document.querySelectorAll('main img').length")? == 0, "a tenant made an element");
+    is_usable(browser, "hostile", &[])?;
+
+    ensure!(browser.is_at(link)?, "an update took the focus");
+    browser.press("Enter")?;
+    browser.shows("[aria-label=Reasons]", "basket")?;
+    ensure!(browser.is_at("h1")?, "the focus did not follow the link");
+    is_usable(browser, "reason", &["heading: Ingress/shop/cart", "region: Reasons"])?;
+
+    for (object, verdict) in [("Ingress/shop/none", "Not found"), ("Ingress/shop/news", "live on 19 of 20 proxies")] {
+        browser.tab_to("input")?;
+        browser.call("Input.insertText", json!({ "text": object }))?;
+        browser.press("Enter")?;
+        browser.shows("#verdict", verdict)?;
+    }
+    browser.shows("tbody tr", "replica-4").map(drop)
+}
+
+#[test]
+fn it_is_off_unless_asked_for_and_a_follower_claims_nothing_until_it_leads() -> Result<()> {
+    let what = "the status page of a follower";
+    if !has("chromium", what) {
+        return Ok(());
+    }
+    let Some(mut scene) = Scene::start(what)? else { return Ok(()) };
+    let without = scene.runtime.block_on(get(STATUS[0], "localhost", "/"))?;
+    ensure!(without.status == 404, "without --status-page: {without:?}");
+    let mut browser = Browser::open(&format!("http://127.0.0.1:{}/#/Ingress/team/still", STATUS[1]))?;
+    browser.shows("#verdict", "This controller is a follower")?;
+    browser.tab_to("#back")?;
+    browser.press("Enter")?;
+    browser.shows("#verdict", "Only the leader knows")?;
+    ensure!(browser.value("document.querySelector('#view').innerText")? == "", "a follower shows fleets");
+    drop(scene.controllers.remove(0));
+    browser.shows("tbody tr", "on node-7").map(drop)
+}

@@ -1,0 +1,88 @@
+//! A real Prometheus that scrapes a scene every second and evaluates the rules as they are shipped.
+
+use std::fs;
+use std::process::{Child, Command};
+
+use anyhow::{Context, Result, ensure};
+use e2e::http_client::get;
+use e2e::process::until;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::runtime::Handle;
+
+use crate::monitoring::scene::{LIMIT, METRICS, Scene};
+
+const PORT: u16 = 9090;
+
+/// Dropping it kills it.
+pub(crate) struct Prometheus {
+    child: Child,
+    runtime: Handle,
+    _folder: TempDir,
+}
+
+impl Prometheus {
+    pub(crate) fn start(scene: &Scene, rules: &str) -> Result<Prometheus> {
+        let folder = tempfile::tempdir()?;
+        // With the labels that the chart's monitors lead to.
+        let controllers = METRICS.map(|port| {
+            json!({ "targets": [format!("127.0.0.1:{port}")], "labels": { "pod": format!("controller-{port}") } })
+        });
+        let labels = json!({ "pod": "edge-1", "fleet": "scalws/edge", "node": "node-7" });
+        let configuration = json!({
+            "global": { "scrape_interval": "1s", "evaluation_interval": "1s" },
+            "rule_files": [rules],
+            "scrape_configs": [
+                { "job_name": "controllers", "static_configs": controllers },
+                { "job_name": "proxies", "static_configs": [{ "targets": [scene.proxy.metrics_address()?], "labels": labels }] },
+            ],
+        });
+        fs::write(folder.path().join("configuration"), configuration.to_string())?;
+        let log = folder.path().join("log");
+        let mut command = Command::new("prometheus");
+        command.current_dir(folder.path()).args(["--config.file=configuration", "--storage.tsdb.path=data"]);
+        let child =
+            command.arg(format!("--web.listen-address=127.0.0.1:{PORT}")).stderr(fs::File::create(&log)?).spawn()?;
+        let prometheus = Prometheus { child, runtime: scene.runtime.handle().clone(), _folder: folder };
+        until(LIMIT, "all are scraped", || Ok(prometheus.query("up == 1").is_ok_and(|up| up.len() == 3)))
+            .with_context(|| format!("{:?}\n{:?}", prometheus.ask("targets"), fs::read_to_string(log)))?;
+        Ok(prometheus)
+    }
+
+    /// The data of a resource below `/api/v1/`.
+    pub(crate) fn ask(&self, resource: &str) -> Result<Value> {
+        let reply = self.runtime.block_on(get(PORT, "localhost", &format!("/api/v1/{resource}")))?;
+        ensure!(reply.status == 200, "{reply:?}");
+        Ok(serde_json::from_slice::<Value>(&reply.body)?["data"].take())
+    }
+
+    /// Labels and value of each series now. What is not a number is no data.
+    pub(crate) fn query(&self, query: &str) -> Result<Vec<(Value, f64)>> {
+        let encoded: String = query.bytes().map(|byte| format!("%{byte:02x}")).collect();
+        let answer = self.ask(&format!("query?query={encoded}")).with_context(|| query.to_owned())?;
+        let sample =
+            |series: &Value| Some((series["metric"].clone(), series["value"][1].as_str()?.parse::<f64>().ok()?));
+        let samples = answer["result"].as_array().context("no result")?.iter().filter_map(sample);
+        Ok(samples.filter(|(_, value)| !value.is_nan()).collect())
+    }
+
+    /// The alerts of a name that are pending or firing.
+    pub(crate) fn alerts(&self, name: &str) -> Result<Vec<Value>> {
+        let all = self.ask("alerts")?;
+        Ok(all["alerts"]
+            .as_array()
+            .context("no alerts")?
+            .iter()
+            .filter(|alert| alert["labels"]["alertname"] == name)
+            .cloned()
+            .collect())
+    }
+}
+
+impl Drop for Prometheus {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

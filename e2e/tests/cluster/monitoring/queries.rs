@@ -1,0 +1,214 @@
+//! Dashboard and alerts of the chart: every query against a real run, every alert against made-up series.
+
+use std::ops::RangeInclusive;
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::{Context, Result, bail, ensure};
+use e2e::http_client::get;
+use e2e::process::{below, send, until};
+use e2e::replicas::world::STILL;
+use e2e::shop::ingress;
+use rustix::process::{Signal, getpid};
+use serde_json::Value;
+
+use crate::monitoring::has;
+use crate::monitoring::prometheus::Prometheus;
+use crate::monitoring::scene::{HTTP, LIMIT, Scene};
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/scalws/monitoring");
+const STUCK: &str = "ScalwsProxyStuck";
+const DAY: f64 = 86_400.0;
+
+fn file(name: &str) -> Result<String> {
+    Ok(std::fs::read_to_string(format!("{FOLDER}/{name}"))?)
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn rules() -> Result<Vec<Value>> {
+    let rules: Value = serde_saphyr::from_str(&file("alerts.yaml")?)?;
+    ensure!(items(&rules["groups"]).count() == 1, "the chart takes one group of rules");
+    Ok(items(&rules["groups"][0]["rules"]).cloned().collect())
+}
+
+#[test]
+fn every_alert_fires_clears_and_has_a_runbook() -> Result<()> {
+    let cases: Value = serde_saphyr::from_str(&file("alerts.test.yaml")?)?;
+    for rule in rules()? {
+        let name = text(&rule["alert"]);
+        let is_covered = items(&cases["tests"]).any(|case| {
+            let looks = items(&case["alert_rule_test"]).filter(|look| look["alertname"] == name);
+            looks.map(|look| items(&look["exp_alerts"]).count()).eq([0, 1, 0])
+        });
+        ensure!(is_covered, "alerts.test.yaml has no case in which {name} is silent, fires and clears");
+        let guide = include_str!("../../../../docs/guides/monitoring.md");
+        ensure!(guide.contains(&format!("| `{name}` |")), "docs/guides/monitoring.md has no row for {name}");
+    }
+    if has("promtool", "the cases of the alerts") {
+        let tested =
+            Command::new("promtool").current_dir(FOLDER).args(["test", "rules", "alerts.test.yaml"]).output()?;
+        ensure!(tested.status.success(), "{tested:#?}");
+    }
+    Ok(())
+}
+
+/// Grafana's name for the unit that follows from the names in a query, and the values that make sense in it in this scene.
+fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
+    let has = |part| query.contains(part);
+    if has("ca_expiration") {
+        ("s", 300.0 * DAY..=366.0 * DAY)
+    } else if has("_timestamp_seconds") {
+        ("s", DAY / 2.0..=DAY + 600.0)
+    } else if has(" / ") {
+        ("percentunit", 0.0..=1.0)
+    } else if has("cpu_seconds_total") {
+        ("percentunit", 0.0..=4.0)
+    } else if has("_seconds") {
+        ("s", 0.0..=600.0)
+    } else if has("memory_bytes") {
+        ("bytes", 1e6..=1e9)
+    } else if has("_bytes") {
+        ("bytes", 10.0..=1e6)
+    } else if has("requests_total") {
+        ("reqps", 0.0..=1e3)
+    } else if has("_total") {
+        ("ops", 0.0..=1e2)
+    } else {
+        ("short", 0.0..=1e2)
+    }
+}
+
+/// The query has data that fits its unit and has the labels of its legend, and each metric in it is there.
+fn has_data(prometheus: &Prometheus, query: &str, legend: &str) -> Result<()> {
+    for name in query
+        .split(|c: char| !c.is_alphanumeric() && c != '_')
+        .filter(|word| word.starts_with("scalws") && word.contains('_'))
+    {
+        ensure!(!prometheus.query(name)?.is_empty(), "there is no {name}");
+    }
+    let (series, (unit, sensible)) = (prometheus.query(query)?, unit_of(query));
+    ensure!(!series.is_empty(), "no data: {query}");
+    for (labels, value) in series {
+        ensure!(sensible.contains(&value), "{value} is not within {sensible:?} {unit}: {query}");
+        for (label, _) in legend.split("{{").filter_map(|rest| rest.split_once("}}")) {
+            ensure!(labels[label].is_string(), "{labels} lacks the {label} of the legend: {query}");
+        }
+    }
+    Ok(())
+}
+
+/// Waits for the scrapes after which each of them has data.
+fn get_data(prometheus: &Prometheus, queries: &[&(String, String)]) -> Result<()> {
+    for (query, legend) in queries {
+        let look = || has_data(prometheus, query, legend);
+        until(LIMIT, query, || Ok(look().is_ok())).with_context(|| format!("{:?}", look()))?;
+    }
+    Ok(())
+}
+
+/// Every query with its legend: those of panels as Grafana would send them, those of alerts without their threshold.
+fn queries() -> Result<Vec<(String, String)>> {
+    let dashboard: Value = serde_json::from_str(&file("dashboard.json")?)?;
+    let mut queries = Vec::new();
+    for panel in items(&dashboard["panels"]) {
+        for target in items(&panel["targets"]) {
+            let query = text(&target["expr"]).replace("$__rate_interval", "5m").replace("$__range", "1h");
+            let (shown, (unit, _)) = (&panel["fieldConfig"]["defaults"]["unit"], unit_of(&query));
+            ensure!(shown == unit, "{} is shown in {shown}, and its query gives {unit}", panel["title"]);
+            queries.push((query.replace("$fleet", "scalws/edge"), text(&target["legendFormat"]).to_owned()));
+        }
+    }
+    for variable in items(&dashboard["templating"]["list"]).filter(|variable| variable["type"] == "query") {
+        let ["label_values", metric, label, ""] =
+            text(&variable["query"]).split(['(', ',', ')']).collect::<Vec<_>>()[..]
+        else {
+            bail!("{variable} is not label_values(METRIC, LABEL)");
+        };
+        queries.push((format!("count by ({label}) ({metric})"), ["{{", label.trim(), "}}"].concat()));
+    }
+    for rule in rules()? {
+        let measured = text(&rule["expr"]).rsplitn(3, ' ').nth(2).context("an alert ends with a comparison")?;
+        queries.push((measured.to_owned(), String::new()));
+    }
+    Ok(queries)
+}
+
+/// Changes in both lanes, an object with a finding, and requests that succeed and fail.
+fn work(scene: &Scene, prometheus: &Prometheus) -> Result<()> {
+    let broken = ingress("team", "broken", "broken.example.com", "missing", 80);
+    scene.plane.kubectl_reading(&broken, &["apply", "--filename=-"])?;
+    scene.runtime.block_on(scene.world.change_path(0, 1))?;
+    scene.runtime.block_on(scene.world.move_endpoint(1, 1))?;
+    for _ in 0..300 {
+        for host in [STILL, "broken.example.com"] {
+            scene.runtime.block_on(get(HTTP, host, "/"))?;
+        }
+    }
+    until(LIMIT, "the agent's port tells of the failed requests of scalwsd", || {
+        Ok(!prometheus.query(r#"scalwsd_requests_total{code="5xx"} >= 300"#)?.is_empty())
+    })
+}
+
+/// Each line is JSON, and an event of the reference page with no field beyond those listed.
+fn is_documented(log: &str) -> Result<()> {
+    let page = include_str!("../../../../docs/reference/logs.md");
+    for line in log.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
+        let event: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
+        let start = format!("| {} | {} |", text(&event["level"]).to_lowercase(), text(&event["fields"]["message"]));
+        let fields = event["fields"].as_object().context("no fields")?;
+        let lists_all =
+            |row: &str| fields.keys().all(|field| field == "message" || row.contains(&format!("`{field}`")));
+        let is_ours = ["controller", "push"].iter().any(|name| text(&event["target"]).starts_with(name));
+        ensure!(
+            !is_ours || page.lines().any(|row| row.starts_with(&start) && lists_all(row)),
+            "not in logs.md: {line}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn every_query_has_data_and_the_alert_names_a_stopped_proxy() -> Result<()> {
+    let what = "dashboard and alerts in Prometheus";
+    let queries = queries()?;
+    if !has("prometheus", what) {
+        return Ok(());
+    }
+    let Some(scene) = Scene::start(what)? else { return Ok(()) };
+    let prometheus = Prometheus::start(&scene, &format!("{FOLDER}/alerts.yaml"))?;
+    work(&scene, &prometheus)?;
+    let is_clear = || Ok(prometheus.alerts(STUCK)?.is_empty());
+    until(LIMIT, "no proxy is stuck", is_clear)?;
+    // What names a stuck proxy has data only while there is one.
+    let (of_stuck, of_all): (Vec<_>, Vec<_>) = queries.iter().partition(|(query, _)| query.contains("agent_stuck"));
+    get_data(&prometheus, &of_all)?;
+
+    let volume = scene.proxy.volume().display().to_string();
+    let agent = below(getpid().as_raw_pid())
+        .into_iter()
+        .find(|child| child.is("scalws-agent") && child.command.contains(&volume));
+    let agent = agent.context("no agent")?.pid;
+    send(agent, Signal::STOP)?;
+    let stopped = Instant::now();
+    scene.runtime.block_on(scene.world.change_path(0, 2))?;
+    for state in ["pending", "firing"] {
+        until(LIMIT, state, || Ok(prometheus.alerts(STUCK)?.iter().any(|alert| alert["state"] == state)))?;
+        eprintln!("{STUCK} is {state} {:.1?} after the proxy was stopped", stopped.elapsed());
+    }
+    let alerts = prometheus.alerts(STUCK)?;
+    let said: Vec<&str> = alerts.iter().map(|alert| text(&alert["annotations"]["summary"])).collect();
+    ensure!(said == ["Proxy edge-1 on node node-7 of fleet scalws/edge is not current."], "{alerts:#?}");
+    get_data(&prometheus, &of_stuck)?;
+    eprintln!("{} queries have data", queries.len());
+
+    send(agent, Signal::CONT)?;
+    until(LIMIT, "the alert clears", is_clear)?;
+    scene.controllers.iter().try_for_each(|controller| is_documented(&controller.log()))
+}

@@ -1,0 +1,117 @@
+//! A leader and a follower at a real API server, and a real proxy that is the pod `edge-1` on the node `node-7`.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use controller::source::api_server::ApiServer;
+use e2e::cluster::{ControlPlane, Pod, Settings};
+use e2e::http_client::get;
+use e2e::process::until;
+use e2e::replicas::proxy::Proxy;
+use e2e::replicas::world::{STILL, World};
+use scalwsctl::up::echo::endpoints::Endpoint;
+use scalwsctl::up::echo::server::{self, Owner};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+/// Within this anything happens, on a slow machine.
+pub(crate) const LIMIT: Duration = Duration::from_secs(120);
+/// The ports of the status of leader and follower, in the control plane's own network. Only the follower has the page.
+pub(crate) const STATUS: [u16; 2] = [9501, 9502];
+/// Those of their metrics.
+pub(crate) const METRICS: [u16; 2] = [9601, 9602];
+/// The port of the proxy.
+pub(crate) const HTTP: u16 = 8088;
+const CONTROLLERS: [&str; 2] = ["127.0.1.1", "127.0.1.2"];
+const ENDPOINT: &str = "198.51.100.20";
+
+const FLEET: &str = "
+{apiVersion: v1, kind: Node, metadata: {name: node-7}}
+---
+{apiVersion: v1, kind: ServiceAccount, metadata: {name: edge}}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: edge}
+spec:
+  selector: {matchLabels: {app: edge}}
+  template: {metadata: {labels: {app: edge}}, spec: {serviceAccountName: edge, containers: [{name: agent, image: agent}]}}
+---
+apiVersion: scalws.io/v1alpha1
+kind: ProxyFleet
+metadata: {name: edge}
+spec:
+  workload: {kind: DaemonSet, name: edge}
+  listeners: [{name: http, port: 8088, protocol: HTTP}, {name: https, port: 8443, protocol: HTTPS}]
+---
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata: {name: nginx}
+spec:
+  controller: scalws.io/ingress-controller
+  parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws, name: edge}
+";
+const POD: &str = "
+apiVersion: v1
+kind: Pod
+metadata: {name: edge-1, ownerReferences: [{apiVersion: apps/v1, kind: DaemonSet, name: edge, uid: OWNER, controller: true}]}
+spec: {nodeName: node-7, serviceAccountName: edge, containers: [{name: agent, image: agent}]}
+";
+const RUNNING: &str = r#"{"status":{"phase":"Running","conditions":[{"type":"Ready","status":"True"}]}}"#;
+
+/// Everything ends when it is dropped.
+pub(crate) struct Scene {
+    pub(crate) controllers: Vec<Pod>,
+    pub(crate) proxy: Proxy,
+    pub(crate) world: World,
+    pub(crate) runtime: Runtime,
+    pub(crate) plane: ControlPlane,
+    _folder: TempDir,
+}
+
+impl Scene {
+    /// Waits until the proxy serves. None where there is no API server. This thread moves into its network.
+    pub(crate) fn start(what: &str) -> Result<Option<Scene>> {
+        let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
+        plane.enter()?;
+        // After the move, so that its threads are there too.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        let kubectl = |line: &str| plane.kubectl(&line.split(' ').chain(["--namespace=scalws"]).collect::<Vec<_>>());
+        let apply = |text: &str| plane.kubectl_reading(text, &["apply", "--namespace=scalws", "--filename=-"]);
+        apply(include_str!("../../../../docs/reference/controller-rights.yaml"))?;
+        plane.define_fleets()?;
+        let client = runtime.block_on(ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None }.client())?;
+        let world = runtime.block_on(World::create(client, 3, 2, ENDPOINT))?;
+        let echo = Owner::new(Endpoint { service: "team/still".to_owned(), pod: "still".to_owned() });
+        let _serving = runtime.block_on(server::open(format!("{ENDPOINT}:8080").parse()?, echo))?;
+        apply(FLEET)?;
+        apply(&POD.replace("OWNER", &kubectl("get daemonset edge --output=jsonpath={.metadata.uid}")?))?;
+        kubectl(&format!("patch pod edge-1 --subresource=status --patch={RUNNING}"))?;
+
+        let token = kubectl("create token scalws-controller")?;
+        let mut controllers = Vec::new();
+        for (at, address) in CONTROLLERS.into_iter().enumerate() {
+            let line = format!(
+                "--enrollment pod-token --fleet scalws/edge --ca-secret scalws/authority --ca-configmap scalws/trust \
+                 --listen {address} --advertise {address} --status-listen 127.0.0.1:{} --metrics-listen 127.0.0.1:{}",
+                STATUS[at], METRICS[at]
+            );
+            let arguments: Vec<&str> = line.split(' ').chain((at == 1).then_some("--status-page")).collect();
+            let pod = Pod::start(runtime.handle(), &plane, "127.0.0.1:6443".parse()?, token.trim(), &arguments)?;
+            let is_up = || Ok(pod.is_well() && pod.log().contains(["the trust bundle was written", "following"][at]));
+            until(LIMIT, "a controller has its role", is_up).with_context(|| pod.log())?;
+            controllers.push(pod);
+        }
+
+        let folder = tempfile::tempdir()?;
+        let trust = folder.path().join("ca.crt");
+        std::fs::write(&trust, kubectl(r"get configmap trust --output=jsonpath={.data.ca\.crt}")?)?;
+        let token =
+            kubectl("create token edge --audience=scalws.io/agent --bound-object-kind=Pod --bound-object-name=edge-1")?;
+        let proxy = Proxy::start(folder.path(), &CONTROLLERS.map(str::to_owned), [9443, 9444], &trust, &token)?;
+        let serves = || Ok(runtime.block_on(get(HTTP, STILL, "/")).is_ok_and(|reply| reply.status == 200));
+        until(LIMIT, "the proxy serves", serves)
+            .with_context(|| format!("{}{}", controllers[0].log(), proxy.said()))?;
+        Ok(Some(Scene { controllers, proxy, world, runtime, plane, _folder: folder }))
+    }
+}

@@ -1,0 +1,3 @@
+//! These tests run only in `cargo xtask nightly`.
+
+mod soak;

@@ -1,0 +1,141 @@
+//! Random edits and faults. Whatever `status`, `why` and `wait` then call live is held against requests to each proxy.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result, ensure};
+use e2e::process::until;
+use e2e::sim::Rng;
+use e2e::traffic::scene::scaled;
+use status::{Document, Served, WaitAnswer, Why};
+
+use crate::status_accuracy::scene::{FAULTS, Fault, PROXIES, SOON, Scene};
+use crate::status_accuracy::world::{self, APPS, App, HOSTS, NAMESPACES, PATHS};
+
+/// Who says of which app that it is live on which proxy.
+type Claim<'a> = (&'static str, &'a App, String);
+
+/// Everything that is said to be live.
+fn claims<'a>(scene: &Scene, apps: &'a [App], namespace: Option<&str>, timeout: &str) -> Result<Vec<Claim<'a>>> {
+    let scope = namespace.map_or("--all-namespaces".to_owned(), |namespace| format!("--namespace={namespace}"));
+    let mut waited = WaitAnswer::default();
+    // `status` and `why` speak of what the controller has seen; `wait` makes it look.
+    until(SOON, "the controller has read the edits", || {
+        waited = scene.ask(&["wait", &scope, "--timeout", timeout])?;
+        Ok(!waited.generations.is_empty())
+    })?;
+    let document: Document = scene.ask(&["status"])?;
+    let all_but = |others: &[String]| -> Vec<String> {
+        scene.proxies.iter().map(|proxy| proxy.name.clone()).filter(|name| !others.contains(name)).collect()
+    };
+    let mut claims = Vec::new();
+    for app in apps.iter().filter(|app| app.exists) {
+        let mut says = |who, proxies: Vec<String>| claims.extend(proxies.into_iter().map(|proxy| (who, app, proxy)));
+        let is_asked = namespace.is_none_or(|namespace| namespace == app.namespace());
+        if waited.live && is_asked && waited.troubles.iter().all(|object| object.reference != app.reference()) {
+            says("wait", all_but(&waited.left_out));
+        }
+        let object = document
+            .objects
+            .iter()
+            .find(|object| object.reference == app.reference())
+            .context("an Ingress has no status")?;
+        if let (Some(Served::Full), Some(liveness)) = (object.served, &object.liveness) {
+            says("status", all_but(&liveness.lagging));
+        }
+        let why: Why = scene.ask(&["why", &app.reference()])?;
+        if why.live {
+            says("why", all_but(&[]));
+        } else if why.object.served == Some(Served::Full) {
+            says("why", why.agents.into_iter().filter(|at| at.live).map(|at| at.agent).collect());
+        }
+    }
+    Ok(claims)
+}
+
+/// Whether the routes of an app lead to its endpoint, and nothing else leads to any that it had.
+fn is_served(app: &App, targets: &[(&str, &str)], answers: &[String]) -> bool {
+    targets.iter().zip(answers).all(|((host, path), answered)| match app.hosts.contains(host) && app.path == *path {
+        true => *answered == app.endpoint(),
+        false => !app.addresses().contains(answered),
+    })
+}
+
+/// What was compared.
+#[derive(Debug, Default)]
+struct Counts {
+    true_claims: BTreeMap<&'static str, usize>,
+    /// How often a proxy did not serve what was live on others: the chances to say something false.
+    stale: usize,
+}
+
+fn compare(
+    scene: &Scene,
+    apps: &[App],
+    claims: &[Claim<'_>],
+    faults: &BTreeMap<usize, Fault>,
+    counts: &mut Counts,
+) -> Result<()> {
+    let targets: Vec<_> = HOSTS.iter().flat_map(|host| PATHS.map(|path| (*host, path))).collect();
+    for (number, proxy) in scene.proxies.iter().enumerate() {
+        let answers = match faults.get(&number) {
+            Some(Fault::ProxyStopped) => vec![String::new(); targets.len()],
+            _ => scene.requests(proxy, &targets)?,
+        };
+        for (who, app, name) in claims.iter().filter(|(.., name)| *name == proxy.name) {
+            ensure!(
+                is_served(app, &targets, &answers),
+                "{who} calls {app:?} live on {name}, which answers {targets:?} by {answers:?}"
+            );
+            *counts.true_claims.entry(who).or_default() += 1;
+        }
+        let live_somewhere =
+            apps.iter().filter(|app| claims.iter().any(|(_, claimed, _)| claimed.reference() == app.reference()));
+        counts.stale += live_somewhere.filter(|app| !is_served(app, &targets, &answers)).count();
+    }
+    Ok(())
+}
+
+pub(crate) fn are_true(scene: &mut Scene) -> Result<()> {
+    let seed = std::env::var("SEED").map_or(Ok(1), |text| text.parse()).context("SEED")?;
+    let (mut rng, rounds) = (Rng::new(seed), scaled(24, 240));
+    let mut apps: Vec<App> = (0..APPS).map(App::new).collect();
+    let (mut faults, mut counts) = (BTreeMap::<usize, Fault>::new(), Counts::default());
+    for round in 0..rounds {
+        let (number, fault) = (rng.index(PROXIES), *rng.pick(&FAULTS));
+        if round % 6 == 5 {
+            std::mem::take(&mut faults)
+                .into_iter()
+                .try_for_each(|(number, fault)| scene.proxies[number].suffer(fault, false))?;
+        } else if let std::collections::btree_map::Entry::Vacant(free) = faults.entry(number) {
+            let proxy = &scene.proxies[number];
+            proxy.suffer(*free.insert(fault), true)?;
+            match fault {
+                Fault::Refusing => world::rotate(&scene.plane)?,
+                // The one fault that takes away what was live: until the agent's next probe nobody can know.
+                Fault::ProxyStopped => until(SOON, "a proxy that hangs is noticed", || {
+                    let why: Why = scene.ask(&["why", world::SECURE])?;
+                    Ok(why.agents.iter().any(|at| at.agent == proxy.name && at.why.contains("scalwsd")))
+                })?,
+                Fault::Blackholed | Fault::AgentStopped => {}
+            }
+        }
+        for _ in 0..=rng.below(2) {
+            let app = &mut apps[rng.index(APPS)];
+            app.change(&mut rng);
+            app.write(&scene.plane)?;
+        }
+        if round % 12 == 8 {
+            scene.fail_over()?;
+        }
+        let namespace = rng.one_in(3).then(|| *rng.pick(&NAMESPACES));
+        let claims = claims(scene, &apps, namespace, if faults.is_empty() { "120s" } else { "300ms" })?;
+        compare(scene, &apps, &claims, &faults, &mut counts)
+            .with_context(|| format!("SEED={seed}, round {round}, {faults:?}"))?;
+    }
+    eprintln!("{rounds} rounds, no false claim: {counts:?}");
+    ensure!(
+        counts.true_claims.len() == 3 && counts.stale > 0,
+        "who says nothing, or is never tempted, proves nothing: {counts:?}"
+    );
+    Ok(())
+}

@@ -1,0 +1,264 @@
+//! The objects of the chart, with the test as the kubelet: each proxy is a pod at the API server, and processes in a network of their own.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use e2e::cluster::{ControlPlane, Pod, Settings};
+use e2e::http_client::Connection;
+use e2e::machine::network::Network;
+use e2e::process::{below, scalwsctl, send, stderr, until};
+use e2e::replicas::controller::{ENROLL, PUSH};
+use e2e::replicas::proxy::Proxy;
+use e2e::replicas::relay::{Relay, Way};
+use rustix::process::Signal;
+use scalwsctl::up::echo::endpoints::Endpoint;
+use scalwsctl::up::echo::server::{self, Owner};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use status::{AgentState, Overview};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use crate::status_accuracy::world::{self, APPS, App};
+
+const CHART: &str = include_str!("../../../../charts/scalws/snapshots/defaults.yaml");
+pub(crate) const HOME: &str = "scalws-system";
+pub(crate) const PROXIES: usize = 20;
+const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
+/// Within this anything happens, on a slow machine: an agent is sent again what it refused ever more slowly.
+pub(crate) const SOON: Duration = Duration::from_secs(120);
+
+/// What a proxy may suffer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// Nothing passes between it and the controllers. It serves what it has.
+    Blackholed,
+    /// Its agent is stopped (SIGSTOP). It serves what it has.
+    AgentStopped,
+    /// Its `scalwsd` is stopped. Its agent answers, and no request is.
+    ProxyStopped,
+    /// Its volume takes no key, so it refuses every generation from the next new key on.
+    Refusing,
+}
+
+pub(crate) const FAULTS: [Fault; 4] = [Fault::Blackholed, Fault::AgentStopped, Fault::ProxyStopped, Fault::Refusing];
+
+/// One proxy.
+pub(crate) struct ProxyPod {
+    pub(crate) name: String,
+    pub(crate) node: String,
+    proxy: Proxy,
+    relays: Vec<Relay>,
+    network: Network,
+}
+
+/// Does something on a thread in a network: what listens or connects there, and the processes that it starts, stay in it.
+fn within<T: Send>(network: &Network, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    std::thread::scope(|scope| scope.spawn(|| network.enter().and_then(|()| work())).join())
+        .map_err(|_| anyhow!("it panicked"))?
+}
+
+impl ProxyPod {
+    fn signal(&self, program: &str, signal: Signal) -> Result<()> {
+        let volume = self.proxy.volume().display().to_string();
+        let all = below(i32::try_from(std::process::id())?);
+        let one = all.iter().find(|one| one.is(program) && one.command.contains(&volume)).context("it does not run")?;
+        // Of `scalwsd` also its worker.
+        below(one.pid).iter().chain([one]).try_for_each(|one| send(one.pid, signal))
+    }
+
+    /// Begins or ends a fault.
+    pub(crate) fn suffer(&self, fault: Fault, begins: bool) -> Result<()> {
+        let signal = if begins { Signal::STOP } else { Signal::CONT };
+        let [keys, away] = [proxy_api::KEYS_DIR, "away"].map(|name| self.proxy.volume().join(name));
+        match fault {
+            Fault::Blackholed => {
+                self.relays.iter().for_each(|relay| relay.set(if begins { Way::Silent } else { Way::Open }))
+            }
+            Fault::AgentStopped => self.signal("scalws-agent", signal)?,
+            Fault::ProxyStopped => self.signal("scalwsd", signal)?,
+            Fault::Refusing if begins => fs::rename(keys, away)?,
+            Fault::Refusing => fs::rename(away, keys)?,
+        }
+        Ok(())
+    }
+}
+
+pub(crate) struct Scene {
+    pub(crate) proxies: Vec<ProxyPod>,
+    /// With their addresses.
+    controllers: Vec<(&'static str, Pod)>,
+    pub(crate) plane: ControlPlane,
+    folder: TempDir,
+    runtime: Runtime,
+}
+
+impl Scene {
+    pub(crate) fn start(what: &str) -> Result<Option<Scene>> {
+        let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
+        plane.enter()?;
+        // After the move, so that its threads are there too.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        plane.define_fleets()?;
+        plane.kubectl(&["create", "namespace", HOME])?;
+        world::apply(&plane, HOME, CHART)?;
+        world::create(&plane)?;
+        let mut scene =
+            Scene { proxies: Vec::new(), controllers: Vec::new(), plane, folder: tempfile::tempdir()?, runtime };
+        CONTROLLERS.into_iter().try_for_each(|address| scene.start_controller(address))?;
+        until(SOON, "proxies are told whom to trust", || {
+            let trust = scene.kubectl(&[
+                "get",
+                "configmap/scalws-trust",
+                "--ignore-not-found",
+                r"--output=jsonpath={.data.ca\.crt}",
+            ])?;
+            fs::write(scene.folder.path().join("ca.crt"), &trust)?;
+            Ok(!trust.is_empty())
+        })?;
+        scene.start_proxies()?;
+        scene.all_are_current().with_context(|| scene.said())?;
+        Ok(Some(scene))
+    }
+
+    pub(crate) fn kubectl(&self, arguments: &[&str]) -> Result<String> {
+        Ok(self.plane.kubectl(&[arguments, &["--namespace", HOME]].concat())?.trim().to_owned())
+    }
+
+    fn start_controller(&mut self, address: &'static str) -> Result<()> {
+        let token = self.kubectl(&["create", "token", "scalws-controller"])?;
+        let arguments = format!(
+            "--enrollment pod-token --listen {address} --fleet {HOME}/default --lease {HOME}/scalws-controller \
+             --ca-secret {HOME}/scalws-authority --ca-configmap {HOME}/scalws-trust"
+        );
+        let arguments: Vec<_> = arguments.split(' ').collect();
+        let pod = Pod::start(self.runtime.handle(), &self.plane, "127.0.0.1:6443".parse()?, &token, &arguments)?;
+        until(SOON, "the controller is ready", || Ok(pod.is_well())).with_context(|| pod.log())?;
+        self.controllers.push((address, pod));
+        Ok(())
+    }
+
+    fn start_proxies(&mut self) -> Result<()> {
+        let (workload, set, uid) = ("scalws-default", "scalws-default-7f9c", "--output=jsonpath={.metadata.uid}");
+        let owner = |kind, name, uid| json!([{ "apiVersion": "apps/v1", "kind": kind, "name": name, "uid": uid, "controller": true }]);
+        let create = |object: serde_json::Value| {
+            self.plane.kubectl_reading(&object.to_string(), &["create", "--namespace", HOME, "--filename=-", uid])
+        };
+        let mut spec =
+            json!({ "serviceAccountName": workload, "containers": [{ "name": "agent", "image": "localhost/a:1" }] });
+        let owners = owner("Deployment", workload, self.kubectl(&["get", "deployment", workload, uid])?);
+        let made = create(json!({
+            "apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": { "name": set, "ownerReferences": owners },
+            "spec": { "selector": { "matchLabels": { "a": "b" } }, "template": { "metadata": { "labels": { "a": "b" } }, "spec": spec } },
+        }))?;
+        let owners = owner("ReplicaSet", set, made);
+        for number in 0..PROXIES {
+            let (name, node) = (format!("proxy-{number:02}"), format!("node-{number:02}"));
+            spec["nodeName"] = json!(node);
+            create(
+                json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name, "ownerReferences": owners }, "spec": spec }),
+            )?;
+            self.set_ready(&name, "True")?;
+            let bound = format!("--bound-object-name={name}");
+            let token = self.kubectl(&[
+                "create",
+                "token",
+                workload,
+                "--bound-object-kind=Pod",
+                &bound,
+                "--audience=scalws.io/agent",
+            ])?;
+            let proxy = self.start_proxy(name, node, &token)?;
+            self.proxies.push(proxy);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn set_ready(&self, pod: &str, status: &str) -> Result<()> {
+        let patch = json!({ "status": { "phase": "Running", "conditions": [{ "type": "Ready", "status": status }] } });
+        self.kubectl(&["patch", "pod", pod, "--subresource=status", "--patch", &patch.to_string()]).map(drop)
+    }
+
+    fn start_proxy(&self, name: String, node: String, token: &str) -> Result<ProxyPod> {
+        let network = Network::new(true).context("no network for a proxy")?;
+        network.ip(&["address", "add", "198.51.100.1/24", "dev", "lo"])?;
+        let (folder, trust, runtime) =
+            (self.folder.path().join(&name), self.folder.path().join("ca.crt"), &self.runtime);
+        fs::create_dir(&folder)?;
+        let (relays, proxy) = within(&network, || {
+            for address in (0..APPS).flat_map(|number| App::new(number).addresses()) {
+                let at = SocketAddr::new(address.parse()?, 8080);
+                runtime.block_on(server::open(at, Owner::new(Endpoint { service: "app".to_owned(), pod: address })))?;
+            }
+            // They listen here, and connect from the threads of the runtime.
+            let ends = CONTROLLERS.iter().flat_map(|address| [ENROLL, PUSH].map(|port| format!("{address}:{port}")));
+            let relays =
+                ends.map(|end| Relay::start(runtime.handle(), end.parse()?, end.parse()?)).collect::<Result<_>>()?;
+            Ok((relays, Proxy::start(&folder, &CONTROLLERS.map(str::to_owned), [ENROLL, PUSH], &trust, token)?))
+        })?;
+        Ok(ProxyPod { name, node, proxy, relays, network })
+    }
+
+    fn leading(&self) -> Result<usize> {
+        let mut found = None;
+        until(SOON, "a controller leads", || {
+            found = self
+                .controllers
+                .iter()
+                .position(|(_, pod)| pod.view("/v1/overview").is_ok_and(|view| view["leading"] == true));
+            Ok(found.is_some())
+        })?;
+        found.context("none leads")
+    }
+
+    pub(crate) fn leader(&self) -> Result<&Pod> {
+        Ok(&self.controllers[self.leading()?].1)
+    }
+
+    /// Kills the leader, and starts another replica in its place. Returns when one leads.
+    pub(crate) fn fail_over(&mut self) -> Result<()> {
+        let (address, leader) = self.controllers.remove(self.leading()?);
+        drop(leader);
+        self.start_controller(address)?;
+        self.leading().map(drop)
+    }
+
+    /// What `scalwsctl` answers as JSON, be it yes or no.
+    pub(crate) fn ask<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T> {
+        let socket = self.leader()?.socket().display().to_string();
+        let output = scalwsctl([command, &["--socket", &socket, "-o", "json"]].concat())?;
+        serde_json::from_slice(&output.stdout).with_context(|| format!("scalwsctl {command:?}: {}", stderr(&output)))
+    }
+
+    /// The agents that are not current, from what the status page shows.
+    pub(crate) fn stuck(&self) -> Result<Vec<(String, AgentState)>> {
+        let overview: Overview = serde_json::from_value(self.leader()?.view("/v1/overview")?)?;
+        let agents = overview.fleets.into_iter().flat_map(|fleet| fleet.agents);
+        Ok(agents.filter(|agent| agent.state != AgentState::Current).map(|agent| (agent.name, agent.state)).collect())
+    }
+
+    pub(crate) fn all_are_current(&self) -> Result<()> {
+        let columns = "--output=jsonpath={.status.agents} {.status.current} {.status.stuck}";
+        until(SOON, "all proxies are current", || {
+            Ok(self.stuck()?.is_empty()
+                && self.kubectl(&["get", "proxyfleet/default", columns])? == format!("{PROXIES} {PROXIES}"))
+        })
+    }
+
+    /// Which endpoint answers each of these hosts and paths at one proxy; empty where none does.
+    pub(crate) fn requests(&self, proxy: &ProxyPod, targets: &[(&str, &str)]) -> Result<Vec<String>> {
+        let runtime = &self.runtime;
+        within(&proxy.network, || {
+            let mut connection = runtime.block_on(Connection::open(80))?;
+            targets.iter().map(|(host, path)| Ok(runtime.block_on(connection.get(host, path))?.echo("pod"))).collect()
+        })
+    }
+
+    pub(crate) fn said(&self) -> String {
+        let last = |(_, pod): &(_, Pod)| pod.log().lines().rev().take(20).collect::<Vec<_>>().join("\n");
+        let logs: Vec<_> = self.controllers.iter().map(last).collect();
+        format!("not current: {:?}\nthe controllers, newest first:\n{}", self.stuck(), logs.join("\n\n"))
+    }
+}

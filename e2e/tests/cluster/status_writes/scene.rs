@@ -1,0 +1,171 @@
+//! Two controllers, a few agents, and a ProxyFleet behind a load balancer.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use e2e::cluster::audit::{Audit, Entry};
+use e2e::process::until;
+use e2e::replicas::controller::Replica;
+use e2e::replicas::crowd::Crowd;
+use e2e::replicas::ground::Ground;
+use e2e::replicas::world::World;
+use fake_apiserver::changes::SAMPLES;
+use http::{Method, Request};
+use serde_json::{Value, json};
+
+pub(crate) const CONTROLLERS: u8 = 2;
+/// Agents that stay. There are tokens for as many more.
+pub(crate) const AGENTS: usize = 3;
+pub(crate) const LIMIT: Duration = Duration::from_secs(300);
+pub(crate) const FLEET: &str = "/apis/scalws.io/v1alpha1/namespaces/scalws/proxyfleets/default";
+pub(crate) const BALANCER: &str = "/api/v1/namespaces/scalws/services/edge/status";
+/// What the load balancer has at first.
+pub(crate) const ADDRESS: &str = "203.0.113.1";
+/// The write of an address, in the audit log.
+pub(crate) const STATUS: &str = "ingresses/status";
+pub(crate) const MERGE: &str = "application/merge-patch+json";
+
+const RIGHTS: &str = include_str!("../../../../docs/reference/controller-rights.yaml");
+const OBJECTS: &str = "
+apiVersion: scalws.io/v1alpha1
+kind: ProxyFleet
+metadata: {name: default, namespace: scalws}
+spec: {workload: {kind: Deployment, name: edge}, serviceName: edge}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: edge, namespace: scalws}
+spec: {type: LoadBalancer, ports: [{port: 80}]}
+";
+
+pub(crate) struct Scene {
+    pub(crate) replicas: Vec<Replica>,
+    pub(crate) crowd: Crowd,
+    pub(crate) world: World,
+    pub(crate) ground: Ground,
+    pub(crate) audit: Audit,
+}
+
+pub(crate) fn ingresses(namespace: &str) -> String {
+    format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses")
+}
+
+/// An Ingress with a host of its own. Our class is `nginx`.
+pub(crate) fn ingress(name: &str, class: &str, service: &str) -> Value {
+    let backend = json!({ "service": { "name": service, "port": { "number": 80 } } });
+    let http = json!({ "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] });
+    let rules = json!([{ "host": format!("{name}.example.com"), "http": http }]);
+    json!({ "metadata": { "name": name }, "spec": { "ingressClassName": class, "rules": rules } })
+}
+
+/// A patch for the status of a Service or an Ingress.
+pub(crate) fn reached_at(ip: &str) -> Value {
+    json!({ "status": { "loadBalancer": { "ingress": [{ "ip": ip }] } } })
+}
+
+/// A request whose sender was killed is logged as a failure of the server, whether it was stored or not.
+fn may_be_done(entry: &Entry) -> bool {
+    !(300..500).contains(&entry.code)
+}
+
+impl Scene {
+    /// With so many writes a second; returns when all is written. The Ingresses are `still` and `app-0` to `app-2` in `team`.
+    pub(crate) fn start(what: &str, rate: u32) -> Result<Option<Scene>> {
+        let (audit, settings) = Audit::new()?;
+        let Some(ground) = Ground::start_with(what, 2 * AGENTS, ["6s", "5s", "1s"], &settings)? else {
+            return Ok(None);
+        };
+        let Ground { plane, runtime, .. } = &ground;
+        let definitions = SAMPLES.iter().filter(|sample| sample.resource().ends_with(".gateway.networking.k8s.io"));
+        let definitions: Vec<_> = definitions.map(|sample| sample.definition().to_string()).collect();
+        plane.kubectl_reading(&definitions.join("\n"), &["create", "--filename", "-"])?;
+        plane.define_fleets()?;
+        plane.kubectl_reading(&format!("{RIGHTS}---{OBJECTS}"), &["apply", "--filename", "-"])?;
+        let world = runtime.block_on(World::create(ground.client.clone(), 3, 2, "198.51.100.20"))?;
+        runtime.block_on(world.send(Method::PATCH, BALANCER, MERGE, &reached_at(ADDRESS)))?;
+
+        let token = plane.kubectl(&["create", "token", "scalws-controller", "--namespace", "scalws"])?;
+        let user = format!("users: [{{name: u, user: {{token: {}}}}}]", token.trim());
+        let admin = fs::read_to_string(plane.kubeconfig())?;
+        let lines: Vec<_> = admin.lines().map(|line| if line.starts_with("users:") { &user } else { line }).collect();
+        let mut common = ground.common.clone();
+        (common.kubeconfig, common.more) = (common.folder.join("kubeconfig"), vec![format!("--status-rate={rate}")]);
+        fs::write(&common.kubeconfig, lines.join("\n"))?;
+
+        let replicas = (1..=CONTROLLERS).map(|number| Replica::start(runtime.handle(), number, &common));
+        let replicas = replicas.collect::<Result<_>>()?;
+        let crowd = Crowd::start(runtime.handle(), CONTROLLERS, &ground.trust, &ground.tokens[..AGENTS])?;
+        let mut scene = Scene { replicas, crowd, world, ground, audit };
+        scene.until_written("", "Live", 4)?;
+        scene.until_written("", STATUS, 4)?;
+        Ok(Some(scene))
+    }
+
+    pub(crate) fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Scene) -> Result<bool>) -> Result<()> {
+        until(LIMIT, what, || holds(self))
+            .with_context(|| self.replicas.iter().map(Replica::said).collect::<Vec<_>>().join("\n"))
+    }
+
+    /// What the controllers asked for about objects whose names begin so.
+    pub(crate) fn asked(&mut self, prefix: &str) -> Result<impl Iterator<Item = &Entry>> {
+        Ok(self.audit.entries()?.iter().filter(move |entry| entry.is_ours && entry.name.starts_with(prefix)))
+    }
+
+    /// Waits until so many writes of this kind may be done about objects whose names begin so.
+    pub(crate) fn until_written(&mut self, prefix: &str, what: &str, count: usize) -> Result<()> {
+        let (mut read, mut done) = (0, 0);
+        self.until(&format!("{count} times {what} of {prefix}*"), |scene| {
+            let new = &scene.audit.entries()?[read..];
+            read += new.len();
+            done += new.iter().filter(|it| may_be_done(it) && it.what == what && it.name.starts_with(prefix)).count();
+            Ok(done >= count)
+        })
+        .with_context(|| format!("{done} were written"))
+    }
+
+    /// Waits until a field of an object has this value.
+    pub(crate) fn until_field(&mut self, path: &str, pointer: &str, value: impl Into<Value>) -> Result<()> {
+        let value = value.into();
+        self.until(&format!("{pointer} is {value}"), |scene| Ok(scene.field(path, pointer)? == value))
+            .with_context(|| format!("{path}: {:?}", self.field(path, "/status")))
+    }
+
+    pub(crate) fn field(&self, path: &str, pointer: &str) -> Result<Value> {
+        let mut object: Value =
+            self.ground.runtime.block_on(self.ground.client.request(Request::get(path).body(vec![])?))?;
+        Ok(object.pointer_mut(pointer).map(Value::take).unwrap_or_default())
+    }
+
+    pub(crate) fn create(&self, path: &str, object: &Value) -> Result<()> {
+        self.ground.runtime.block_on(self.world.send(Method::POST, path, "application/json", object))
+    }
+
+    pub(crate) fn patch(&self, path: &str, patch: &Value) -> Result<()> {
+        self.ground.runtime.block_on(self.world.send(Method::PATCH, path, MERGE, patch))
+    }
+
+    /// The place of the controller that serves all agents, once the other could take over.
+    pub(crate) fn leader(&mut self) -> Result<usize> {
+        let mut found = None;
+        self.until("one leads, and all are ready", |Scene { replicas, crowd, ground, .. }| {
+            let epoch = crowd.board().epoch();
+            if crowd.board().served(epoch) == AGENTS && replicas.iter().all(|it| ground.runtime.block_on(it.is_ready()))
+            {
+                found = replicas.iter().position(|it| ground.runtime.block_on(it.leads_in(epoch)));
+            }
+            Ok(found.is_some())
+        })?;
+        found.context("none leads")
+    }
+
+    /// A metric of the leader.
+    pub(crate) fn metric(&mut self, name: &str) -> Result<f64> {
+        let leader = self.leader()?;
+        self.ground.runtime.block_on(self.replicas[leader].metric(&format!("scalws_controller_{name}"), ""))
+    }
+
+    pub(crate) fn until_idle(&mut self) -> Result<()> {
+        self.until("no write waits", |scene| Ok(scene.metric("status_queue_depth")? == 0.0))
+    }
+}

@@ -1,0 +1,126 @@
+//! One edit is one trace at an OTLP receiver, up to the slowest acknowledgement; a receiver that hangs holds nothing up.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use e2e::process::until;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use proto::v1::Hello;
+use tokio::sync::Mutex;
+
+use crate::telemetry::collector::attribute;
+use crate::telemetry::played;
+use crate::telemetry::scene::{LIMIT, Scene};
+
+/// `agent-1` is played, and tells no times, like one of a release before traces.
+const OF_A_ROUTE: &str = "\
+scalws-controller change Ingress/team/app-0
+  scalws-controller translate
+  scalws-controller push scalws/default configuration
+    scalws-controller publish
+    scalws-controller deliver agent-0
+      scalws-controller queue
+      scalws-controller send
+        scalws-agent apply agent-0
+          scalws-agent journal
+          scalws-agent reload
+          scalws-agent read_back
+    scalws-controller deliver agent-1
+      scalws-controller queue
+      scalws-controller send
+";
+const OF_AN_ENDPOINT: &str = "\
+scalws-controller change EndpointSlice/team/app-0-1
+  scalws-controller translate
+  scalws-controller push scalws/default members
+    scalws-controller publish
+    scalws-controller deliver agent-0
+      scalws-controller queue
+      scalws-controller send
+        scalws-agent apply agent-0
+    scalws-controller deliver agent-1
+      scalws-controller queue
+      scalws-controller send
+";
+
+fn times(span: &Span) -> (u64, u64) {
+    (span.start_time_unix_nano, span.end_time_unix_nano)
+}
+
+/// The spans below one, in the order of time. Each has to lie within its parent.
+fn outline(spans: &[(String, Span)], parent: Option<&Span>, indent: &str) -> Result<String> {
+    let id = parent.map(|parent| parent.span_id.clone()).unwrap_or_default();
+    let mut children: Vec<_> = spans.iter().filter(|(_, span)| span.parent_span_id == id).collect();
+    children.sort_by_key(|(_, span)| times(span));
+    let mut text = String::new();
+    for (service, span) in children {
+        let outer = parent.unwrap_or(span);
+        let within = times(outer).0 <= times(span).0 && times(span).1 <= times(outer).1;
+        ensure!(within && outer.trace_id == span.trace_id, "{span:?} is not within {outer:?}");
+        let told =
+            ["objects", "fleet", "lane", "agent"].map(|key| attribute(&span.attributes, &format!("scalws.{key}")));
+        text += format!("{indent}{service} {} {}", span.name, told.join(" ").trim()).trim_end();
+        text += &format!("\n{}", outline(spans, Some(span), &format!("{indent}  "))?);
+    }
+    Ok(text)
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[test]
+fn one_edit_is_one_trace_and_a_collector_that_hangs_holds_nothing_up() -> Result<()> {
+    let Some(scene) = Scene::start("the trace of an edit")? else { return Ok(()) };
+    let contexts = Arc::new(Mutex::new(Vec::new()));
+    let link = scene.run(played::greet(&scene.ground, 1, Hello::default()))?;
+    scene.ground.runtime.spawn(played::acknowledge(link, Arc::clone(&contexts)));
+    scene.settled(2)?;
+
+    for (turn, lane, expected) in [(1, "configuration", OF_A_ROUTE), (2, "members", OF_AN_ENDPOINT)] {
+        let slow = contexts.blocking_lock();
+        match lane {
+            "members" => scene.run(scene.world.move_endpoint(0, 1))?,
+            _ => scene.run(scene.world.change_path(0, 1))?,
+        }
+        scene.is(&format!("scalws_controller_push_lag_seconds_count lane={lane}"), 1)?;
+        scene.becomes("scalws_controller_oldest_unacknowledged_seconds", |age| age > Some(0.6))?;
+        ensure!(scene.collector.0.blocking_lock().is_empty(), "a trace ended before its slowest agent answered");
+        drop(slow);
+        scene.is("scalws_controller_traces_total result=exported", turn)?;
+
+        let spans = std::mem::take(&mut *scene.collector.0.blocking_lock());
+        let got = outline(&spans, None, "")?;
+        ensure!(got == expected && spans.len() == expected.lines().count(), "{} spans:\n{got}", spans.len());
+        let last = |name: &str| {
+            let named = spans.iter().map(|(_, span)| span).filter(|span| span.name == name);
+            named.max_by_key(|span| span.end_time_unix_nano).context("no such span")
+        };
+        let (root, slowest) = (last("change")?, last("send")?);
+        ensure!(times(root).1 == times(slowest).1, "it does not end with the slowest acknowledgement");
+        let (id, sent) = (hex(&root.trace_id), std::mem::take(&mut *contexts.blocking_lock()));
+        ensure!(sent == [format!("00-{id}-{}-01", hex(&slowest.span_id))], "on the wire {sent:?} for {slowest:?}");
+        if lane == "configuration" {
+            until(LIMIT, "the agent logs the trace id", || Ok(scene.proxy.said().contains(&id)))?;
+        }
+    }
+
+    let edits = |serials: std::ops::Range<u32>| {
+        let began = Instant::now();
+        for serial in serials {
+            scene.run(scene.world.move_endpoint(0, serial.into()))?;
+            scene.is("scalws_controller_push_lag_seconds_count lane=members", 2 * serial)?;
+        }
+        anyhow::Ok(began.elapsed())
+    };
+    let answering = edits(2..32)?;
+    scene.is("scalws_controller_traces_total result=exported", 32)?;
+    let hangs = scene.collector.0.blocking_lock();
+    eprintln!("30 edits in turn: {answering:?} while the collector answers, {:?} while it hangs", edits(32..62)?);
+    scene.rises("scalws_controller_traces_total result=failed")?;
+    drop(hangs);
+    edits(62..63)?;
+    scene.is("scalws_controller_traces_total", 63)?;
+    scene.becomes("scalws_controller_traces_total result=exported", |traces| traces > Some(32.0))
+}

@@ -1,0 +1,434 @@
+//! Two fleets in two namespaces of one cluster, as the chart makes them: the proxies of both are told whom to trust, and no secret shows
+//! anywhere but in the volumes of its own fleet.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result, ensure};
+use e2e::cluster::{ControlPlane, Pod, Settings};
+use e2e::http_client::Connection;
+use e2e::process::{Below, below, events_in, until};
+use e2e::replicas::proxy::Proxy;
+use e2e::secrets::{Secrets, Seen, files, views};
+use push::authority::{Authority, bundle_from_pem};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+/// What the chart makes of its defaults, and of a fleet alone.
+const FIRST: &str = include_str!("../../../charts/scalws/snapshots/defaults.yaml");
+const SECOND: &str = include_str!("../../../charts/scalws/snapshots/another-fleet.yaml");
+/// The API server, in its own network.
+const SERVER: &str = "127.0.0.1:6443";
+/// Where the controllers listen.
+const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
+/// Where the controllers are.
+const HOME: &str = "scalws-system";
+/// Within this anything happens that needs no waiting, on a slow machine.
+const SOON: Duration = Duration::from_secs(30);
+/// How long the certificate of a proxy is valid, in seconds. Each step of a change of the authority takes as long.
+const CERTIFICATE: u64 = 10;
+/// A password that nothing here reads.
+const PASSWORD: &str = "Tr0ub4dor-canary-3";
+/// The most that the programs can say.
+const LOG: &str = "trace";
+
+/// A fleet, and an Ingress of its class.
+struct Fleet {
+    namespace: &'static str,
+    deployment: &'static str,
+    class: &'static str,
+    https: u16,
+    /// The namespace of the Ingress. Its host begins with it.
+    team: &'static str,
+}
+
+const FLEETS: [Fleet; 2] = [
+    Fleet { namespace: HOME, deployment: "scalws-default", class: "scalws", https: 443, team: "shop" },
+    Fleet { namespace: "proxies", deployment: "edge-default", class: "edge", https: 8443, team: "blog" },
+];
+
+/// A certificate with its key.
+struct Pair {
+    certificate: String,
+    key: String,
+}
+
+impl Fleet {
+    fn host(&self) -> String {
+        format!("{}.example.com", self.team)
+    }
+
+    fn pair(&self) -> Result<Pair> {
+        let key = rcgen::KeyPair::generate()?;
+        let certificate = rcgen::CertificateParams::new(vec![self.host()])?.self_signed(&key)?;
+        Ok(Pair { certificate: certificate.pem(), key: key.serialize_pem() })
+    }
+
+    /// An Ingress with TLS, and a Service for it.
+    fn ingress(&self) -> Value {
+        let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
+        let path = json!({ "path": "/", "pathType": "Prefix", "backend": backend });
+        let service = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web", "namespace": self.team },
+            "spec": { "ports": [{ "port": 80 }] },
+        });
+        let ingress = json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": { "name": "web", "namespace": self.team },
+            "spec": {
+                "ingressClassName": self.class, "tls": [{ "hosts": [self.host()], "secretName": "web" }],
+                "rules": [{ "host": self.host(), "http": { "paths": [path] } }],
+            },
+        });
+        json!({ "apiVersion": "v1", "kind": "List", "items": [service, ingress] })
+    }
+
+    /// Its Secret with this certificate and this key.
+    fn give(&self, plane: &ControlPlane, certificate: &str, key: &str) -> Result<()> {
+        let secret = json!({
+            "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
+            "metadata": { "name": "web", "namespace": self.team }, "stringData": { "tls.crt": certificate, "tls.key": key },
+        });
+        apply(plane, self.team, &secret.to_string())
+    }
+
+    /// A pod of its Deployment, which nobody else makes here; gives the token that a kubelet would.
+    fn pod(&self, plane: &ControlPlane) -> Result<String> {
+        let uid = "--output=jsonpath={.metadata.uid}";
+        let deployment = plane.kubectl(&["get", "deployment", self.deployment, "--namespace", self.namespace, uid])?;
+        let mut owner =
+            json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": self.deployment, "uid": deployment });
+        let spec = json!({ "serviceAccountName": self.deployment, "containers": [{ "name": "agent", "image": "localhost/a:1" }] });
+        let template = json!({ "metadata": { "labels": { "a": "b" } }, "spec": spec });
+        let set = json!({ "selector": { "matchLabels": { "a": "b" } }, "template": template });
+        for (version, kind, spec) in [("apps/v1", "ReplicaSet", set), ("v1", "Pod", spec)] {
+            owner["controller"] = json!(true);
+            let metadata = json!({ "name": self.class, "namespace": self.namespace, "ownerReferences": [owner] });
+            let object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec });
+            let made = plane.kubectl_reading(&object.to_string(), &["create", "--filename=-", uid])?;
+            owner = json!({ "apiVersion": version, "kind": kind, "name": self.class, "uid": made });
+        }
+        let bound = ["--bound-object-kind", "Pod", "--bound-object-name", self.class, "--audience", "scalws.io/agent"];
+        token(plane, self.namespace, self.deployment, &bound)
+    }
+
+    /// The certificates that its proxies are told to trust; none if nobody told them.
+    fn trust(&self, plane: &ControlPlane) -> Result<String> {
+        let data = r"--output=jsonpath={.data.ca\.crt}";
+        plane.kubectl(&["get", "configmap", "scalws-trust", "--ignore-not-found", "--namespace", self.namespace, data])
+    }
+}
+
+fn apply(plane: &ControlPlane, namespace: &str, objects: &str) -> Result<()> {
+    plane.kubectl_reading(objects, &["apply", "--namespace", namespace, "--filename", "-"]).map(drop)
+}
+
+fn token(plane: &ControlPlane, namespace: &str, account: &str, arguments: &[&str]) -> Result<String> {
+    let token = plane.kubectl(&[&["create", "token", account, "--namespace", namespace], arguments].concat())?;
+    Ok(token.trim().to_owned())
+}
+
+/// What a ProxyFleet says of the certificates in its namespace.
+fn condition(plane: &ControlPlane, namespace: &str) -> Result<String> {
+    let of = |field: &str| format!("{{.status.conditions[?(@.type==\"TrustPublished\")].{field}}}");
+    let output = format!("--output=jsonpath={} {}", of("status"), of("message"));
+    plane.kubectl(&["get", "proxyfleet", "default", "--namespace", namespace, &output])
+}
+
+/// The cluster with both charts, and what runs in it.
+struct Scene {
+    secrets: Secrets,
+    /// The certificate of the first authority.
+    authority: String,
+    proxies: Vec<Proxy>,
+    controllers: Vec<Pod>,
+    plane: ControlPlane,
+    folder: TempDir,
+    runtime: Runtime,
+}
+
+impl Scene {
+    fn until(&self, what: &str, holds: impl FnMut() -> Result<bool>) -> Result<()> {
+        let said = || {
+            let controllers = self.controllers.iter().map(|pod| last(&pod.log()));
+            controllers.chain(self.proxies.iter().map(Proxy::said)).collect::<Vec<_>>().join("\n")
+        };
+        until(SOON, what, holds).with_context(said)
+    }
+
+    fn leads(&self, controller: usize) -> Result<bool> {
+        Ok(self.controllers[controller].metric("scalws_controller_leader", "")? == 1.0)
+    }
+
+    fn controller(&mut self) -> Result<()> {
+        let token = token(&self.plane, HOME, "scalws-controller", &[])?;
+        self.secrets.add("a token of the controllers", signature(&token)?);
+        let (own, certificate) = (CONTROLLERS[self.controllers.len()], format!("{CERTIFICATE}s"));
+        let [fleet, lease, authority, trust] =
+            ["default", "scalws-controller", "scalws-authority", "scalws-trust"].map(|name| format!("{HOME}/{name}"));
+        let arguments = [
+            ["--enrollment", "pod-token"],
+            ["--listen", own],
+            ["--fleet", &fleet],
+            ["--lease", &lease],
+            ["--ca-secret", &authority],
+            ["--ca-configmap", &trust],
+            ["--certificate-lifetime", &certificate],
+        ];
+        let runtime = self.runtime.handle();
+        let pod =
+            Pod::start_logging(runtime, &self.plane, SERVER.parse()?, &token, arguments.as_flattened(), Some(LOG))?;
+        self.controllers.push(pod);
+        self.until("the controller is ready", || Ok(self.controllers.iter().all(Pod::is_well)))
+    }
+
+    /// Starts a proxy of each fleet, which trusts what is published in its namespace.
+    fn proxies(&mut self) -> Result<()> {
+        for fleet in &FLEETS {
+            let token = fleet.pod(&self.plane)?;
+            self.secrets.add(&format!("the token of {}", fleet.class), signature(&token)?);
+            let folder = self.folder.path().join(fleet.class);
+            fs::create_dir(&folder)?;
+            let trust = folder.join("ca.crt");
+            fs::write(&trust, fleet.trust(&self.plane)?)?;
+            let controllers = CONTROLLERS.map(str::to_owned);
+            let proxy = Proxy::start_logging(&folder, &controllers, [9443, 9444], &trust, &token, Some(LOG))?;
+            self.proxies.push(proxy);
+        }
+        Ok(())
+    }
+
+    /// Gives both fleets new keys, and waits until they are in use.
+    fn rotate(&mut self, which: &str) -> Result<Vec<Pair>> {
+        let pairs: Vec<Pair> = FLEETS.iter().map(Fleet::pair).collect::<Result<_>>()?;
+        for (fleet, pair) in FLEETS.iter().zip(&pairs) {
+            self.secrets.add_key(&format!("the {which} key of {}", fleet.class), &pair.key)?;
+            fleet.give(&self.plane, &pair.certificate, &pair.key)?;
+        }
+        for (fleet, pair) in FLEETS.iter().zip(&pairs) {
+            self.until(&format!("{} shows its {which} certificate", fleet.class), || {
+                let host = fleet.host();
+                let connection = Connection::open_tls(fleet.https, &host, &pair.certificate);
+                Ok(self.runtime.block_on(connection).is_ok())
+            })?;
+        }
+        Ok(pairs)
+    }
+
+    /// Whether the leader says that the Secret of the first Ingress is no certificate.
+    fn is_refused(&self) -> Result<bool> {
+        let events = events_in(&self.controllers[0].view("/v1/status")?, "Ingress/shop/web")?;
+        Ok(events.iter().any(|event| event.contains("CertificateInvalid")))
+    }
+
+    /// Notes the keys of the authority.
+    fn note_authority(&mut self, when: &str) -> Result<()> {
+        let secret =
+            self.plane.kubectl(&["get", "secret", "scalws-authority", "--namespace", HOME, "--output=json"])?;
+        let secret: Value = serde_json::from_str(&secret)?;
+        for name in ["ca.key", "next.key"] {
+            if let Some(key) = secret["data"][name].as_str() {
+                let pem = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, key)?;
+                self.secrets.add_key(&format!("{name} of the authority {when}"), &String::from_utf8(pem)?)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The part of a token that is secret.
+fn signature(token: &str) -> Result<&str> {
+    Ok(token.rsplit_once('.').context("a token has a signature")?.1)
+}
+
+fn last(text: &str) -> String {
+    let lines: Vec<_> =
+        text.lines().rev().filter(|line| !line.contains("TRACE") && !line.contains("DEBUG")).take(20).collect();
+    lines.into_iter().rev().collect::<Vec<_>>().join("\n")
+}
+
+/// A cluster with both charts and without controllers. The authority is old enough to be replaced at once, somebody has a ConfigMap of the
+/// name of ours, and a third fleet came without the chart.
+fn start(what: &str) -> Result<Option<Scene>> {
+    let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
+    plane.enter()?;
+    // After the move, so that its threads are there too.
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    plane.define_fleets()?;
+    for namespace in [HOME, "proxies", "tenant", "shop", "blog"] {
+        plane.kubectl(&["create", "namespace", namespace])?;
+    }
+    let day = Duration::from_secs(24 * 3600);
+    let minted = Authority::mint("an old one", SystemTime::now() - 200 * day, 365 * day)?;
+    let (certificate, key) = (minted.certificate_pem.as_str(), minted.key_pem.as_str());
+    let objects = [
+        json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "scalws-authority", "namespace": HOME },
+            "stringData": { "ca.crt": certificate, "ca.key": key },
+        }),
+        json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "db", "namespace": "shop" },
+            "stringData": { "password": PASSWORD },
+        }),
+        json!({
+            "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "scalws-trust", "namespace": "proxies" },
+            "data": { "ca.crt": "mine" },
+        }),
+        json!({
+            "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "name": "default", "namespace": "tenant" },
+            "spec": { "workload": { "kind": "Deployment", "name": "own" } },
+        }),
+    ];
+    for object in objects.iter().chain(&FLEETS.each_ref().map(Fleet::ingress)) {
+        plane.kubectl_reading(&object.to_string(), &["create", "--filename=-"])?;
+    }
+    apply(&plane, HOME, FIRST)?;
+    apply(&plane, "proxies", SECOND)?;
+    let mut secrets = Secrets::default();
+    secrets.add("the password", PASSWORD);
+    secrets.add_key("the first key of the authority", key)?;
+    let folder = tempfile::tempdir()?;
+    let authority = minted.certificate_pem;
+    Ok(Some(Scene { secrets, authority, proxies: Vec::new(), controllers: Vec::new(), plane, folder, runtime }))
+}
+
+/// The leader writes the ConfigMap wherever a fleet is, unless it is somebody else's or out of reach; that is said.
+fn trust_is_published_where_fleets_are(scene: &Scene) -> Result<()> {
+    let plane = &scene.plane;
+    let [first, second] = &FLEETS;
+    let says = |namespace: &str, status: &str, why: &str| -> Result<bool> {
+        let condition = condition(plane, namespace)?;
+        Ok(condition.starts_with(status) && condition.contains(why))
+    };
+    scene.until("a ConfigMap of somebody else is left alone", || says("proxies", "False", "delete it"))?;
+    ensure!(second.trust(plane)? == "mine", "it was overwritten");
+    plane.kubectl(&["delete", "configmap", "scalws-trust", "--namespace", "proxies"])?;
+    scene.until("it is made anew", || says("proxies", "True", ""))?;
+    scene.until("both say the same", || Ok(first.trust(plane)? == second.trust(plane)?))?;
+    scene.until("what may not be written is said", || says("tenant", "False", "controller.enabled=false"))
+}
+
+/// However often the leader looks, it says once what it cannot write, and writes only what changed: the certificates change three times.
+fn is_said_and_written_once(leader: &Pod) -> Result<()> {
+    let log = leader.log();
+    let lines =
+        |message: &str, place: &str| log.lines().filter(|line| line.contains(message) && line.contains(place)).count();
+    let said = lines("new proxies there do not trust", "tenant/scalws-trust");
+    let written = lines("the trust bundle was written", "proxies/scalws-trust");
+    ensure!(said == 1 && written <= 3, "said {said} times, written {written} times\n{}", last(&log));
+    Ok(())
+}
+
+/// What anybody can look at.
+fn outputs(scene: &Scene) -> Result<Vec<Seen>> {
+    let mut seen = files(scene.folder.path())?;
+    let ask = |socket: PathBuf, calls: &[&str]| scene.runtime.block_on(views(&socket, calls));
+    for controller in &scene.controllers {
+        seen.extend(of_controller(controller)?);
+        let calls = ["/metrics", "/readyz", "/v1/status", "/debug/world", "/debug/config", "/debug/agents"];
+        seen.extend(ask(controller.socket(), &calls)?);
+    }
+    for proxy in &scene.proxies {
+        seen.extend(ask(proxy.volume().join("admin.sock"), &["/metrics", "/v1/config", "/v1/upstreams"])?);
+        seen.extend(ask(proxy.volume().join("agent.sock"), &["/metrics", "/readyz"])?);
+    }
+    let kinds = scene.plane.kubectl(&["api-resources", "--verbs=list", "--output=name"])?;
+    let kinds: Vec<_> = kinds.lines().filter(|kind| *kind != "secrets").collect();
+    let all = ["get", &kinds.join(","), "--all-namespaces", "--output=json", "--show-managed-fields"];
+    seen.push(("all objects but Secrets".to_owned(), scene.plane.kubectl(&all)?.into_bytes()));
+    Ok(seen)
+}
+
+/// What a controller leaves behind.
+fn of_controller(controller: &Pod) -> Result<Vec<Seen>> {
+    let mut seen = files(&controller.state())?;
+    seen.push(("a controller's log".to_owned(), controller.log().into_bytes()));
+    Ok(seen)
+}
+
+/// Arguments and variables of all our processes, none of which may leave a core file.
+fn of_processes() -> Result<Vec<Seen>> {
+    let mut ours = below(i32::try_from(std::process::id())?);
+    ours.retain(|process| ["scalws-controller", "scalws-agent", "scalwsd"].iter().any(|name| process.is(name)));
+    let workers: Vec<Below> = ours.iter().flat_map(|process| below(process.pid)).collect();
+    ours.extend(workers);
+    ensure!(ours.len() >= 5, "a controller, two agents and two proxies: {ours:?}");
+    let mut seen = Vec::new();
+    for process in &ours {
+        let file = |name: &str| fs::read(format!("/proc/{}/{name}", process.pid));
+        let limits = String::from_utf8(file("limits")?)?;
+        let core = limits.lines().find(|line| line.starts_with("Max core file size")).context("no such limit")?;
+        ensure!(core.split_whitespace().skip(4).take(2).eq(["0", "0"]), "{process:?}: {core}");
+        seen.push((format!("arguments of {process:?}"), file("cmdline")?));
+        seen.push((format!("variables of {process:?}"), file("environ")?));
+    }
+    Ok(seen)
+}
+
+#[test]
+fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_fleet() -> Result<()> {
+    let Some(mut scene) = start("two fleets at a real API server, and a search for their secrets")? else {
+        return Ok(());
+    };
+    scene.controller()?;
+    scene.until("it leads", || scene.leads(0))?;
+    trust_is_published_where_fleets_are(&scene)?;
+    scene.controller()?;
+    scene.proxies()?;
+    scene.note_authority("at the start")?;
+    scene.rotate("first")?;
+    let second = scene.rotate("second")?;
+
+    // An object becomes invalid, in two ways, and the other fleet goes on.
+    let odd = FLEETS[0].pair()?;
+    scene.secrets.add_key("a key without a certificate", &odd.key)?;
+    for (certificate, key) in [(&*second[0].certificate, &*odd.key), (PASSWORD, PASSWORD)] {
+        FLEETS[0].give(&scene.plane, certificate, key)?;
+        scene.until("the Secret is refused", || scene.is_refused())?;
+        FLEETS[0].give(&scene.plane, &second[0].certificate, &second[0].key)?;
+        scene.until("it is taken", || Ok(!scene.is_refused()?))?;
+    }
+
+    // The leader dies, and the other one serves both.
+    is_said_and_written_once(&scene.controllers[0])?;
+    let mut seen = of_controller(&scene.controllers[0])?;
+    drop(scene.controllers.remove(0));
+    scene.until("the other controller leads", || scene.leads(0))?;
+    scene.rotate("third")?;
+
+    // The authority is replaced under both, and both namespaces have the new one alone.
+    scene.until("the next authority is alone", || {
+        let trust = FLEETS[1].trust(&scene.plane)?;
+        Ok(trust == FLEETS[0].trust(&scene.plane)?
+            && !trust.contains(scene.authority.trim())
+            && bundle_from_pem(&trust)?.len() == 1)
+    })?;
+    scene.note_authority("at the end")?;
+    scene.rotate("fourth")?;
+
+    is_said_and_written_once(&scene.controllers[0])?;
+
+    let search = scene.secrets.search()?;
+    for (fleet, proxy) in FLEETS.iter().zip(&scene.proxies) {
+        let expected = [format!("the fourth key of {}", fleet.class), format!("the token of {}", fleet.class)];
+        let expected = BTreeSet::from(expected.each_ref().map(String::as_str));
+        scene.until(&format!("the volume of {} has its own present key, and no other", fleet.class), || {
+            let files = files(proxy.volume())?;
+            Ok(files.iter().flat_map(|(_, bytes)| search.found(bytes)).collect::<BTreeSet<_>>() == expected)
+        })?;
+        let places = files(proxy.volume())?;
+        // The test gives the token there.
+        seen.extend(places.into_iter().filter(|(path, _)| !path.contains("/keys/") && !path.ends_with("/join-token")));
+    }
+    seen.extend(outputs(&scene)?);
+    seen.extend(of_processes()?);
+    let says_little =
+        |(place, bytes): &&Seen| place.ends_with("log") && !String::from_utf8_lossy(bytes).contains("TRACE");
+    let quiet = seen.iter().find(says_little);
+    ensure!(quiet.is_none(), "not all that can be said is in {:?}", quiet.map(|(place, _)| place));
+    let bytes = search.none_in(&seen)?;
+    eprintln!("{bytes} bytes of {} outputs, no secret in them", seen.len());
+    Ok(())
+}
