@@ -72,6 +72,6 @@ fn disabled(key: &Key, body: bytes::Bytes) -> Option<Item> {
         code: CODE.to_owned(),
         message: "it stopped a proxy; change the object it comes from to have it tried again".to_owned(),
     };
-    let new = Envelope::withhold(&resource, reason).ok()?;
+    let new = Envelope::disable(&resource, reason).ok()?;
     (new.bytes != resource.bytes).then(|| super::convert::item(new))
 }

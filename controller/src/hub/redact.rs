@@ -12,11 +12,11 @@ pub(super) fn redact(body: &mut Body) {
         }
         Body::Host(host) => {
             if let Some(HostTls::Terminate { client_auth: Some(auth), .. }) = &mut host.tls {
-                blank(&mut auth.authorities);
+                blank(&mut auth.ca_bundle);
             }
         }
         Body::Fragment(fragment) => fragment.actions.iter_mut().for_each(route),
-        Body::Pool(pool) => pool.tls.iter_mut().flat_map(|tls| &mut tls.authorities).for_each(blank),
+        Body::Pool(pool) => pool.tls.iter_mut().flat_map(|tls| &mut tls.ca_bundle).for_each(blank),
         Body::Certificate(certificate) => blank(&mut certificate.key),
         Body::Policy(policy) => {
             policy.basic.iter_mut().for_each(|basic| blank(&mut basic.users));

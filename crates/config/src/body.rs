@@ -74,9 +74,9 @@ impl Body {
         match self {
             Body::Certificate(body) => vec![body.key.clone()],
             Body::Host(HostBody { tls: Some(HostTls::Terminate { client_auth: Some(auth), .. }), .. }) => {
-                vec![auth.authorities.clone()]
+                vec![auth.ca_bundle.clone()]
             }
-            Body::Pool(PoolBody { tls: Some(BackendTls { authorities: Some(digest), .. }), .. }) => {
+            Body::Pool(PoolBody { tls: Some(BackendTls { ca_bundle: Some(digest), .. }), .. }) => {
                 vec![digest.clone()]
             }
             Body::Policy(PolicyBody { basic: Some(basic), .. }) => vec![basic.users.clone()],

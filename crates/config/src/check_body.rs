@@ -206,8 +206,8 @@ fn check_pool(body: &PoolBody) -> Result<(), String> {
     }
     if let Some(tls) = &body.tls {
         server_name(&tls.server_name).map_err(|why| format!("tls.serverName: {why}"))?;
-        if let Some(authorities) = &tls.authorities {
-            digest("tls.authorities", authorities)?;
+        if let Some(ca_bundle) = &tls.ca_bundle {
+            digest("tls.caBundle", ca_bundle)?;
         }
     }
     Ok(())

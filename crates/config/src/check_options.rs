@@ -90,7 +90,7 @@ fn check_cors(cors: &Cors) -> Checked {
 }
 
 pub(crate) fn check_client_auth(auth: &ClientAuth) -> Checked {
-    digest("authorities", &auth.authorities)?;
+    digest("caBundle", &auth.ca_bundle)?;
     each("subject", &auth.subject, |subject| {
         must(
             auth.verify != ClientVerify::ReportOnly,

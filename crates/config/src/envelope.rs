@@ -109,7 +109,7 @@ impl Envelope {
     ///
     /// # Errors
     /// When the bytes are not an envelope.
-    pub fn withhold(resource: &Resource, reason: Disabled) -> Result<Resource, EnvelopeError> {
+    pub fn disable(resource: &Resource, reason: Disabled) -> Result<Resource, EnvelopeError> {
         let mut envelope = Envelope::decode(&resource.id, &resource.bytes)?;
         envelope.body = None;
         envelope.disabled = Some(reason);

@@ -112,7 +112,7 @@ pub enum HostTls {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClientAuth {
     /// The digest of the PEM file with the authorities and, if there are any, their revocation lists.
-    pub authorities: SecretDigest,
+    pub ca_bundle: SecretDigest,
     /// Who is let in.
     #[serde(default, skip_serializing_if = "is_default")]
     pub verify: ClientVerify,
@@ -394,7 +394,7 @@ pub struct BackendTls {
     pub server_name: String,
     /// The digest of the PEM file with the authorities and their revocation lists; the system's when not given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub authorities: Option<SecretDigest>,
+    pub ca_bundle: Option<SecretDigest>,
     /// The most certificates between the member's and an authority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<u8>,

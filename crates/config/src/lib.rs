@@ -58,7 +58,7 @@ pub use name::{
     Transport,
 };
 pub use network::Network;
-pub use path::{PathError, Unspellable, check_spelling, compared, decoded, normalise, spellable_part};
+pub use path::{PathError, UnmatchablePath, check_matchable, compared, decoded, matchable_prefix, normalize};
 pub use pattern::{Captures, LiteralPrefix, Pattern, Rest};
 pub use policy::{AuthMethod, BasicAuth, Cors, ExternalAuth, Limits, PolicyBody, Rate, Satisfy};
 pub use reference::{reference_markdown, schema_json};

@@ -3,7 +3,7 @@
 use crate::check_body::check_body;
 use crate::check_claims::check_envelope;
 use crate::limits::{BODY_BYTES_MAX, MESSAGE_CHARS_MAX, RESOURCE_BYTES_MAX, SCHEMA_VERSION};
-use crate::text::tame;
+use crate::text::sanitize;
 use crate::{Body, Claims, Disabled, Envelope, EnvelopeError, ObjectRef, ResourceId, TypedName};
 
 /// A resource that was read. Its claims hold whatever its state is.
@@ -51,7 +51,7 @@ pub const CODE_UNSUPPORTED: &str = "unsupported";
 pub fn load(id: ResourceId, bytes: &[u8]) -> Result<Loaded, EnvelopeError> {
     let (name, envelope) = match read_envelope(&id, bytes) {
         Ok(read) => read,
-        Err(why) => return Err(EnvelopeError { why: tame(&why, MESSAGE_CHARS_MAX), id }),
+        Err(why) => return Err(EnvelopeError { why: sanitize(&why, MESSAGE_CHARS_MAX), id }),
     };
     let Envelope { v, origin, claims, disabled, body } = envelope;
     let state = match (disabled, body) {
@@ -108,5 +108,5 @@ fn read_body(name: &TypedName, claims: Option<&Claims>, v: u32, text: &str) -> S
 }
 
 fn not_live(code: &'static str, message: &str) -> State {
-    State::NotLive { code, message: tame(message, MESSAGE_CHARS_MAX) }
+    State::NotLive { code, message: sanitize(message, MESSAGE_CHARS_MAX) }
 }

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use crate::text::tame;
+use crate::text::sanitize;
 
 /// A network without host bits. IPv4 addresses written as IPv6 (RFC 4291 section 2.5.5.2) are IPv4 addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ impl FromStr for Network {
         };
         read()
             .map(|net| Network(net.trunc()))
-            .ok_or_else(|| format!("{:?} is not a network such as 10.0.0.0/8", tame(text, 64)))
+            .ok_or_else(|| format!("{:?} is not a network such as 10.0.0.0/8", sanitize(text, 64)))
     }
 }
 

@@ -37,7 +37,7 @@ pub enum PathError {
 ///
 /// # Errors
 /// See [`PathError`].
-pub fn normalise(path: &str) -> Result<Cow<'_, str>, PathError> {
+pub fn normalize(path: &str) -> Result<Cow<'_, str>, PathError> {
     if !path.starts_with('/') {
         return Err(PathError::NotAbsolute);
     }
@@ -92,7 +92,7 @@ pub fn decoded(path: &str) -> Vec<u8> {
 
 /// Why a claimed path matches nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unspellable {
+pub enum UnmatchablePath {
     /// A `?` ends a path, and what follows is a query.
     #[error("a path ends before '?'; claim the part before it, or write %3F if the character is meant")]
     Query,
@@ -111,26 +111,26 @@ pub enum Unspellable {
 ///
 /// # Errors
 /// What no request has, and what the owner of the claim can write instead.
-pub fn check_spelling(claimed: &str) -> Result<(), Unspellable> {
+pub fn check_matchable(claimed: &str) -> Result<(), UnmatchablePath> {
     match claimed.bytes().find(|byte| matches!(byte, b'?' | b'#')) {
-        Some(b'?') => return Err(Unspellable::Query),
-        Some(_) => return Err(Unspellable::Fragment),
+        Some(b'?') => return Err(UnmatchablePath::Query),
+        Some(_) => return Err(UnmatchablePath::Fragment),
         None => {}
     }
     let wanted = compared(claimed);
-    let normal = normalise(&wanted)?;
-    if normal == wanted { Ok(()) } else { Err(Unspellable::Dots(normal.into_owned())) }
+    let normal = normalize(&wanted)?;
+    if normal == wanted { Ok(()) } else { Err(UnmatchablePath::Dots(normal.into_owned())) }
 }
 
 /// The longest path above one that no request can have: what is claimed in its place. It ends before the first element
 /// that stands in no request.
-pub fn spellable_part(claimed: &str) -> &str {
+pub fn matchable_prefix(claimed: &str) -> &str {
     let end = claimed.find(['?', '#']).unwrap_or(claimed.len());
     let path = claimed.get(..end).unwrap_or_default();
     let mut end = 0;
     while let Some(rest) = path.get(end..).and_then(|rest| rest.strip_prefix('/')) {
         let length = 1 + rest.find('/').unwrap_or(rest.len());
-        let Some(element) = path.get(end..end + length).filter(|element| check_spelling(element).is_ok()) else {
+        let Some(element) = path.get(end..end + length).filter(|element| check_matchable(element).is_ok()) else {
             break;
         };
         end += element.len();
@@ -290,23 +290,23 @@ mod tests {
             ("/a/x%2f..%2Fb", "/a"),
             ("/a//../b", "/a"),
         ] {
-            assert!(check_spelling(path).is_err(), "{path} can be spelled");
-            assert_eq!(spellable_part(path), part, "{path}");
+            assert!(check_matchable(path).is_err(), "{path} can be spelled");
+            assert_eq!(matchable_prefix(path), part, "{path}");
         }
         for path in
             ["/", "/a b", "/100%", "/a%2Fb", "/a//b", "/a;b/c", "/a%3Bb", "/.well-known", "/...", "/\u{fc}", "/a%3F"]
         {
-            assert_eq!(check_spelling(path), Ok(()), "{path}");
-            assert_eq!(spellable_part(path), path, "{path}");
+            assert_eq!(check_matchable(path), Ok(()), "{path}");
+            assert_eq!(matchable_prefix(path), path, "{path}");
         }
-        assert_eq!(check_spelling("/a/../b"), Err(Unspellable::Dots("/b".to_owned())));
+        assert_eq!(check_matchable("/a/../b"), Err(UnmatchablePath::Dots("/b".to_owned())));
     }
 
     #[test]
     fn dots_take_nothing_away_that_a_server_may_not_see_as_one_segment() {
         for path in ["/x/y/;/../admin", "/x/y%2Fz/../admin", "/x/y%5cz/..", "/x/%3b/..", "/x//.."] {
-            assert_eq!(normalise(path), Err(PathError::AmbiguousDots), "{path}");
+            assert_eq!(normalize(path), Err(PathError::AmbiguousDots), "{path}");
         }
-        assert_eq!(normalise("/x/a;v=1/../b").as_deref(), Ok("/x/b"));
+        assert_eq!(normalize("/x/a;v=1/../b").as_deref(), Ok("/x/b"));
     }
 }

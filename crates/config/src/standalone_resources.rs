@@ -11,7 +11,7 @@ use crate::{
     FragmentBody, FragmentName, HeaderMatch, HostBody, HostName, HostTls, Kind, ListenerBody, ListenerName,
     ListenerProtocol, Match, MemberSetName, MemberSource, Method, Name, ObjectRef, OrderKey, PathMatch, PoolBody,
     PoolName, Resource, ResourceId, RouteAction, SecretDigest, Share, State, ToHttps, Transport, UnknownName,
-    check_spelling, compared, load,
+    check_matchable, compared, load,
 };
 
 /// The namespace in the names of all that a file declares.
@@ -347,7 +347,7 @@ fn spelled(path: &PathMatch) -> Result<(), String> {
     match path {
         // The check of the match tells what does not begin with '/'.
         PathMatch::Exact(path) | PathMatch::Prefix(path) if path.starts_with('/') => {
-            check_spelling(path).map_err(|why| format!("no request can match {path:?}: {why}"))
+            check_matchable(path).map_err(|why| format!("no request can match {path:?}: {why}"))
         }
         _ => Ok(()),
     }

@@ -121,7 +121,7 @@ pub fn sent_authority(text: &str) -> Result<(), String> {
 }
 
 /// A text that is safe in a message: bounded, and without control characters.
-pub fn tame(text: &str, chars_max: usize) -> String {
+pub fn sanitize(text: &str, chars_max: usize) -> String {
     let mut out: String =
         text.chars().take(chars_max).map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect();
     if text.chars().nth(chars_max).is_some() {

@@ -82,10 +82,10 @@ fn hosts_without_tls_with_termination_and_passed_through() {
     let wanted = format!(r#"{origin}{{"owner":"demo","tls":{{"terminate":{{}}}}}}}}"#);
     check(Kind::Host, name(443).to_name(), None, host(Some(tls)), &wanted);
     let client_auth =
-        Some(ClientAuth { authorities: digest(), verify: ClientVerify::Optional, depth: None, subject: None });
+        Some(ClientAuth { ca_bundle: digest(), verify: ClientVerify::Optional, depth: None, subject: None });
     let tls = HostTls::Terminate { certificates: vec![certificate()], fallback: UnknownName::Refuse, client_auth };
     let wanted = format!(
-        r#"{origin}{{"owner":"demo","tls":{{"terminate":{{"certificates":["demo/shop-tls"],"fallback":"refuse","clientAuth":{{"authorities":"{}","verify":"optional"}}}}}}}}}}"#,
+        r#"{origin}{{"owner":"demo","tls":{{"terminate":{{"certificates":["demo/shop-tls"],"fallback":"refuse","clientAuth":{{"caBundle":"{}","verify":"optional"}}}}}}}}}}"#,
         digest()
     );
     check(Kind::Host, name(443).to_name(), None, host(Some(tls)), &wanted);
@@ -196,11 +196,11 @@ fn pools_certificates_and_policies() {
     let body = PoolBody { members: MemberSource::Set(set), protocol: UpstreamProtocol::Http1, tls: None };
     let wanted = format!(r#"{origin}{{"members":{{"set":"demo/web:80/tcp"}}}}}}"#);
     check(Kind::Pool, pool().to_name(), None, Body::Pool(body), &wanted);
-    let tls = Some(BackendTls { server_name: "up.io".into(), authorities: Some(digest()), ..BackendTls::default() });
+    let tls = Some(BackendTls { server_name: "up.io".into(), ca_bundle: Some(digest()), ..BackendTls::default() });
     let members = MemberSource::Dns { host: "up.io".into(), port: 443 };
     let body = PoolBody { members, protocol: UpstreamProtocol::H2, tls };
     let wanted = format!(
-        r#"{origin}{{"members":{{"dns":{{"host":"up.io","port":443}}}},"protocol":"h2","tls":{{"serverName":"up.io","authorities":"{}"}}}}}}"#,
+        r#"{origin}{{"members":{{"dns":{{"host":"up.io","port":443}}}},"protocol":"h2","tls":{{"serverName":"up.io","caBundle":"{}"}}}}}}"#,
         digest()
     );
     check(Kind::Pool, pool().to_name(), None, Body::Pool(body), &wanted);

@@ -188,7 +188,7 @@ fn a_body_against_a_rule_is_invalid_and_says_where() {
         (Kind::Host, r#"{"owner":"a\nb"}"#, "owner"),
         (
             Kind::Host,
-            r#"{"owner":"a","tls":{"terminate":{"clientAuth":{"authorities":"../../etc/passwd"}}}}"#,
+            r#"{"owner":"a","tls":{"terminate":{"clientAuth":{"caBundle":"../../etc/passwd"}}}}"#,
             "64 lower-case",
         ),
         (Kind::Pool, r#"{"members":{"dns":{"host":"*.io","port":80}}}"#, "not a wildcard"),
@@ -353,7 +353,7 @@ fn body() -> impl Strategy<Value = Body> {
         prop::collection::vec(name, 0..3)
     };
     let client_auth = (text(), any::<bool>()).prop_map(|(digest, optional)| ClientAuth {
-        authorities: SecretDigest(digest.as_str().into()),
+        ca_bundle: SecretDigest(digest.as_str().into()),
         verify: if optional { ClientVerify::Optional } else { ClientVerify::Required },
         depth: None,
         subject: None,
@@ -397,20 +397,20 @@ proptest! {
     fn an_envelope_is_read_back_as_it_was(
         matches in prop::collection::vec(one_match(), 0..4),
         origin in prop::collection::vec((text(), text(), text()), 0..3),
-        body in body(), withhold in any::<bool>(),
+        body in body(), disable in any::<bool>(),
     ) {
         let origin: Vec<_> = origin.into_iter().map(|(kind, namespace, name)| ObjectRef { kind, namespace, name }).collect();
         let id = id(body.kind(), name_of(body.kind()));
         let claims = (body.kind() == Kind::Fragment)
             .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), matches });
         let mut resource = Envelope::with_body(id.clone(), origin.clone(), claims.clone(), &body);
-        if withhold {
+        if disable {
             let reason = Disabled { code: "Quarantined".into(), message: "it killed a proxy".into() };
-            resource = Envelope::withhold(&resource, reason).expect("the envelope is right");
+            resource = Envelope::disable(&resource, reason).expect("the envelope is right");
         }
         let envelope = Envelope::decode(&id, &resource.bytes).expect("what was written is read");
         prop_assert_eq!((envelope.claims, envelope.origin), (claims, origin));
-        prop_assert_eq!(envelope.disabled.is_some(), withhold);
+        prop_assert_eq!(envelope.disabled.is_some(), disable);
         if let Some(raw) = envelope.body {
             prop_assert_eq!(Body::from_json(id.kind, raw.get()), Ok(body));
         }

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 
 /// Why an authority is refused. The request then gets 400 (RFC 9112 section 3.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CaError {
+pub enum AuthorityError {
     /// There is no host.
     #[error("the host is empty")]
     Empty,
@@ -27,17 +27,17 @@ pub enum CaError {
 ///
 /// # Errors
 /// When the text is not `host [":" port]`.
-pub fn authority(text: &str) -> Result<(Cow<'_, str>, Option<u16>), CaError> {
+pub fn authority(text: &str) -> Result<(Cow<'_, str>, Option<u16>), AuthorityError> {
     if text.contains('@') {
-        return Err(CaError::UserInfo);
+        return Err(AuthorityError::UserInfo);
     }
     if let Some(rest) = text.strip_prefix('[') {
-        let (address, rest) = rest.split_once(']').ok_or(CaError::Host)?;
-        let address: Ipv6Addr = address.parse().map_err(|_| CaError::Host)?;
+        let (address, rest) = rest.split_once(']').ok_or(AuthorityError::Host)?;
+        let address: Ipv6Addr = address.parse().map_err(|_| AuthorityError::Host)?;
         let port = match rest.strip_prefix(':') {
             Some(port) => read_port(port)?,
             None if rest.is_empty() => None,
-            None => return Err(CaError::Host),
+            None => return Err(AuthorityError::Host),
         };
         return Ok((Cow::Owned(format!("[{address}]")), port));
     }
@@ -48,9 +48,9 @@ pub fn authority(text: &str) -> Result<(Cow<'_, str>, Option<u16>), CaError> {
     Ok((read_name(host)?, port))
 }
 
-fn read_name(text: &str) -> Result<Cow<'_, str>, CaError> {
+fn read_name(text: &str) -> Result<Cow<'_, str>, AuthorityError> {
     if text.is_empty() {
-        return Err(CaError::Empty);
+        return Err(AuthorityError::Empty);
     }
     let name = text.strip_suffix('.').unwrap_or(text);
     let legal = name.len() <= 253
@@ -59,7 +59,7 @@ fn read_name(text: &str) -> Result<Cow<'_, str>, CaError> {
                 && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
         });
     if !legal {
-        return Err(CaError::Host);
+        return Err(AuthorityError::Host);
     }
     Ok(if name.bytes().any(|b| b.is_ascii_uppercase()) {
         Cow::Owned(name.to_ascii_lowercase())
@@ -69,15 +69,15 @@ fn read_name(text: &str) -> Result<Cow<'_, str>, CaError> {
 }
 
 /// An empty port is the scheme's default (RFC 3986 section 3.2.3).
-fn read_port(text: &str) -> Result<Option<u16>, CaError> {
+fn read_port(text: &str) -> Result<Option<u16>, AuthorityError> {
     if text.is_empty() {
         return Ok(None);
     }
     if text.len() > 5 || !text.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(CaError::Port);
+        return Err(AuthorityError::Port);
     }
     match text.parse() {
-        Ok(0) | Err(_) => Err(CaError::Port),
+        Ok(0) | Err(_) => Err(AuthorityError::Port),
         Ok(port) => Ok(Some(port)),
     }
 }

@@ -2,17 +2,17 @@
 
 use config::{CanaryHeader, Pattern};
 
-use crate::Facts;
+use crate::RequestInfo;
 
 /// Where a request goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Leg {
+pub enum CanaryDecision {
     /// To the shares of the route.
     Main,
     /// To the canary.
     Canary,
     /// Chance decides, and both are possible.
-    Drawn {
+    Weighted {
         /// So many requests go to the canary,
         weight: u32,
         /// of so many.
@@ -41,30 +41,30 @@ impl CanaryRule {
     }
 
     /// The first of header, cookie and weight that decides.
-    pub fn decide(&self, facts: &Facts<'_>) -> Leg {
+    pub fn decide(&self, facts: &RequestInfo<'_>) -> CanaryDecision {
         let by_cookie = || always_or_never(facts.cookies(self.rule.cookie.as_ref()?).next()?.as_bytes());
         self.by_header(facts).or_else(by_cookie).unwrap_or(match (self.rule.weight, self.rule.total) {
-            (0, _) => Leg::Main,
-            (weight, total) if weight >= total => Leg::Canary,
-            (weight, total) => Leg::Drawn { weight, total },
+            (0, _) => CanaryDecision::Main,
+            (weight, total) if weight >= total => CanaryDecision::Canary,
+            (weight, total) => CanaryDecision::Weighted { weight, total },
         })
     }
 
-    fn by_header(&self, facts: &Facts<'_>) -> Option<Leg> {
+    fn by_header(&self, facts: &RequestInfo<'_>) -> Option<CanaryDecision> {
         let (name, wanted) = self.rule.header.as_ref()?;
         let value = facts.headers.get(name)?.as_bytes();
         match wanted {
             CanaryHeader::AlwaysOrNever => always_or_never(value),
-            CanaryHeader::Value(wanted) => (value == wanted.as_bytes()).then_some(Leg::Canary),
-            CanaryHeader::Pattern(_) => self.pattern.as_ref()?.is_match(value).then_some(Leg::Canary),
+            CanaryHeader::Value(wanted) => (value == wanted.as_bytes()).then_some(CanaryDecision::Canary),
+            CanaryHeader::Pattern(_) => self.pattern.as_ref()?.is_match(value).then_some(CanaryDecision::Canary),
         }
     }
 }
 
-fn always_or_never(value: &[u8]) -> Option<Leg> {
+fn always_or_never(value: &[u8]) -> Option<CanaryDecision> {
     match value {
-        b"always" => Some(Leg::Canary),
-        b"never" => Some(Leg::Main),
+        b"always" => Some(CanaryDecision::Canary),
+        b"never" => Some(CanaryDecision::Main),
         _ => None,
     }
 }

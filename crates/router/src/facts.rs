@@ -17,7 +17,7 @@ const ENDS_VALUE: &AsciiSet = &ILLEGAL.add(b'&').add(b'+').add(b';');
 
 /// A request, as far as it is believed.
 #[derive(Clone, Copy, Debug)]
-pub struct Facts<'a> {
+pub struct RequestInfo<'a> {
     /// The client's address.
     pub client: IpAddr,
     /// Whether the client used https.
@@ -38,7 +38,7 @@ pub struct Facts<'a> {
     pub captures: Option<&'a Captures>,
 }
 
-impl<'a> Facts<'a> {
+impl<'a> RequestInfo<'a> {
     /// The query, without its `?`; an empty one is none.
     pub fn query(&self) -> Option<&'a str> {
         self.target.split_once('?').map(|(_, query)| query).filter(|query| !query.is_empty())
@@ -135,7 +135,7 @@ mod tests {
         let captures = config::Pattern::of_path("/(.*)").unwrap().captures(path);
         let headers = HeaderMap::from_iter([(COOKIE, "xa=0; a=1&b/2".parse().unwrap())]);
         let (client, host, authority) = ([10, 0, 0, 1].into(), "a.test", "A.test:81");
-        let facts = Facts {
+        let facts = RequestInfo {
             client,
             https: false,
             method: "GET",

@@ -6,7 +6,7 @@
 //! only an index, and always agrees with trying all matches in that order.
 //!
 //! Fragments compete by their claims whether their bodies can be used or not; what a claim answers is the caller's part.
-//! The caller also brings the two texts of a request into their one form first: [`authority`] and [`normalise`].
+//! The caller also brings the two texts of a request into their one form first: [`authority`] and [`normalize`].
 
 mod authority;
 mod canary;
@@ -24,13 +24,13 @@ mod shared_map;
 mod table;
 mod trust;
 
-pub use authority::{CaError, authority};
-pub use canary::{CanaryRule, Leg};
-pub use config::{Captures, PathError, normalise};
-pub use facts::Facts;
+pub use authority::{AuthorityError, authority};
+pub use canary::{CanaryDecision, CanaryRule};
+pub use config::{Captures, PathError, normalize};
+pub use facts::RequestInfo;
 pub use fragment::{Fragment, Unbuilt};
 pub use networks::Networks;
 pub use rewrite::upstream_target;
 pub use routing::{Change, Router};
 pub use table::{Ambiguous, Found, HostTable};
-pub use trust::{Hop, Trust};
+pub use trust::{Hop, TrustedProxies};

@@ -2,11 +2,11 @@
 
 use config::{Redirect, RedirectPath};
 
-use crate::Facts;
+use crate::RequestInfo;
 use crate::rewrite::replace_prefix;
 
 /// The same host, path and query on https, as [`config::ToHttps`] says. Port 443 is not written.
-pub fn to_https(at: &Facts<'_>, port: u16, trim_slash: bool) -> String {
+pub fn to_https(at: &RequestInfo<'_>, port: u16, trim_slash: bool) -> String {
     let trimmed = at.target.strip_suffix('/').filter(|rest| trim_slash && !rest.is_empty() && !rest.contains('?'));
     let (host, path) = (at.host, trimmed.unwrap_or(at.target));
     if port == 443 { format!("https://{host}{path}") } else { format!("https://{host}:{port}{path}") }
@@ -16,7 +16,7 @@ pub fn to_https(at: &Facts<'_>, port: u16, trim_slash: bool) -> String {
 ///
 /// Without a port, a given scheme brings its well-known one, and otherwise the listener's stays (Gateway API,
 /// HTTPRequestRedirectFilter.port).
-pub fn location(change: &Redirect, at: &Facts<'_>, covered: usize, listener_port: u16) -> String {
+pub fn location(change: &Redirect, at: &RequestInfo<'_>, covered: usize, listener_port: u16) -> String {
     let own = if at.https { "https" } else { "http" };
     let scheme = change.scheme.as_deref().unwrap_or(own);
     let well_known = if scheme == "https" { 443 } else { 80 };
@@ -43,9 +43,9 @@ pub fn location(change: &Redirect, at: &Facts<'_>, covered: usize, listener_port
 mod tests {
     use super::*;
 
-    fn at<'a>(target: &'a str, headers: &'a http::HeaderMap) -> Facts<'a> {
+    fn at<'a>(target: &'a str, headers: &'a http::HeaderMap) -> RequestInfo<'a> {
         let (client, host, authority, path) = ([10, 0, 0, 1].into(), "a.example", "A.example:8080", "/foo/bar");
-        Facts { client, https: false, method: "GET", host, authority, target, path, headers, captures: None }
+        RequestInfo { client, https: false, method: "GET", host, authority, target, path, headers, captures: None }
     }
 
     fn led(change: &Redirect, covered: usize) -> String {

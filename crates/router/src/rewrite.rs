@@ -1,8 +1,8 @@
 //! The path and query that an upstream gets.
 
-use config::{PathError, PathRewrite, Template, normalise};
+use config::{PathError, PathRewrite, Template, normalize};
 
-use crate::Facts;
+use crate::RequestInfo;
 
 /// Path and query for the upstream; none: as the client wrote them. What was matched must be what is served, so dot segments are
 /// resolved. `covered` is how many bytes of the path a prefix match covered.
@@ -12,12 +12,12 @@ use crate::Facts;
 pub fn upstream_target(
     path: Option<&PathRewrite>,
     query: Option<&Template>,
-    facts: &Facts<'_>,
+    facts: &RequestInfo<'_>,
     covered: usize,
 ) -> Result<Option<String>, PathError> {
     let (written, written_query) = facts.target.split_at(facts.target.find('?').unwrap_or(facts.target.len()));
     let mut target = match path {
-        Some(rewrite) => normalise(&rewritten(rewrite, facts, covered)?)?.into_owned(),
+        Some(rewrite) => normalize(&rewritten(rewrite, facts, covered)?)?.into_owned(),
         None if has_dot_segment(written) => facts.path.to_owned(),
         None if query.is_none() => return Ok(None),
         None => written.to_owned(),
@@ -30,7 +30,7 @@ pub fn upstream_target(
     Ok(Some(target))
 }
 
-fn rewritten(rewrite: &PathRewrite, facts: &Facts<'_>, covered: usize) -> Result<String, PathError> {
+fn rewritten(rewrite: &PathRewrite, facts: &RequestInfo<'_>, covered: usize) -> Result<String, PathError> {
     match rewrite {
         PathRewrite::Full(path) => Ok(path.clone()),
         PathRewrite::Prefix(replacement) => Ok(replace_prefix(facts.path, covered, replacement)),

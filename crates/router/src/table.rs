@@ -157,7 +157,7 @@ impl<F, H> HostTable<F, H> {
         self.index.fragments
     }
 
-    /// The first match in the order of keys that fits the request. The path must be a result of [`crate::normalise`].
+    /// The first match in the order of keys that fits the request. The path must be a result of [`crate::normalize`].
     ///
     /// # Errors
     /// When the path is spelled so that a backend may take it for one that an earlier match claims, or, if an expression won,

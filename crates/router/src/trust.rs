@@ -20,16 +20,16 @@ pub struct Hop {
 
 /// The peers whose word about the client counts; by default none.
 #[derive(Clone, Debug, Default)]
-pub struct Trust {
+pub struct TrustedProxies {
     proxies: Networks,
     header: Option<HeaderName>,
     address_only: bool,
 }
 
-impl Trust {
+impl TrustedProxies {
     /// As a listener says it.
-    pub fn new(forwarded: Option<&Forwarded>) -> Trust {
-        forwarded.map_or_else(Trust::default, |forwarded| Trust {
+    pub fn new(forwarded: Option<&Forwarded>) -> TrustedProxies {
+        forwarded.map_or_else(TrustedProxies::default, |forwarded| TrustedProxies {
             proxies: Networks::new(&forwarded.trusted),
             header: forwarded.header.as_deref().unwrap_or("x-forwarded-for").parse().ok(),
             address_only: forwarded.address_only,
@@ -42,14 +42,14 @@ impl Trust {
     }
 
     /// Whether this peer is believed in more than addresses.
-    pub fn believes_all(&self, peer: IpAddr) -> bool {
+    pub fn trusts_all_headers(&self, peer: IpAddr) -> bool {
         !self.address_only && self.proxies.contains(peer)
     }
 
     /// The client's own connection. What a trusted peer does not say, or says unreadably, is as in the peer's.
     pub fn client(&self, peer: Hop, headers: &HeaderMap) -> Hop {
         let address = self.address(peer.address, headers).to_canonical();
-        if !self.believes_all(peer.address) {
+        if !self.trusts_all_headers(peer.address) {
             return Hop { address, ..peer };
         }
         let https = match last_first(headers, "x-forwarded-proto").next() {
@@ -70,7 +70,7 @@ impl Trust {
 
     /// The authority that the client asked for, if a trusted peer names one. It is for backends to know; nothing is routed by it.
     pub fn authority<'h>(&self, peer: IpAddr, headers: &'h HeaderMap) -> Option<&'h str> {
-        if !self.believes_all(peer) {
+        if !self.trusts_all_headers(peer) {
             return None;
         }
         last_first(headers, "x-forwarded-host").next().filter(|said| authority(said).is_ok())
@@ -117,7 +117,7 @@ mod tests {
             (format!("x-forwarded-{name}").parse().unwrap(), HeaderValue::from_bytes(value.as_bytes()).unwrap())
         };
         let headers: HeaderMap = lines.iter().map(line).collect();
-        let (trust, peer) = (Trust::new(Some(forwarded)), peer.parse().unwrap());
+        let (trust, peer) = (TrustedProxies::new(Some(forwarded)), peer.parse().unwrap());
         let Hop { address, https, port } = trust.client(Hop { address: peer, https: false, port: 81 }, &headers);
         format!("{address} {https} {port} {}", trust.authority(peer, &headers).unwrap_or("-"))
     }

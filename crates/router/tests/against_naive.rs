@@ -9,7 +9,7 @@ use config::{
 use http::{HeaderMap, HeaderName, HeaderValue};
 use proptest::prelude::*;
 use regex::Regex;
-use router::{Change, Fragment, Router, normalise};
+use router::{Change, Fragment, Router, normalize};
 
 /// A request in a form that the oracle reads without help.
 #[derive(Clone, Debug)]
@@ -218,7 +218,7 @@ proptest! {
             prop_assert_eq!(router.fragments(), world.len());
             for asked in &requests {
                 for listener in [ListenerName::tcp(80), ListenerName::tcp(443)] {
-                    let path = normalise(&asked.path).expect("generated paths are legal").into_owned();
+                    let path = normalize(&asked.path).expect("generated paths are legal").into_owned();
                     let asked = Asked { path, ..asked.clone() };
                     prop_assert_eq!(quick(router, listener, &asked), naive(world, listener, &asked), "{:?}", asked);
                 }

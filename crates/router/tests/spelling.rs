@@ -3,7 +3,7 @@
 use config::{Claims, FragmentName, ListenerName, Match, ObjectRef, OrderKey, PathMatch};
 use http::HeaderMap;
 use proptest::prelude::*;
-use router::{Change, Fragment, Router, authority, normalise};
+use router::{Change, Fragment, Router, authority, normalize};
 
 /// Pieces that servers are known to read differently.
 fn piece() -> impl Strategy<Value = &'static str> {
@@ -165,7 +165,7 @@ fn guarded(guard: &str) -> Router<&'static str, ()> {
 fn check(guard: &str, path: &str) -> Result<(), TestCaseError> {
     let router = guarded(guard);
     let table = router.find_host(ListenerName::tcp(80), "a.io").expect("the catch-all");
-    let Ok(normal) = normalise(path) else { return Ok(()) };
+    let Ok(normal) = normalize(path) else { return Ok(()) };
     let Ok(Some(found)) = table.route("GET", &normal, &HeaderMap::new(), None) else { return Ok(()) };
     if found.fragment.payload().starts_with("open") {
         let handler = handler(guard);
@@ -203,7 +203,7 @@ proptest! {
         let path = path.replace(' ', "%20");
         let router = guarded(&guard);
         let table = router.find_host(ListenerName::tcp(80), "a.io").expect("the catch-all");
-        let normal = normalise(&path).expect("nothing in it is refused");
+        let normal = normalize(&path).expect("nothing in it is refused");
         let found = table.route("GET", &normal, &HeaderMap::new(), None).expect("not ambiguous").expect("a route");
         prop_assert_eq!(*found.fragment.payload(), "guarded", "{} for {}", path, guard);
         prop_assert_eq!(found.covered, normal.len(), "all of {} is the prefix", normal);
@@ -211,8 +211,8 @@ proptest! {
 
     #[test]
     fn a_normal_form_is_its_own_normal_form(path in prop_oneof![odd_path(), any::<String>(), "/\\PC*"]) {
-        if let Ok(normal) = normalise(&path) {
-            prop_assert_eq!(normalise(&normal).map(String::from), Ok(normal.to_string()));
+        if let Ok(normal) = normalize(&path) {
+            prop_assert_eq!(normalize(&normal).map(String::from), Ok(normal.to_string()));
             prop_assert!(normal.starts_with('/') && normal.is_ascii());
             prop_assert!(!normal.split('/').any(|element| matches!(element, "." | "..")));
         }
@@ -224,7 +224,7 @@ proptest! {
             let escape = byte != b'/' && picks >> (i % 64) & 1 == 1;
             if escape { format!("%{byte:02x}") } else { char::from(byte).to_string() }
         }).collect();
-        prop_assert_eq!(normalise(&spelled).map(String::from), Ok(plain.clone()));
+        prop_assert_eq!(normalize(&spelled).map(String::from), Ok(plain.clone()));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use config::{
     Claims, FragmentName, HeaderMatch, ListenerName, Match, Method, ObjectRef, OrderKey, PathMatch, ValueMatch,
 };
 use http::{HeaderMap, HeaderName, HeaderValue};
-use router::{Change, Fragment, Router, authority, normalise};
+use router::{Change, Fragment, Router, authority, normalize};
 use serde::Deserialize;
 
 /// One story.
@@ -84,7 +84,7 @@ fn answer(router: &Router<String, ()>, request: &str, headers: &HeaderMap) -> St
     let (method, target) = request.split_once(' ').expect("METHOD target");
     let (host, rest) = target.split_at(target.find('/').expect("a path"));
     let (path, query) = rest.split_once('?').map_or((rest, None), |(path, query)| (path, Some(query)));
-    let (Ok((name, _)), Ok(path)) = (authority(host), normalise(path)) else { return "400".to_owned() };
+    let (Ok((name, _)), Ok(path)) = (authority(host), normalize(path)) else { return "400".to_owned() };
     let Some(table) = router.find_host(ListenerName::tcp(80), &name) else { return "404".to_owned() };
     match table.route(method, &path, headers, query) {
         Err(_) => "400".to_owned(),

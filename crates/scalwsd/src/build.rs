@@ -148,7 +148,7 @@ impl Builder {
     }
 
     fn client_auth(&self, auth: &config::ClientAuth, batch: &mut Batch) -> Result<Arc<ClientAuth>, Fault> {
-        let digest = &auth.authorities;
+        let digest = &auth.ca_bundle;
         let fault = |code, why: &str| Fault {
             code,
             message: format!("the file of authorities {digest} cannot be used: {why}"),

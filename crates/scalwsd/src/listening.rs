@@ -5,7 +5,7 @@ use std::sync::Arc;
 use config::{AccessLogFormat, ListenerOptions, Traces};
 use http::Response;
 use http::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
-use router::{Networks, Trust};
+use router::{Networks, TrustedProxies};
 
 use crate::headers::Changes;
 use crate::route::Pools;
@@ -17,7 +17,7 @@ pub struct Listening {
     /// Peers that begin with a header of the PROXY protocol.
     pub proxy_protocol: Networks,
     /// Peers whose word about the client counts.
-    pub trust: Trust,
+    pub trust: TrustedProxies,
     /// Backends get the list of addresses of such a peer, not the client alone.
     pub append_forwarded: bool,
     /// The port by which clients reach it, if that is not its own.
@@ -44,7 +44,7 @@ impl Listening {
         let collector = |traces: &Traces| Arc::new(Collector::new(traces, pools.get(&traces.pool.to_name()).cloned()));
         Ok(Listening {
             proxy_protocol: Networks::new(&options.proxy_protocol),
-            trust: Trust::new(options.forwarded.as_ref()),
+            trust: TrustedProxies::new(options.forwarded.as_ref()),
             append_forwarded: options.forwarded.as_ref().is_some_and(|forwarded| forwarded.append),
             public_port: options.public_port,
             underscores: options.underscores_in_headers,

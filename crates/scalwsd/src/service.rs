@@ -88,7 +88,7 @@ fn find_route<'a>(
     head: &Parts,
     trace: &mut Trace,
 ) -> Result<Routed<'a>, StatusCode> {
-    let path = router::normalise(head.uri.path()).map_err(|error| ambiguous(trace, &error))?.into_owned();
+    let path = router::normalize(head.uri.path()).map_err(|error| ambiguous(trace, &error))?.into_owned();
     let table = find_host(snapshot, host, trace)?;
     let found = table
         .route(head.method.as_str(), &path, &head.headers, head.uri.query())

@@ -43,7 +43,7 @@ impl Policy {
     /// One that is never live, so that its routes answer 503.
     fn disabled(origin: &ObjectRef, variant: &str, why: &str) -> Policy {
         let (name, id) = names(origin, variant);
-        let reason = Disabled { code: "SettingRefused".to_owned(), message: config::text::tame(why, 200) };
+        let reason = Disabled { code: "SettingRefused".to_owned(), message: config::text::sanitize(why, 200) };
         let mut held = Held::default();
         held.resource(Envelope::without_body(id, vec![origin.clone()], None, reason));
         Policy { name, held }

@@ -75,7 +75,7 @@ pub(crate) fn of_service(
     }
     if let Some(tls) = &mut way.tls {
         if let Some((_, file)) = way.authorities {
-            tls.authorities = Some(file.digest.clone());
+            tls.ca_bundle = Some(file.digest.clone());
             held.file(file);
         }
         if let Some(certificate) = &tls.client_certificate {

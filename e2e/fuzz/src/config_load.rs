@@ -34,7 +34,7 @@ pub(crate) fn run(data: &[u8]) {
     }
     let resource = Resource { id: id.clone(), bytes: bytes.to_vec().into(), secrets: Vec::new() };
     let reason = Disabled { code: "Quarantined".to_owned(), message: "it was refused".to_owned() };
-    let disabled = Envelope::withhold(&resource, reason.clone()).expect("what loads can be disabled");
+    let disabled = Envelope::disable(&resource, reason.clone()).expect("what loads can be disabled");
     let again = load(id, &disabled.bytes).expect("what is disabled loads");
     assert_eq!(again.claims, loaded.claims, "the claims stay");
     assert_eq!(again.state, State::Disabled(reason));

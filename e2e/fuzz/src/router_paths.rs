@@ -1,7 +1,7 @@
 //! The texts of a request: normal forms are normal, and a route is only found for a path that it covers.
 
 use config::{Claims, Domain, FragmentName, ListenerName, Match, ObjectRef, OrderKey, PathMatch, TypedName};
-use router::{Change, Fragment, Router, authority, normalise};
+use router::{Change, Fragment, Router, authority, normalize};
 
 const LISTENER: ListenerName = ListenerName { transport: config::Transport::Tcp, port: 80 };
 
@@ -39,9 +39,9 @@ pub(crate) fn run(data: &[u8]) {
         let (again, port) = authority(&name).expect("a host in its one form is a host");
         assert_eq!((&*again, port), (&*name, None));
     }
-    let Ok(normal) = normalise(path) else { return };
+    let Ok(normal) = normalize(path) else { return };
     assert!(normal.starts_with('/'));
-    assert_eq!(normalise(&normal).as_deref(), Ok(&*normal), "the normal form of a normal form is itself");
+    assert_eq!(normalize(&normal).as_deref(), Ok(&*normal), "the normal form of a normal form is itself");
     assert!(!normal.split('/').any(|segment| segment == "." || segment == ".."), "dots are resolved: {normal}");
     let lines: Vec<&str> = lines.take(16).collect();
     let Some((router, matches)) = router(&lines) else { return };
@@ -53,7 +53,7 @@ pub(crate) fn run(data: &[u8]) {
     let path = &matches[found.claim].path;
     let (PathMatch::Exact(claimed) | PathMatch::Prefix(claimed)) = path else { return };
     let (claimed, normal) = (config::compared(claimed), config::compared(&normal));
-    assert!(config::check_spelling(&claimed).is_ok(), "{path:?} won {normal} and cannot be spelled");
+    assert!(config::check_matchable(&claimed).is_ok(), "{path:?} won {normal} and cannot be spelled");
     let trimmed = claimed.strip_suffix('/').unwrap_or(&claimed);
     let below = normal.strip_prefix(trimmed).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
     let covers = if matches!(path, PathMatch::Exact(_)) { claimed == normal } else { below };

@@ -5,7 +5,7 @@ use config::{
     ObjectRef, PoolBody, PoolName, Share, UpstreamProtocol,
 };
 use http::header::CONTENT_LENGTH;
-use router::{CanaryRule, Facts, Leg};
+use router::{CanaryDecision, CanaryRule, RequestInfo};
 
 use super::{Branch, Onward, Outcome, Resources, Stage, Walk};
 use crate::output::count;
@@ -68,7 +68,7 @@ impl Pool<'_> {
 
 impl<'a> Walk<'a> {
     /// `covered` is how many bytes of the path a prefix covered.
-    pub(super) fn forward(&mut self, action: &ForwardAction, facts: &Facts<'_>, covered: usize) -> Vec<Branch> {
+    pub(super) fn forward(&mut self, action: &ForwardAction, facts: &RequestInfo<'_>, covered: usize) -> Vec<Branch> {
         let legs = self.legs(action, facts);
         if let Some(mirror) = &action.options.mirror {
             self.pool(Stage::Mirror, &mirror.pool, "gets a copy, which nothing waits for");
@@ -99,7 +99,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Every pool that may get the request, or the answer in its place, each with its share from 0 to 1.
-    fn legs(&mut self, action: &ForwardAction, facts: &Facts<'_>) -> Vec<(f64, Onward<Pool<'a>>)> {
+    fn legs(&mut self, action: &ForwardAction, facts: &RequestInfo<'_>) -> Vec<(f64, Onward<Pool<'a>>)> {
         let mut legs = self.shares(action);
         let Some(canary) = &action.options.canary else { return legs };
         self.say(Stage::Canary, "rule", &self.canaries.clone(), rule(canary));
@@ -108,9 +108,9 @@ impl<'a> Walk<'a> {
             return legs;
         }
         let drawn = match CanaryRule::new(&canary.rule).map(|rule| rule.decide(facts)) {
-            Ok(Leg::Main) => 0.0,
-            Ok(Leg::Canary) => 1.0,
-            Ok(Leg::Drawn { weight, total }) => f64::from(weight) / f64::from(total),
+            Ok(CanaryDecision::Main) => 0.0,
+            Ok(CanaryDecision::Canary) => 1.0,
+            Ok(CanaryDecision::Weighted { weight, total }) => f64::from(weight) / f64::from(total),
             Err(why) => return vec![(1.0, Err(Outcome::answer(503, why)))],
         };
         legs.iter_mut().for_each(|(share, _)| *share *= 1.0 - drawn);
@@ -156,7 +156,7 @@ impl<'a> Walk<'a> {
     }
 }
 
-fn body_fits(action: &ForwardAction, facts: &Facts<'_>) -> Onward {
+fn body_fits(action: &ForwardAction, facts: &RequestInfo<'_>) -> Onward {
     let most = action.options.body_bytes.unwrap_or(BODY_BYTES_DEFAULT);
     let length = facts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
     if most > 0 && length > Some(most) {
@@ -166,7 +166,7 @@ fn body_fits(action: &ForwardAction, facts: &Facts<'_>) -> Onward {
 }
 
 /// The Host and the target that a backend sees.
-fn upstream(action: &ForwardAction, facts: &Facts<'_>, covered: usize) -> Onward<(String, String)> {
+fn upstream(action: &ForwardAction, facts: &RequestInfo<'_>, covered: usize) -> Onward<(String, String)> {
     let options = &action.options;
     let target = router::upstream_target(action.path.as_ref(), options.query.as_ref(), facts, covered)
         .map_err(|why| Outcome::answer(400, format!("after the rewrite: {why}")))?;

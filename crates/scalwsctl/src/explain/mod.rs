@@ -15,7 +15,7 @@ use std::net::IpAddr;
 
 use config::{Action, ListenerBody, ListenerName, ObjectRef, RouteAction};
 use http::HeaderMap;
-use router::{Facts, Hop, Trust, redirect};
+use router::{Hop, RequestInfo, TrustedProxies, redirect};
 
 pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
 pub use resources::Resources;
@@ -44,7 +44,7 @@ impl Request {
             return Err(Outcome::answer(405, "CONNECT is not served"));
         }
         let written = self.target.split_once('?').map_or(self.target.as_str(), |(path, _)| path);
-        router::normalise(written).map_err(|why| Outcome::answer(400, why))
+        router::normalize(written).map_err(|why| Outcome::answer(400, why))
     }
 }
 
@@ -83,7 +83,7 @@ impl Walk<'_> {
             table.ok_or_else(|| Outcome::answer(404, format!("no object of this fleet has the host {host}")))?;
         let (found, route) = self.route(table, &path)?;
         let (https, captures) = (client.https, found.captures.as_ref());
-        let facts = Facts {
+        let facts = RequestInfo {
             client: client.address,
             https,
             method,
@@ -112,7 +112,7 @@ impl Walk<'_> {
     fn client(&mut self, listener: ListenerName, body: &ListenerBody) -> Hop {
         let port = body.options.public_port.unwrap_or(listener.port);
         let peer = Hop { address: self.request.peer.to_canonical(), https: self.request.tls, port };
-        let client = Trust::new(body.options.forwarded.as_ref()).client(peer, &self.request.headers);
+        let client = TrustedProxies::new(body.options.forwarded.as_ref()).client(peer, &self.request.headers);
         if client != peer {
             let scheme = if client.https { "https" } else { "http" };
             self.say(
@@ -125,7 +125,7 @@ impl Walk<'_> {
         client
     }
 
-    fn admit(&mut self, route: &RouteAction, facts: &Facts<'_>) -> Onward {
+    fn admit(&mut self, route: &RouteAction, facts: &RequestInfo<'_>) -> Onward {
         if let Some(to) = route.to_https.as_ref().filter(|_| !facts.https) {
             return Err(Outcome::Redirect {
                 status: to.status,

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use config::{Body, ExternalAuth, Kind, Network, ObjectRef, PolicyBody, PolicyName, Satisfy};
-use router::{Facts, Networks, cors};
+use router::{Networks, RequestInfo, cors};
 
 use super::{Condition, Need, Onward, Outcome, Stage, Walk};
 use crate::output::count;
@@ -16,7 +16,7 @@ struct Policy<'a> {
 }
 
 impl<'a> Walk<'a> {
-    pub(super) fn policies(&mut self, names: &[PolicyName], facts: &Facts<'_>) -> Onward {
+    pub(super) fn policies(&mut self, names: &[PolicyName], facts: &RequestInfo<'_>) -> Onward {
         let policies = self.live(names).map_err(|why| Outcome::answer(503, why))?;
         if policies.iter().any(|policy| self.denies(*policy, facts.client)) {
             return Err(Outcome::answer(403, format!("{} is on a deny list", facts.client)));
@@ -82,7 +82,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The first policy that has it speaks for all.
-    fn cors(&mut self, policies: &[Policy<'_>], facts: &Facts<'_>) -> Onward {
+    fn cors(&mut self, policies: &[Policy<'_>], facts: &RequestInfo<'_>) -> Onward {
         let Some((origin, rule)) = policies.iter().find_map(|it| Some((it.origin, it.body.cors.as_ref()?))) else {
             return Ok(());
         };
@@ -97,7 +97,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn access(&mut self, policy: Policy<'_>, facts: &Facts<'_>) -> Onward {
+    fn access(&mut self, policy: Policy<'_>, facts: &RequestInfo<'_>) -> Onward {
         let Policy { origin, body } = policy;
         let has_choice = body.satisfy == Satisfy::Any && (body.basic.is_some() || body.external.is_some());
         match (self.allows(policy, facts.client), has_choice) {
@@ -130,7 +130,12 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn external(&mut self, external: &ExternalAuth, origin: &[ObjectRef], facts: &Facts<'_>) -> Onward<Condition> {
+    fn external(
+        &mut self,
+        external: &ExternalAuth,
+        origin: &[ObjectRef],
+        facts: &RequestInfo<'_>,
+    ) -> Onward<Condition> {
         let pool = external.pool.as_ref().map(|pool| self.resources.pool(pool));
         let asked = pool.as_ref().map_or("a route of this host", |pool| &pool.name);
         self.say(

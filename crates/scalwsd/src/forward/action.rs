@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use config::{BODY_BYTES_DEFAULT, ForwardAction, ForwardOptions, PathRewrite, Replace, Retry, Template};
 use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, StatusCode};
-use router::Facts;
+use router::RequestInfo;
 
 use super::destination::{Balancer, Canary, Shares};
 use super::error_pages::ErrorPages;
@@ -79,7 +79,7 @@ impl Forward {
     ///
     /// # Errors
     /// 400 when the request makes a path that cannot be sent.
-    pub fn target(&self, facts: &Facts<'_>, covered: usize) -> Result<Option<PathAndQuery>, SendError> {
+    pub fn target(&self, facts: &RequestInfo<'_>, covered: usize) -> Result<Option<PathAndQuery>, SendError> {
         let target = router::upstream_target(self.path.as_deref(), self.options().query.as_ref(), facts, covered);
         let target = target.ok().and_then(|changed| changed.map(PathAndQuery::try_from).transpose().ok());
         target.ok_or_else(|| SendError::new(StatusCode::BAD_REQUEST, "the rewritten path cannot be sent"))
@@ -89,7 +89,7 @@ impl Forward {
     ///
     /// # Errors
     /// 400 when the request makes one that is no host.
-    pub fn host(&self, facts: &Facts<'_>) -> Result<Option<HeaderValue>, SendError> {
+    pub fn host(&self, facts: &RequestInfo<'_>) -> Result<Option<HeaderValue>, SendError> {
         match self.options().host.as_ref().map(|host| facts.text(host)).filter(|host| !host.is_empty()) {
             Some(host) => as_host(host).map(Some).ok_or_else(SendError::unwritable),
             None => Ok(self.host.as_deref().cloned()),

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use config::{PoolName, SameSite};
 use http::HeaderValue;
-use router::Facts;
+use router::RequestInfo;
 
 use crate::members::MemberList;
 use crate::pool::ring;
@@ -39,12 +39,12 @@ impl Affinity {
     }
 
     /// The keys in those cookies of a request that are for this Service.
-    pub(super) fn keys(&self, facts: &Facts<'_>) -> impl Iterator<Item = u64> {
+    pub(super) fn keys(&self, facts: &RequestInfo<'_>) -> impl Iterator<Item = u64> {
         let digits = facts.cookies(&self.cookie.name).filter_map(|value| value.strip_prefix(&self.mark));
         digits.filter_map(|digits| Some(u64::from_str_radix(digits, 16).ok()? ^ self.mask))
     }
 
-    pub(super) fn session(&self, facts: &Facts<'_>, members: &MemberList) -> Session<'_> {
+    pub(super) fn session(&self, facts: &RequestInfo<'_>, members: &MemberList) -> Session<'_> {
         let key = self.keys(facts).find(|key| !self.cookie.persistent || members.ring().has_point(*key));
         Session { affinity: self, key: key.unwrap_or_else(rand::random), new: key.is_none(), https: facts.https }
     }

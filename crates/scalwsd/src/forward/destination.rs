@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicUsize;
 
 use config::{Balancing, PoolName, Share, Template};
 use http::StatusCode;
-use router::{CanaryRule, Facts, Leg};
+use router::{CanaryDecision, CanaryRule, RequestInfo};
 
 use super::Forward;
 use super::affinity::{Affinity, Session};
@@ -53,7 +53,7 @@ impl Forward {
         self.shares.draw().ok()
     }
 
-    pub(super) async fn destination(&self, facts: &Facts<'_>) -> Destination<'_> {
+    pub(super) async fn destination(&self, facts: &RequestInfo<'_>) -> Destination<'_> {
         let options = self.options();
         if let Some(canary) = &options.canary
             && canary.takes(facts, &options.balancer)
@@ -137,7 +137,7 @@ impl Balancer {
         }
     }
 
-    fn within<'a>(&'a self, pool: &'a Pool, facts: &Facts<'_>) -> Destination<'a> {
+    fn within<'a>(&'a self, pool: &'a Pool, facts: &RequestInfo<'_>) -> Destination<'a> {
         let (choice, session) = match self {
             Balancer::LeastLoaded => (Choice::LeastLoaded, None),
             Balancer::RoundRobin(counter) => (Choice::Turn(counter), None),
@@ -154,7 +154,7 @@ impl Balancer {
         Destination { choice, session, ..Destination::at(Ok(pool)) }
     }
 
-    fn has_session(&self, facts: &Facts<'_>) -> bool {
+    fn has_session(&self, facts: &RequestInfo<'_>) -> bool {
         matches!(self, Balancer::Cookie(affinity) if affinity.keys(facts).next().is_some())
     }
 }
@@ -176,13 +176,13 @@ impl Canary {
         })
     }
 
-    fn takes(&self, facts: &Facts<'_>, main: &Balancer) -> bool {
+    fn takes(&self, facts: &RequestInfo<'_>, main: &Balancer) -> bool {
         match self.rule.decide(facts) {
             _ if self.sticky && main.has_session(facts) => false,
             _ if self.sticky && self.balancer.has_session(facts) => true,
-            Leg::Main => false,
-            Leg::Canary => true,
-            Leg::Drawn { weight, total } => rand::random_ratio(weight, total),
+            CanaryDecision::Main => false,
+            CanaryDecision::Canary => true,
+            CanaryDecision::Weighted { weight, total } => rand::random_ratio(weight, total),
         }
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::header::HOST;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, Request};
-use router::Facts;
+use router::RequestInfo;
 use tokio::sync::Semaphore;
 
 use super::action::as_host;
@@ -49,7 +49,7 @@ impl Mirror {
     }
 
     /// None for a copy of ours that has come back, and for one that cannot be written.
-    pub(super) fn address(&self, facts: &Facts<'_>) -> Option<Addressed<'_>> {
+    pub(super) fn address(&self, facts: &RequestInfo<'_>) -> Option<Addressed<'_>> {
         if has_token(facts.headers, &CDN_LOOP, &PSEUDONYM) {
             return None;
         }

@@ -17,7 +17,7 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
 use hyper::upgrade::OnUpgrade;
-use router::Facts;
+use router::RequestInfo;
 use tokio::time::Instant;
 
 pub use action::Forward;
@@ -208,7 +208,7 @@ impl<'a> Way<'a> {
 /// Each header with its value, if it has one.
 fn computed_headers<'a>(
     templates: &'a [(HeaderName, config::Template)],
-    facts: &Facts<'_>,
+    facts: &RequestInfo<'_>,
 ) -> Vec<(&'a HeaderName, Option<HeaderValue>)> {
     let value = |template| HeaderValue::from_str(facts.text(template).trim()).ok().filter(|value| !value.is_empty());
     templates.iter().map(|(name, template)| (name, value(template))).collect()

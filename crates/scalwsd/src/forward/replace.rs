@@ -3,7 +3,7 @@
 use config::Replace;
 use http::header::{Entry, LOCATION, REFRESH, SET_COOKIE};
 use http::{HeaderMap, HeaderName};
-use router::Facts;
+use router::RequestInfo;
 
 use super::action::Options;
 
@@ -19,7 +19,7 @@ pub(super) struct Replacements<'a> {
 
 impl<'a> Replacements<'a> {
     /// None if the route has none.
-    pub(super) fn of(options: &'a Options, facts: &Facts<'_>) -> Option<Box<Replacements<'a>>> {
+    pub(super) fn of(options: &'a Options, facts: &RequestInfo<'_>) -> Option<Box<Replacements<'a>>> {
         let all = [&options.location, &options.cookie_domain, &options.cookie_path].map(Option::as_deref);
         all.iter().any(Option::is_some).then(|| {
             let fill = |replace: &'a Replace| (replace.from.as_str(), facts.text(&replace.to));

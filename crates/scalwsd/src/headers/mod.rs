@@ -129,7 +129,7 @@ pub fn clean_trailers(trailers: &mut HeaderMap) {
 /// because many programs cannot tell other characters from `-`.
 pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bool) -> HeaderValue {
     let listening = origin.listening;
-    let (hearsay, trusted) = (origin.hearsay(headers), listening.trust.believes_all(origin.peer));
+    let (hearsay, trusted) = (origin.hearsay(headers), listening.trust.trusts_all_headers(origin.peer));
     // Before ours are set, so that no client can name ours in Connection.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
     remove_hop_by_hop(headers);

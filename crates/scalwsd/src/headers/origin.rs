@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
-use router::{Captures, Facts, Hop};
+use router::{Captures, Hop, RequestInfo};
 
 use super::{
     X_FORWARDED_FOR, X_FORWARDED_HOST, X_FORWARDED_PORT, X_FORWARDED_PROTO, X_FORWARDED_SCHEME, X_REAL_IP, X_SCHEME,
@@ -70,8 +70,8 @@ impl<'a> Origin<'a> {
     }
 
     /// The request as templates and policies see it; `path` is its normal form.
-    pub fn facts<'f>(&'f self, head: &'f Parts, path: &'f str, captures: Option<&'f Captures>) -> Facts<'f> {
-        Facts {
+    pub fn facts<'f>(&'f self, head: &'f Parts, path: &'f str, captures: Option<&'f Captures>) -> RequestInfo<'f> {
+        RequestInfo {
             client: self.client,
             https: self.https,
             method: head.method.as_str(),
@@ -94,7 +94,7 @@ impl<'a> Origin<'a> {
         let Some(header) = trust.address_header(self.peer) else { return Hearsay::default() };
         Hearsay {
             addresses: joined(headers.get_all(header)),
-            hosts: joined(headers.get_all(X_FORWARDED_HOST)).filter(|_| trust.believes_all(self.peer)),
+            hosts: joined(headers.get_all(X_FORWARDED_HOST)).filter(|_| trust.trusts_all_headers(self.peer)),
             authority: trust.authority(self.peer, headers).map(str::to_owned),
         }
     }

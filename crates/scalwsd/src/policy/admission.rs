@@ -5,7 +5,7 @@ use std::sync::Arc;
 use config::Satisfy;
 use http::header::{AUTHORIZATION, SET_COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
-use router::Facts;
+use router::RequestInfo;
 
 use super::cors::Cors;
 use super::external::Heard;
@@ -17,7 +17,7 @@ use crate::snapshot::HostTable;
 /// A request that asks to be let in.
 pub struct Applicant<'a> {
     /// What is believed of it.
-    pub facts: Facts<'a>,
+    pub facts: RequestInfo<'a>,
     /// Where it came from.
     pub origin: &'a Origin<'a>,
     /// The routes of its host, one of which may lead to its authentication service.
@@ -56,7 +56,7 @@ impl<'a> Admission<'a> {
     /// # Errors
     /// When the request is not let in.
     pub async fn decide(&mut self, applicant: &Applicant<'_>, slots: &mut Vec<Slot>) -> Result<Admitted, Denial> {
-        let Facts { client, method, headers, .. } = applicant.facts;
+        let RequestInfo { client, method, headers, .. } = applicant.facts;
         if self.policies.iter().any(|policy| policy.deny.contains(client)) {
             return Err(forbidden("the address is on the deny list"));
         }

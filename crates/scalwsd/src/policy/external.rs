@@ -10,7 +10,7 @@ use http::header::{
     CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, LOCATION, SET_COOKIE, TRAILER, WWW_AUTHENTICATE,
 };
 use http::{Method, Request, StatusCode};
-use router::Facts;
+use router::RequestInfo;
 
 use super::{Applicant, Denial, Reason};
 use crate::headers::{self, X_FORWARDED_PROTO, X_REQUEST_ID};
@@ -98,7 +98,7 @@ impl External {
         Ok(())
     }
 
-    fn denial(&self, status: StatusCode, headers: &HeaderMap, facts: &Facts<'_>) -> Denial {
+    fn denial(&self, status: StatusCode, headers: &HeaderMap, facts: &RequestInfo<'_>) -> Denial {
         let no = |ours| Denial::new(Reason::External, ours, format!("the authentication service answered {status}"));
         match (status, &self.signin) {
             (StatusCode::UNAUTHORIZED, Some(signin)) => HeaderValue::try_from(facts.url(signin))
@@ -117,14 +117,15 @@ impl External {
         let believed = believed_headers(applicant, id);
         // The service judges what the backend would get: `/public/../admin` is `/admin` to both.
         let resolved = router::upstream_target(None, None, &applicant.facts, 0).map_err(failed)?;
-        let facts = Facts {
+        let facts = RequestInfo {
             target: resolved.as_deref().unwrap_or(applicant.facts.target),
             headers: &believed,
             ..applicant.facts
         };
         let target = facts.target(&self.target);
-        let path = router::normalise(target.split('?').next().unwrap_or_default()).map_err(failed)?;
-        let asking = Facts { method: self.method.as_str(), target: &target, path: &path, captures: None, ..facts };
+        let path = router::normalize(target.split('?').next().unwrap_or_default()).map_err(failed)?;
+        let asking =
+            RequestInfo { method: self.method.as_str(), target: &target, path: &path, captures: None, ..facts };
         if router::upstream_target(None, None, &asking, 0) != Ok(None) {
             return Err(failed("the request leads out of the service's path"));
         }
@@ -137,7 +138,7 @@ impl External {
         Ok((pool, request))
     }
 
-    fn headers(&self, facts: &Facts<'_>) -> Result<HeaderMap, Denial> {
+    fn headers(&self, facts: &RequestInfo<'_>) -> Result<HeaderMap, Denial> {
         let mut headers = facts.headers.clone();
         // There is no body. The scheme is in X-Original-URL; ingress-nginx sends no X-Forwarded-Proto here.
         for name in &[CONTENT_LENGTH, TRAILER, X_FORWARDED_PROTO] {
@@ -186,7 +187,11 @@ fn believed_headers(applicant: &Applicant<'_>, id: &mut Option<HeaderValue>) -> 
 }
 
 /// The pool that a host sends a subrequest to. The subrequest gets the target and the Host that the route gives it.
-fn route_within<'a>(host: &'a HostTable, asking: &Facts<'_>, request: &mut Request<Bytes>) -> Result<&'a Pool, Denial> {
+fn route_within<'a>(
+    host: &'a HostTable,
+    asking: &RequestInfo<'_>,
+    request: &mut Request<Bytes>,
+) -> Result<&'a Pool, Denial> {
     // Without headers, and without the canary below: no client chooses who judges it.
     let found = host.route(asking.method, asking.path, &HeaderMap::new(), asking.query()).map_err(failed)?;
     let found = found.ok_or_else(|| failed("the host has no route to the service"))?;
@@ -197,7 +202,7 @@ fn route_within<'a>(host: &'a HostTable, asking: &Facts<'_>, request: &mut Reque
     let Action::Forward(forward) = &route.action else {
         return Err(failed("the route to the service does not forward"));
     };
-    let asking = Facts { captures: found.captures.as_ref(), ..*asking };
+    let asking = RequestInfo { captures: found.captures.as_ref(), ..*asking };
     if let Some(target) = forward.target(&asking, found.covered).map_err(failed)? {
         *request.uri_mut() = target.into();
     }

@@ -110,7 +110,7 @@ fn reason(error: &std::io::Error) -> String {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(Error::InvalidCertificate(CertificateError::Other(why))) => format!("invalid peer certificate: {why}"),
         // It may list the names of the member's certificate.
-        _ => config::text::tame(&error.to_string(), 300),
+        _ => config::text::sanitize(&error.to_string(), 300),
     }
 }
 
@@ -127,12 +127,12 @@ impl Trust {
         if tls.insecure_skip_verify {
             return Ok(Trust::Anyone);
         }
-        let Some(digest) = &tls.authorities else { return Ok(Trust::System(SYSTEM.clone())) };
+        let Some(digest) = &tls.ca_bundle else { return Ok(Trust::System(SYSTEM.clone())) };
         let pem = keys.read(digest).map_err(|why| Fault {
             code: codes::KEY_MISSING,
             message: format!("the file of authorities {digest} cannot be used: {why}"),
         })?;
-        Trust::given(&pem).map_err(|why| Fault::invalid(format!("tls.authorities: {why}")))
+        Trust::given(&pem).map_err(|why| Fault::invalid(format!("tls.caBundle: {why}")))
     }
 
     fn given(pem: &[u8]) -> Result<Trust, &'static str> {

@@ -91,7 +91,7 @@ fn each_version() -> impl Iterator<Item = Tls> {
 }
 
 fn asking(site: &Site, authorities: &str, mut rules: Value, certificates: &[&str]) -> Option<HostTls> {
-    rules["authorities"] = json!(site.write_key(authorities));
+    rules["caBundle"] = json!(site.write_key(authorities));
     let certificates = certificates.iter().map(|name| certificate_name(name)).collect();
     Some(HostTls::Terminate {
         certificates,

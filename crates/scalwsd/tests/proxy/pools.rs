@@ -98,7 +98,7 @@ fn over(tls: BackendTls) -> PoolBody {
 }
 
 fn trusting(site: &Site, pem: &str) -> BackendTls {
-    BackendTls { server_name: NAME.into(), authorities: Some(site.write_key(pem)), ..BackendTls::default() }
+    BackendTls { server_name: NAME.into(), ca_bundle: Some(site.write_key(pem)), ..BackendTls::default() }
 }
 
 #[tokio::test]
@@ -116,7 +116,7 @@ async fn only_a_member_that_proves_its_name_gets_a_request_and_the_log_says_why_
         (&[&leaf][..], good.clone(), None),
         (&[&leaf], named("127.0.0.1", good.clone()), None),
         (&[&leaf], named("other", good.clone()), Some("not valid for name")),
-        (&[&leaf], BackendTls { authorities: None, ..good.clone() }, Some("no TLS with")),
+        (&[&leaf], BackendTls { ca_bundle: None, ..good.clone() }, Some("no TLS with")),
         (&[&leaf], trusting(&site, &own.pem()), Some("UnknownIssuer")),
         (&[&old], good.clone(), Some("Expired")),
         (&[&leaf], trusting(&site, &revoking(&root, 8)), None),

@@ -169,7 +169,7 @@ async fn a_missing_key_file_blames_nobody_and_is_tried_again() {
 async fn a_host_with_client_authentication_is_never_reached_without_it() {
     let (mut site, backend) = (Site::new().await, Backend::start("one").await);
     let auth = ClientAuth {
-        authorities: SecretDigest("a".repeat(64).into()),
+        ca_bundle: SecretDigest("a".repeat(64).into()),
         verify: Default::default(),
         depth: None,
         subject: None,

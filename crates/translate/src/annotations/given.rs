@@ -61,7 +61,7 @@ impl<'a> Given<'a> {
         let fault = match G::read(text) {
             Ok(value) => return Some(value),
             Err(fault) if fault.is_empty() => fault,
-            Err(fault) => format!(" ({})", config::text::tame(&fault, 2 * SHOWN_MAX)),
+            Err(fault) => format!(" ({})", config::text::sanitize(&fault, 2 * SHOWN_MAX)),
         };
         let (value, allowed, example) = (shown(text), G::CLASS.allowed, G::CLASS.example);
         let why = format!("{value} cannot be used{fault}: allowed is {allowed}, for example {example:?}");
@@ -112,7 +112,7 @@ impl<'a> Given<'a> {
     }
 
     fn full(&self, name: &str) -> String {
-        format!("{}/{}", self.settings.annotations_prefix, config::text::tame(name, SHOWN_MAX))
+        format!("{}/{}", self.settings.annotations_prefix, config::text::sanitize(name, SHOWN_MAX))
     }
 
     fn refuse_name(&mut self, name: &str, why: String) {
@@ -202,7 +202,7 @@ impl<'a> Given<'a> {
         let doubled = |name: &str| name.strip_prefix(OLD_PREFIX).is_some_and(|name| self.all.contains_key(name));
         if let Some(name) = names.find(|name| is_of_a_relative(name) && !doubled(name)) {
             let what = format!("annotations with this prefix have no effect; those that count begin with {prefix}/");
-            self.say(Finding::note, reasons::ANNOTATION_UNKNOWN, &config::text::tame(name, SHOWN_MAX), &what);
+            self.say(Finding::note, reasons::ANNOTATION_UNKNOWN, &config::text::sanitize(name, SHOWN_MAX), &what);
         }
     }
 }

@@ -144,7 +144,7 @@ pub(super) fn line(text: &str) -> Read<&str> {
 /// At least one entry. One bad entry makes the list bad: half a list means something else.
 fn entries<T>(text: &str, read: impl Fn(&str) -> Read<T>) -> Read<Vec<T>> {
     let texts = text.split(',').map(trimmed).filter(|one| !one.is_empty());
-    let values = texts.map(|one| read(one).map_err(|_| format!("because of the entry {:?}", text::tame(one, 64))));
+    let values = texts.map(|one| read(one).map_err(|_| format!("because of the entry {:?}", text::sanitize(one, 64))));
     values.collect::<Read<Vec<T>>>().and_then(|values| only(!values.is_empty(), values))
 }
 

@@ -105,7 +105,7 @@ fn app_root(given: &mut Given<'_>) -> Option<Template> {
             _ => path.push('$'),
         }
     }
-    if path.split(['?', '#']).next().is_some_and(|path| config::normalise(path).as_deref() == Ok("/")) {
+    if path.split(['?', '#']).next().is_some_and(|path| config::normalize(path).as_deref() == Ok("/")) {
         given.ignore(&a::APP_ROOT, "/ would redirect to itself for ever; name another path");
         return None;
     }

@@ -119,7 +119,8 @@ fn pieces(mut text: &str, variable: impl Fn(&str) -> Option<Vec<Piece>>) -> Read
         let rest = inner.unwrap_or(after);
         let word = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
         let (name, rest) = rest.split_at(if rest.starts_with(|c: char| c.is_ascii_digit()) { 1 } else { word });
-        let meant = variable(name).ok_or_else(|| format!("${} is not one of the variables", text::tame(name, 64)))?;
+        let meant =
+            variable(name).ok_or_else(|| format!("${} is not one of the variables", text::sanitize(name, 64)))?;
         meant.into_iter().for_each(|piece| out.push(piece));
         text = if inner.is_some() { rest.strip_prefix('}').ok_or_else(String::new)? } else { rest };
     }
@@ -243,7 +244,7 @@ fn rewrite(text: &str) -> Read<Rewrite> {
     }
     let (path, query) = text.split_once('?').map_or((text, None), |(path, query)| (path, Some(query)));
     if text.contains('#')
-        || config::normalise(&format!("/{path}")).is_err()
+        || config::normalize(&format!("/{path}")).is_err()
         || path.split('/').any(|s| s == "." || s == "..")
     {
         return Err("no request has a fragment, dot segments or control characters".to_owned());

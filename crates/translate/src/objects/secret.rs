@@ -132,7 +132,7 @@ fn headers(data: &BTreeMap<String, String>, bytes: usize) -> Result<Texts, Strin
             headers.insert(key.clone(), value.to_owned());
             continue;
         };
-        return Err(format!("the key {:?} {why}", text::tame(key, 64)));
+        return Err(format!("the key {:?} {why}", text::sanitize(key, 64)));
     }
     Ok(headers.into())
 }

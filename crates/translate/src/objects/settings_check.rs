@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use config::Pattern;
-use config::text::tame;
+use config::text::sanitize;
 use serde_json::{Map, Value};
 
 use super::definition::settings_schema;
@@ -56,7 +56,7 @@ pub(super) fn misplaced_settings(spec: &Value) -> Vec<BadSetting> {
     let misplaced = others.filter_map(|(name, value)| {
         let guards = looks_like_a_guard(name) || holds_a_guard(value);
         (guards || is_like(name, "ingress") || SCHEMA["properties"].get(name).is_some()).then(|| BadSetting {
-            field: format!("spec.{}", tame(name, 64)),
+            field: format!("spec.{}", sanitize(name, 64)),
             why: "settings stand below spec.ingress".to_owned(),
             guards,
         })
@@ -70,7 +70,7 @@ fn keeps(field: &str, value: &mut Value, schema: &Value, bad: &mut Vec<BadSettin
         && schema["type"] == "object"
     {
         fields.retain(|name, value| {
-            let field = format!("{field}.{}", tame(name, 64));
+            let field = format!("{field}.{}", sanitize(name, 64));
             if let Some(schema) = schema["properties"].get(name).or(schema.get("additionalProperties")) {
                 return keeps(&field, value, schema, bad);
             }
@@ -128,7 +128,7 @@ fn shown(value: &Value, schema: &Value) -> String {
         Value::String(text)
             if schema["type"] != "object" && schema["maxLength"].as_u64().is_none_or(|most| most <= 1024) =>
         {
-            format!("{:?}", tame(text, 64))
+            format!("{:?}", sanitize(text, 64))
         }
         _ => "the value".to_owned(),
     }

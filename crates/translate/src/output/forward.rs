@@ -65,7 +65,7 @@ impl<'a> Work<'a> {
         if let Some(tls) = &upstream.tls {
             way.tls = Some(BackendTls {
                 server_name: tls.name.clone().unwrap_or_else(|| server_name(target, host)),
-                authorities: None,
+                ca_bundle: None,
                 depth: tls.depth,
                 insecure_skip_verify: upstream.unverified,
                 without_sni: tls.without_sni,

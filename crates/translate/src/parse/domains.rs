@@ -167,10 +167,10 @@ fn read_path(text: &str, path_type: &str) -> (PathKind, Box<str>, Option<Box<str
         let trimmed = text.trim_end_matches('/');
         (PathKind::Prefix, if trimmed.is_empty() { "/" } else { trimmed })
     };
-    match config::check_spelling(path) {
+    match config::check_matchable(path) {
         // A path that does not begin with '/' is not one: the check of the match says so.
         Err(why) if path.starts_with('/') => {
-            (PathKind::Prefix, config::spellable_part(path).into(), Some(why.to_string().into()))
+            (PathKind::Prefix, config::matchable_prefix(path).into(), Some(why.to_string().into()))
         }
         _ => (kind, path.into(), None),
     }

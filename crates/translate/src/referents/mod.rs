@@ -122,7 +122,7 @@ impl<'a> Search<'a> {
         let missing = || Err("it has no ca.crt; put the authorities of the clients there".to_owned());
         let read = self.files(&secret)?.authorities.clone().unwrap_or_else(missing);
         let file = read.map_err(|why| unusable(&secret, &why))?;
-        Ok((ClientAuth { authorities: file.digest.clone(), verify, depth, subject }, file))
+        Ok((ClientAuth { ca_bundle: file.digest.clone(), verify, depth, subject }, file))
     }
 
     fn response_headers(&mut self, map: &NamespacedName) -> Result<(), String> {

@@ -9,7 +9,7 @@ stories:
     - {name: demo/solver, created: 3, rules: [h.x.io /.well-known/acme-challenge/t Exact a:80]}
     expect:
       resources:
-        host/tcp/443/h.x.io: &asks {tls: {terminate: {clientAuth: {authorities: "...", verify: null}}}}
+        host/tcp/443/h.x.io: &asks {tls: {terminate: {clientAuth: {caBundle: "...", verify: null}}}}
         host/tcp/443/g.x.io: *asks
       actions:
         h.x.io prefix /a: {tlsOnly: true}

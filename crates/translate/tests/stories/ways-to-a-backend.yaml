@@ -13,7 +13,7 @@ stories:
       resources:
         pool/demo/web/80/: {protocol: null, tls: null}
         pool/demo/web/80/h2: {protocol: h2, tls: null}
-        pool/demo/web/80/h2-tls-...: {protocol: h2, tls: {serverName: web.demo.svc, authorities: null, insecureSkipVerify: null}}
+        pool/demo/web/80/h2-tls-...: {protocol: h2, tls: {serverName: web.demo.svc, caBundle: null, insecureSkipVerify: null}}
   the name that is verified:
     objects: [{apiVersion: v1, kind: Service, metadata: {namespace: demo, name: far}, spec: {type: ExternalName, externalName: far.y.io}}]
     ingresses:
@@ -33,11 +33,11 @@ stories:
     expect: {resources: {pool/...: {tls: {insecureSkipVerify: null}}, pool/demo/...: {tls: {insecureSkipVerify: true}}}}
   authorities alone:
     secrets: {demo/trust: {ca.crt: CERTIFICATE}}
-    expect: {resources: {pool/...: {tls: {authorities: "...", clientCertificate: null}}}}
+    expect: {resources: {pool/...: {tls: {caBundle: "...", clientCertificate: null}}}}
   a certificate to show:
     secrets: {demo/trust: {ca.crt: "", tls.crt: CERTIFICATE, tls.key: KEY}}
     expect:
-      resources: {pool/...: {tls: {authorities: null, clientCertificate: demo/trust}}}
+      resources: {pool/...: {tls: {caBundle: null, clientCertificate: demo/trust}}}
       needs: {Ingress/demo/a: [host/..., host/..., fragment/..., pool/demo/web/80/tls-..., certificate/demo/trust]}
   a broken pair:
     secrets: {demo/trust: {ca.crt: CERTIFICATE, tls.key: KEY}}

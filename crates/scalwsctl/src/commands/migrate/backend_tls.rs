@@ -43,7 +43,7 @@ fn remark(tls: &BackendTls) -> Remark {
     if tls.insecure_skip_verify {
         return Remark::new(Verdict::Same, BACKEND_TLS, format!("{name} is not verified, which the fleet allows"));
     }
-    let signer = if tls.authorities.is_some() { "the authority in proxy-ssl-secret" } else { "a public authority" };
+    let signer = if tls.ca_bundle.is_some() { "the authority in proxy-ssl-secret" } else { "a public authority" };
     Remark::new(
         Verdict::Differs,
         BACKEND_TLS,
