@@ -11,6 +11,7 @@ mod certificate;
 mod check_body;
 mod check_claims;
 mod check_options;
+mod credentials;
 mod domain;
 mod envelope;
 mod forwarding;
@@ -38,6 +39,8 @@ pub use body::Body;
 pub use certificate::Leaf;
 pub use check_claims::{check_claims, check_match};
 
+pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle};
+pub use credentials::password;
 pub use domain::{Domain, DomainError};
 pub use envelope::{Claims, Disabled, Envelope, EnvelopeError, ObjectRef};
 pub use forwarding::{

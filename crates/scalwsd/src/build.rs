@@ -157,7 +157,7 @@ impl Builder {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => {
                 let pem = self.keys.read(digest).map_err(|why| fault(codes::KEY_MISSING, &why))?;
-                let read = Authorities::read(&pem, self.tls.provider()).map_err(|why| fault(codes::INVALID, why))?;
+                let read = Authorities::read(&pem, self.tls.provider()).map_err(|why| fault(codes::INVALID, &why))?;
                 place.insert(Arc::new(read))
             }
         };

@@ -135,7 +135,7 @@ impl Trust {
         Trust::given(&pem).map_err(|why| Fault::invalid(format!("tls.caBundle: {why}")))
     }
 
-    fn given(pem: &[u8]) -> Result<Trust, &'static str> {
+    fn given(pem: &[u8]) -> Result<Trust, String> {
         let authorities = Box::new(Authorities::read(pem, &PROVIDER)?);
         // Only a chain is held against revocation lists.
         let revokes = CertificateRevocationListDer::pem_slice_iter(pem).next().is_some();

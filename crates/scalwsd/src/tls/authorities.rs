@@ -2,15 +2,13 @@
 
 use std::ops::RangeInclusive;
 
+use config::ParsedCaBundle;
 use rustls::DistinguishedName;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, TrustAnchor, UnixTime};
+use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{
-    CertRevocationList, EndEntityCert, Error, ExpirationPolicy, KeyUsage, OwnedCertRevocationList,
-    RevocationOptionsBuilder, VerifiedPath,
+    CertRevocationList, EndEntityCert, Error, ExpirationPolicy, KeyUsage, RevocationOptionsBuilder, VerifiedPath,
 };
-use x509_parser::parse_x509_certificate;
 
 /// How many of the certificates that a client sends beside its own are looked at.
 const SENT_MAX: usize = 8;
@@ -36,28 +34,9 @@ impl Authorities {
     ///
     /// # Errors
     /// When there is no authority, or anything cannot be read. The sentence quotes nothing of the file.
-    pub fn read(pem: &[u8], provider: &CryptoProvider) -> Result<Authorities, &'static str> {
-        const UNREADABLE: &str = "a certificate in it is not X.509 in PEM";
-        let all = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().map_err(|_| UNREADABLE)?;
-        let parsed = all.iter().map(|der| parse_x509_certificate(der).map(|(_, parsed)| parsed));
-        let parsed = parsed.collect::<Result<Vec<_>, _>>().map_err(|_| UNREADABLE)?;
-        let subjects: Vec<&[u8]> = parsed.iter().map(|one| one.subject().as_raw()).collect();
-        let (mut anchors, mut validities, mut intermediates) = (Vec::new(), Vec::new(), Vec::new());
-        for (der, one) in all.iter().zip(&parsed) {
-            if one.issuer().as_raw() != one.subject().as_raw() && subjects.contains(&one.issuer().as_raw()) {
-                intermediates.push(der.clone());
-            } else {
-                anchors.push(webpki::anchor_from_trusted_cert(der).map_err(|_| UNREADABLE)?.to_owned());
-                validities.push(one.validity().not_before.timestamp()..=one.validity().not_after.timestamp());
-            }
-        }
-        if anchors.is_empty() {
-            return Err("there is no authority in it");
-        }
-        let revocations = CertificateRevocationListDer::pem_slice_iter(pem)
-            .map(|der| Some(OwnedCertRevocationList::from_der(&der.ok()?).ok()?.into()))
-            .collect::<Option<_>>()
-            .ok_or("a revocation list in it is not of version 2 (RFC 5280 section 5)")?;
+    pub fn read(pem: &[u8], provider: &CryptoProvider) -> Result<Authorities, String> {
+        let ParsedCaBundle { anchors, validities, intermediates, revocations, subjects } =
+            ParsedCaBundle::from_pem(pem).map_err(|error| error.to_string())?;
         let fit = subjects.iter().map(|name| name.len() + 2).sum::<usize>() <= NAME_BYTES_MAX;
         let names = subjects.iter().filter(|_| fit).map(|name| name.to_vec().into()).collect();
         let algorithms = provider.signature_verification_algorithms;

@@ -224,7 +224,7 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
     }
     let all = data.len();
     let read = |(key, bytes): &(String, SecretBytes)| {
-        Secret::VALUES.contains(&key.as_str()) || Secret::is_password_hash(bytes.as_slice().trim_ascii())
+        Secret::VALUES.contains(&key.as_str()) || config::password::is_supported_hash(bytes.as_slice().trim_ascii())
     };
     let data: BTreeMap<_, _> = data.into_iter().filter(read).collect();
     let metadata: Value = value.get_mut("metadata").map(Value::take).unwrap_or_default();

@@ -54,24 +54,6 @@ impl Secret {
     /// The values that translation reads by name. All others are let go of when they are decoded: most Secrets of a cluster have
     /// nothing to do with us, and those of Helm releases are large.
     pub const VALUES: [&str; 5] = ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key"];
-
-    /// Whether a value has the form of a hash that the proxy checks: of a known scheme, and done in about a second.
-    pub(crate) fn is_password_hash(value: &[u8]) -> bool {
-        let fits =
-            (26..=256).contains(&value.len()) && value.iter().all(|byte| byte.is_ascii_graphic() && *byte != b':');
-        let Some(Ok(text)) = fits.then(|| std::str::from_utf8(value)) else { return false };
-        let within =
-            |number: &str, least: u32, most| number.parse().is_ok_and(|number| (least..=most).contains(&number));
-        match text.split('$').collect::<Vec<_>>()[..] {
-            [sha] => sha.starts_with("{SHA}") || sha.starts_with("{SSHA}"),
-            ["", "2a" | "2b" | "2y", cost, rest] => within(cost, 4, 14) && rest.len() == 53,
-            ["", "1" | "apr1" | "5" | "6", _, _] => true,
-            ["", "5" | "6", rounds, _, _] => {
-                rounds.strip_prefix("rounds=").is_some_and(|n| within(n, 1_000, 1_000_000))
-            }
-            _ => false,
-        }
-    }
 }
 
 /// A ConfigMap.

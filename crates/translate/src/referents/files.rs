@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rustls::RootCertStore;
-use rustls::server::WebPkiClientVerifier;
-use rustls_pki_types::{CertificateDer, CertificateRevocationListDer};
+use config::{CaBundleError, ParsedCaBundle};
 
 use crate::held::SecretFile;
 use crate::objects::{Secret, SecretBytes};
@@ -70,7 +68,7 @@ fn users<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>, mut left_out: 
     for (user, hash) in entries {
         // RFC 7617 section 2.
         let named = !user.is_empty() && !user.iter().any(|byte| *byte == b':' || byte.is_ascii_control());
-        if named && Secret::is_password_hash(hash) {
+        if named && config::password::is_supported_hash(hash) {
             parts.extend([user, b":", hash, b"\n"]);
         } else {
             left_out += 1;
@@ -84,41 +82,26 @@ fn users<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>, mut left_out: 
 
 fn authorities(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile, String> {
     let mut text = String::new();
-    let roots = roots(&blocks("ca.crt", certificates, "CERTIFICATE", &mut text)?)?;
+    blocks("ca.crt", certificates, "CERTIFICATE", &mut text)?;
     if let Some(revoked) = revoked {
-        let lists =
-            blocks("ca.crl", revoked, "X509 CRL", &mut text)?.into_iter().map(CertificateRevocationListDer::from);
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).with_crls(lists).build();
-        verifier.map_err(|_| "ca.crl cannot be read; it must be of version 2 (RFC 5280 section 5)")?;
+        blocks("ca.crl", revoked, "X509 CRL", &mut text)?;
     }
-    file(text.into_bytes())
-}
-
-/// By the rules of the proxy: a file that it cannot load would close a whole host, not one Ingress.
-fn roots(certificates: &[Vec<u8>]) -> Result<RootCertStore, String> {
-    let (mut roots, mut read) = (RootCertStore::empty(), Vec::new());
-    for (i, der) in certificates.iter().enumerate() {
-        let parsed = roots.add(CertificateDer::from(&der[..])).ok().and(x509_parser::parse_x509_certificate(der).ok());
-        read.push(parsed.ok_or_else(|| format!("certificate {} of ca.crt cannot be read", i + 1))?.1);
+    match ParsedCaBundle::from_pem(text.as_bytes()) {
+        Ok(_) => file(text.into_bytes()),
+        Err(error @ CaBundleError::Crl) => Err(format!("ca.crl: {error}")),
+        Err(error) => Err(format!("ca.crt: {error}")),
     }
-    let subjects: BTreeSet<&[u8]> = read.iter().map(|one| one.subject().as_raw()).collect();
-    let mut names = read.iter().map(|one| (one.issuer().as_raw(), one.subject().as_raw()));
-    if names.all(|(issuer, subject)| issuer != subject && subjects.contains(issuer)) {
-        return Err("the certificates of ca.crt issue each other in a circle; add their root".to_owned());
-    }
-    Ok(roots)
 }
 
 /// The blocks of one label, at least one. They are added to the text.
-fn blocks(key: &str, bytes: &[u8], label: &str, text: &mut String) -> Result<Vec<Vec<u8>>, String> {
+fn blocks(key: &str, bytes: &[u8], label: &str, text: &mut String) -> Result<(), String> {
     let mut blocks = pem::parse(bytes).map_err(|why| format!("{key}: {why}"))?;
     blocks.retain(|block| block.label == label);
     if blocks.is_empty() {
         return Err(format!("{key} holds no {label} in PEM"));
     }
     blocks.iter().for_each(|block| text.push_str(&pem::write(label, &block.der)));
-    Ok(blocks.iter().map(|block| block.der.to_vec()).collect())
+    Ok(())
 }
 
 fn file(bytes: Vec<u8>) -> Result<SecretFile, String> {

@@ -2,17 +2,12 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use config::password::{BCRYPT_COST, HASH_BYTES_MAX, SHA_CRYPT_ROUNDS};
 use md5::{Digest, Md5};
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
 use sha_crypt::{PasswordHashRef, PasswordVerifier, ShaCrypt};
 use subtle::ConstantTimeEq;
 
-/// The highest cost of bcrypt: about a second. A hash cannot be stopped once it runs, and other tenants wait for its thread.
-const COST_MAX: u32 = 14;
-/// The most rounds of sha-crypt: about as long.
-const ROUNDS_MAX: u32 = 1_000_000;
-/// The longest text of a hash, in bytes.
-const TEXT_MAX: usize = 256;
 /// The digits of crypt(3).
 const DIGITS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
@@ -30,7 +25,7 @@ pub(super) enum Hash {
 
 impl Hash {
     pub(super) fn read(text: &str) -> Option<Hash> {
-        if text.len() > TEXT_MAX {
+        if text.len() > HASH_BYTES_MAX {
             return None;
         }
         if let Some(encoded) = text.strip_prefix("{SHA}").or_else(|| text.strip_prefix("{SSHA}")) {
@@ -42,12 +37,12 @@ impl Hash {
         match text.strip_prefix('$')?.split('$').collect::<Vec<_>>()[..] {
             ["2a" | "2b" | "2y", ..] => {
                 let cost = text.parse::<bcrypt::HashParts>().ok()?.get_cost();
-                (4..=COST_MAX).contains(&cost).then(|| Hash::Bcrypt(text.into()))
+                BCRYPT_COST.contains(&cost).then(|| Hash::Bcrypt(text.into()))
             }
             ["5" | "6", salt, _] if !salt.starts_with("rounds=") => sha_crypt(),
             ["5" | "6", rounds, _, _] => {
                 let rounds = rounds.strip_prefix("rounds=")?.parse().ok()?;
-                sha_crypt().filter(|_| (1_000..=ROUNDS_MAX).contains(&rounds))
+                sha_crypt().filter(|_| SHA_CRYPT_ROUNDS.contains(&rounds))
             }
             ["1", salt, digest] => Some(Hash::Md5Crypt { prefix: "$1$", salt: salt.into(), digest: digest.into() }),
             ["apr1", salt, digest] => {

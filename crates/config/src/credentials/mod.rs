@@ -1,0 +1,4 @@
+//! Checks certificates, CA bundles and password hashes, so that translation sends only what the proxy can load.
+
+pub(crate) mod ca_bundle;
+pub mod password;
