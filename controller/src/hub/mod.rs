@@ -31,9 +31,9 @@ use crate::fleets::{Fleets, convert, quarantine};
 use crate::pipeline::Target;
 use crate::report::certificates::{self, Dates};
 use crate::report::{AgentNews, ExpectedPods, FleetReport, Report};
-use crate::source::directory::FileFinding;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::timeline::{FleetLine, Passage, Timeline};
+use manifests::FileFinding;
 
 /// How often it is looked whether an agent has fallen silent or behind.
 const REVIEW: Duration = Duration::from_millis(250);

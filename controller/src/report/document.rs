@@ -11,7 +11,7 @@ use status::{
 use translate::{BackendRef, FleetName, Members, NamespacedName, ObjectId, Severity, reasons};
 
 use super::{Agent, Desired, FleetReport, Report};
-use crate::source::directory::FileFinding;
+use manifests::FileFinding;
 
 /// So many objects in trouble are told in one answer, and so many refusals of one agent.
 pub(crate) const TROUBLES: usize = 100;

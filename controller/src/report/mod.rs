@@ -31,7 +31,7 @@ pub use roster::{ExpectedPods, ProxyPod};
 pub use stream::Stream;
 
 use crate::ca::Told;
-use crate::source::directory::{FileFinding, shown};
+use manifests::{FileFinding, display_path};
 
 /// Kinds that are always in the status document, whether they are ours or not.
 const LISTED_KINDS: [&str; 7] = ["Ingress", "Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
@@ -314,7 +314,7 @@ impl Report {
     /// Notes what is wrong with files now.
     pub fn files(&mut self, findings: Vec<(std::path::PathBuf, Vec<FileFinding>)>) {
         for (path, findings) in findings {
-            let path = shown(&path);
+            let path = display_path(&path);
             let old = self.files.get(&path).cloned().unwrap_or_default();
             if old == findings {
                 continue;

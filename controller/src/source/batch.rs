@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use translate::manifest::FileFinding;
+use manifests::FileFinding;
 use translate::{Change, ObjectId};
 
 use super::cluster::Stored;
@@ -24,6 +24,14 @@ pub struct Batch {
     pub stored: Vec<(ObjectId, Option<Arc<Stored>>)>,
     /// When it came, if that was before the source was asked.
     pub seen: Option<Seen>,
+}
+
+impl From<manifests::Update> for Batch {
+    fn from(manifests::Update { observed, listed, findings }: manifests::Update) -> Batch {
+        let listed =
+            listed.map(|manifests::Listing { changes, objects, missing }| Listing { changes, objects, missing });
+        Batch { observed, listed, findings, ..Batch::default() }
+    }
 }
 
 /// When a change was seen.

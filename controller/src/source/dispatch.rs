@@ -10,8 +10,8 @@ use anyhow::Context;
 
 use super::Batch;
 use super::cluster::{Cluster, WatchStates};
-use super::directory::Directory;
 use crate::args::{Args, SourceKind};
+use manifests::Directory;
 
 /// A source of objects. What it has now is asked for by tickets, which grow.
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl Source {
     /// Begins: a folder is read for the first time, an API server is followed already.
     pub fn begin(&mut self, now: Instant) -> Option<Batch> {
         match self {
-            Source::Directory(directory, _) => Some(directory.rescan(now)),
+            Source::Directory(directory, _) => Some(directory.rescan(now).into()),
             Source::Cluster(_) => None,
         }
     }
@@ -99,7 +99,7 @@ impl Source {
     /// When the source broke by a fault of its own.
     pub fn step(&mut self, now: Instant) -> io::Result<Vec<Batch>> {
         match self {
-            Source::Directory(directory, _) => Ok(vec![directory.step(now)]),
+            Source::Directory(directory, _) => Ok(vec![directory.step(now).into()]),
             Source::Cluster(cluster) => cluster.step(),
         }
     }
@@ -109,7 +109,7 @@ impl Source {
         match self {
             Source::Directory(directory, ticket) => {
                 *ticket += 1;
-                (Some(directory.rescan(now)), *ticket)
+                (Some(directory.rescan(now).into()), *ticket)
             }
             Source::Cluster(cluster) => (None, cluster.ask(part)),
         }

@@ -3,7 +3,6 @@
 pub mod api_server;
 mod batch;
 pub mod cluster;
-pub mod directory;
 mod dispatch;
 
 pub use batch::{Batch, Listing, Seen};

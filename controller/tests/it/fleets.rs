@@ -12,7 +12,7 @@ use controller::fleets::declared::{Declaration, Workload, WorkloadKind};
 use controller::hub::Hub;
 use controller::pipeline::{Worker, WorkerHandle};
 use controller::report::AgentNews;
-use controller::source::directory::Directory;
+use manifests::Directory;
 use push::Version;
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -2,7 +2,6 @@
 
 mod api;
 mod cluster_watch;
-mod directory;
 mod election;
 mod fleets;
 mod process;

@@ -8,7 +8,6 @@ pub mod cli;
 pub mod client;
 pub mod commands;
 pub mod explain;
-pub mod manifests;
 pub mod output;
 pub mod state;
 pub mod up;

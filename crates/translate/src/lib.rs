@@ -23,7 +23,6 @@ mod held;
 mod host;
 mod issuance;
 mod ledger;
-pub mod manifest;
 mod needs;
 pub mod objects;
 mod outcome;

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use manifests::FileFinding;
 use rustix::event::{EventfdFlags, eventfd};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use translate::manifest::FileFinding;
 use translate::{NamespacedName, ObjectId};
 
 use super::follow::{Follower, News};

@@ -5,16 +5,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use config::ObjectRef;
+use manifests::{FileFinding, Index, display_path};
 use serde::Serialize;
 use status::{Event, EventType, FileFindingStatus, FileStatus, ObjectStatus};
-use translate::manifest::{FileFinding, Folder, shown};
 use translate::{Change, Draft, Served, Settings, Severity, World, translate};
 
 use super::table;
 use super::verdict::{Judged as _, Verdict};
 use super::{DONE, FAILED};
 use crate::cli::LintArguments;
-use crate::manifests;
 use crate::output::{Paint, clean, say, show};
 
 /// Ports of listeners; they do not change what is refused.
@@ -64,7 +63,7 @@ impl Report {
 }
 
 /// The objects of a folder, with these settings.
-pub(super) fn world(folder: &Folder, settings: Settings) -> World {
+pub(super) fn world(folder: &Index, settings: Settings) -> World {
     let mut world = World::new(settings);
     for object in folder.objects() {
         world.apply(&Change::Put(Arc::clone(object)));
@@ -72,7 +71,7 @@ pub(super) fn world(folder: &Folder, settings: Settings) -> World {
     world
 }
 
-fn examine(folder: &mut Folder, settings: Settings) -> Report {
+fn examine(folder: &mut Index, settings: Settings) -> Report {
     let world = world(folder, settings);
     let drafts = translate(&world).drafts;
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
@@ -92,7 +91,7 @@ fn file_status((path, findings): (PathBuf, Vec<FileFinding>)) -> FileStatus {
         let object = object.map(|object| object.to_string());
         FileFindingStatus { document, line, object, reason: reason.to_owned(), message }
     });
-    FileStatus { path: shown(&path), findings: findings.collect() }
+    FileStatus { path: display_path(&path), findings: findings.collect() }
 }
 
 pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
@@ -159,7 +158,7 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use translate::manifest::{Content, documents};
+    use manifests::{Content, documents};
 
     const SERVICE: &str =
         "apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: a}\nspec: {ports: [{port: 80}]}\n";
@@ -169,8 +168,8 @@ mod tests {
     fn examine_texts(texts: &[&str]) -> Report {
         let content = |text: &str| Content::Documents(documents(text.as_bytes()));
         let files = texts.iter().enumerate().map(|(i, text)| (PathBuf::from(format!("{i}.yaml")), content(text)));
-        let mut folder = Folder::default();
-        folder.take_in(files.collect(), BTreeMap::new());
+        let mut folder = Index::default();
+        folder.replace_all(files.collect(), BTreeMap::new());
         examine(&mut folder, Settings::local(PORTS.0, PORTS.1))
     }
 

@@ -6,7 +6,6 @@ use translate::Object;
 use translate::objects::{Backend, Ingress};
 
 use super::plan::Plan;
-use crate::manifests;
 use crate::output::clean;
 
 /// More rows than this are only counted.
@@ -35,7 +34,7 @@ pub async fn print(plan: &Plan, unwell: Option<&str>) {
 
 /// The rows of every Ingress that the controller would read; nothing when there are too many files.
 fn rows(folder: &Path) -> Option<Vec<Row>> {
-    if manifests::walk(folder).is_ok_and(|walk| walk.files.len() > MAX_FILES) {
+    if manifests::count_files(folder) > MAX_FILES {
         return None;
     }
     let folder = manifests::read(folder).unwrap_or_default();

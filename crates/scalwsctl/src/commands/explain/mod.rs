@@ -6,16 +6,15 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use http::{HeaderMap, Method, StatusCode};
+use manifests::display_path;
 use serde::Serialize;
 use status::{AtAgent, EventType, Excerpts, ObjectStatus, Why};
 use translate::Settings;
-use translate::manifest::shown;
 
 use super::{DONE, FAILED, UNKNOWN, USAGE, ask, lint};
 use crate::cli::ExplainArguments;
 use crate::client::{Controller, Target};
 use crate::explain::{Explanation, Request, Resources, Stage, explain};
-use crate::manifests;
 use crate::output::{clean, say, show};
 
 /// All that is shown.
@@ -68,7 +67,7 @@ fn of_folder(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
     }
     let unread = folder.take_findings().into_iter().find(|(_, findings)| !findings.is_empty());
     report.doubt =
-        unread.map(|(file, _)| format!("not all of {} can be used; `scalwsctl lint` says why", shown(&file)));
+        unread.map(|(file, _)| format!("not all of {} can be used; `scalwsctl lint` says why", display_path(&file)));
     report.show(arguments)
 }
 

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use manifests::display_path;
 use serde_json::Value;
-use translate::manifest::shown;
 use translate::{NamespacedName, ObjectId};
 
 use crate::client::cluster::text;
-use crate::manifests;
 
 const KINDS: [&str; 8] =
     ["Ingress", "IngressClass", "Service", "EndpointSlice", "Secret", "ConfigMap", "Deployment", "DaemonSet"];
@@ -25,15 +24,12 @@ pub(super) struct Inventory {
 
 impl Inventory {
     pub(super) fn of_folder(root: &Path) -> Result<Inventory> {
-        let walk = manifests::walk(root)
+        let values = manifests::read_values(root)
             .with_context(|| format!("the folder of manifests {} cannot be read", root.display()))?;
         let mut inventory = Inventory::default();
-        inventory.unread.extend(walk.unreadable.iter().map(|(path, why)| format!("{}: {why}", shown(path))));
-        for path in &walk.files {
-            for read in manifests::values(root, path) {
-                if let Err(why) = read.and_then(|object| inventory.add_once(object)) {
-                    inventory.unread.push(format!("{}: {why}", shown(path)));
-                }
+        for (path, value) in values {
+            if let Err(error) = value.and_then(|object| inventory.add_once(object)) {
+                inventory.unread.push(format!("{}: {error}", display_path(&path)));
             }
         }
         Ok(inventory)

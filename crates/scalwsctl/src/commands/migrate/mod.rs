@@ -59,7 +59,7 @@ fn examine(arguments: &MigrateArguments) -> Result<u8> {
 /// `fleet.ingress` of a file with values of the chart.
 fn chosen_settings(file: &Path) -> Result<Value> {
     let read = || -> Result<Value> {
-        let values = translate::manifest::values(&std::fs::read(file)?).into_iter().next().context("it is empty")??;
+        let values = manifests::values(&std::fs::read(file)?).into_iter().next().context("it is empty")??;
         values.pointer("/fleet/ingress").cloned().context("it has no fleet.ingress; --print-values shows the form")
     };
     read().with_context(|| format!("--values {} cannot be used", file.display()))

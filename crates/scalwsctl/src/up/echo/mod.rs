@@ -3,26 +3,27 @@
 //! They run on a thread of their own, follow the folder, and end with the process.
 
 pub mod endpoints;
-mod folder;
 pub mod server;
-mod watch;
 pub mod websocket;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use manifests::Directory;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
+use translate::Object;
 
 use super::log::Log;
 use endpoints::Endpoint;
-use folder::Folder;
 use server::Owner;
-use watch::{Look, Watch};
+
+/// How often the directory is rescanned and failed binds are retried.
+const RESCAN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Running echo servers. They end when this is dropped.
 pub struct Echo {
@@ -36,6 +37,7 @@ impl Echo {
     ///
     /// When the thread cannot be started. An endpoint that cannot be opened is only said.
     pub fn start(folder: PathBuf, log: Log) -> Result<Echo> {
+        let watch = Watch::new(Directory::open(&folder)?);
         let stop = Arc::new(Notify::new());
         let stopped = stop.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -45,7 +47,7 @@ impl Echo {
             .spawn(move || {
                 runtime.block_on(async move {
                     tokio::select! {
-                        () = follow(&folder, log, ready) => {}
+                        () = serve(watch, log, ready) => {}
                         () = stopped.notified() => {}
                     }
                 });
@@ -63,42 +65,45 @@ impl Drop for Echo {
     }
 }
 
-async fn follow(root: &Path, log: Log, ready: std::sync::mpsc::SyncSender<()>) {
-    let mut watch = Watch::new(root);
-    let mut folder = Folder::new(root);
-    let mut open = Servers::default();
-    let mut look = Look::Everything;
-    loop {
-        let whole = look == Look::Everything;
-        if whole {
-            // Before the look, so that nothing falls in between.
-            watch.renew();
+async fn serve(mut watch: Watch, log: Log, ready: std::sync::mpsc::SyncSender<()>) {
+    let mut servers = Servers::default();
+    while let Ok((endpoints, returned)) = tokio::task::spawn_blocking(move || (watch.poll(), watch)).await {
+        watch = returned;
+        if let Some(endpoints) = endpoints {
+            servers.arrange(endpoints, log).await;
         }
-        // Reading a large folder takes a while, which the echo servers on this thread must not be held up by.
-        let looked = tokio::task::spawn_blocking(move || {
-            let changed = folder.look(&look);
-            // What could not be opened is tried again with each look at everything.
-            let wanted = (changed || whole).then(|| endpoints::of(folder.slices()));
-            (folder, wanted)
-        });
-        let whole = match looked.await {
-            Ok((back, wanted)) => {
-                folder = back;
-                if let Some(wanted) = wanted {
-                    open.arrange(wanted, log).await;
-                }
-                None
-            }
-            Err(error) => {
-                // What is open stays open until the whole folder was read anew.
-                log.say(&format!("the echo servers cannot follow {}: {error}", root.display()));
-                folder = Folder::new(root);
-                Some(Look::Everything)
-            }
-        };
         let _ = ready.try_send(());
-        let next = watch.next().await;
-        look = whole.unwrap_or(next);
+    }
+    log.say("the manifest watch of the echo servers panicked; keeping the current servers");
+    std::future::pending().await
+}
+
+/// A watch on the EndpointSlices of a manifest directory.
+struct Watch {
+    directory: Directory,
+    next_rescan: Instant,
+}
+
+impl Watch {
+    fn new(directory: Directory) -> Watch {
+        Watch { directory: directory.only("EndpointSlice"), next_rescan: Instant::now() }
+    }
+
+    /// Blocks until the next file event or rescan. Returns the endpoints to serve, or `None` to keep the current ones.
+    fn poll(&mut self) -> Option<BTreeMap<SocketAddr, Endpoint>> {
+        self.directory.wait(self.next_rescan);
+        let now = Instant::now();
+        let update = if now >= self.next_rescan {
+            self.next_rescan = now + RESCAN_INTERVAL;
+            self.directory.rescan(now)
+        } else {
+            self.directory.step(now)
+        };
+        let index = self.directory.index().filter(|_| update.listed.is_some() || !update.observed.is_empty())?;
+        Some(endpoints::of(index.objects().filter_map(|object| match &**object {
+            Object::EndpointSlice(slice) => Some(slice),
+            _ => None,
+        })))
     }
 }
 
@@ -181,6 +186,30 @@ mod tests {
             assert_ne!(stream.read_buf(&mut text).await.unwrap(), 0, "the connection was closed");
         }
         String::from_utf8(text).unwrap()
+    }
+
+    #[test]
+    fn endpoints_survive_a_broken_file_and_a_missing_directory_but_not_a_deletion() {
+        let outer = tempfile::tempdir().unwrap();
+        let root = outer.path().join("root");
+        std::fs::create_dir(&root).unwrap();
+        for n in [2, 3] {
+            let text = format!(
+                "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\nmetadata: {{name: s{n}}}\naddressType: IPv4\n\
+                 endpoints: [{{addresses: [127.0.0.{n}]}}]\nports: [{{port: 80}}]\n\
+                 ---\napiVersion: v1\nkind: Secret\nmetadata: {{name: s{n}}}\n"
+            );
+            std::fs::write(root.join(format!("{n}.yaml")), text).unwrap();
+        }
+        let mut watch = Watch::new(Directory::open(&root).unwrap());
+        assert_eq!(watch.poll().unwrap().len(), 2);
+        assert_eq!(watch.directory.index().unwrap().len(), 2, "Secrets are not kept in memory");
+        std::fs::write(root.join("2.yaml"), "kind: [").unwrap();
+        std::fs::remove_file(root.join("3.yaml")).unwrap();
+        let left = std::iter::repeat_with(|| watch.poll()).flatten().next().unwrap();
+        assert_eq!(left.keys().map(ToString::to_string).collect::<Vec<_>>(), ["127.0.0.2:80"]);
+        std::fs::rename(&root, outer.path().join("away")).unwrap();
+        assert_eq!(watch.poll(), None);
     }
 
     #[tokio::test]

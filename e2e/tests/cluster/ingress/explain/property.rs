@@ -76,7 +76,7 @@ fn explain_says_what_the_proxy_does() -> Result<()> {
 
 fn translated(scene: &Scene) -> Result<FleetConfig> {
     let mut world = World::new(Settings::local(80, 443));
-    let mut folder = scalwsctl::manifests::read(&scene.path("manifests"))?;
+    let mut folder = manifests::read(&scene.path("manifests"))?;
     for object in folder.objects() {
         world.apply(&Change::Put(Arc::clone(object)));
     }

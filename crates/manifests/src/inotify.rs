@@ -14,21 +14,21 @@ use rustix::io::Errno;
 
 /// Something that changed. Paths are relative to the root.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Signal {
+pub(crate) enum Event {
     /// A file was written and closed, moved here, linked, or its mode changed.
     File(PathBuf),
     /// A file was unlinked or moved away.
-    FileGone(PathBuf),
+    FileRemoved(PathBuf),
     /// A folder is new here.
-    Folder(PathBuf),
+    Directory(PathBuf),
     /// A folder was removed or moved away.
-    FolderGone(PathBuf),
+    DirectoryRemoved(PathBuf),
     /// Look at everything: events were lost, the root moved, or something that links may lead through changed.
-    Everything,
+    Rescan,
 }
 
 /// What a folder is watched for. Plain writes are not: a file counts when its writer closed it.
-const FOLDER_EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
+const DIRECTORY_EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
     .union(WatchFlags::CREATE)
     .union(WatchFlags::DELETE)
     .union(WatchFlags::MOVE)
@@ -39,11 +39,11 @@ const FOLDER_EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
 
 /// A recursive watch.
 #[derive(Debug)]
-pub(super) struct Watcher {
+pub(crate) struct Watcher {
     fd: OwnedFd,
     root: PathBuf,
-    folders: BTreeMap<i32, PathBuf>,
-    numbers: BTreeMap<PathBuf, i32>,
+    directories: BTreeMap<i32, PathBuf>,
+    descriptors: BTreeMap<PathBuf, i32>,
     /// The folder that the root stands in, to see the root come back.
     parent: Option<(i32, OsString)>,
 }
@@ -53,10 +53,15 @@ impl Watcher {
     ///
     /// # Errors
     /// When the kernel gives no inotify instance (`fs.inotify.max_user_instances`).
-    pub(super) fn new(root: &Path) -> Result<Watcher, Errno> {
+    pub(crate) fn new(root: &Path) -> Result<Watcher, Errno> {
         let fd = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
-        let mut watcher =
-            Watcher { fd, root: root.to_owned(), folders: BTreeMap::new(), numbers: BTreeMap::new(), parent: None };
+        let mut watcher = Watcher {
+            fd,
+            root: root.to_owned(),
+            directories: BTreeMap::new(),
+            descriptors: BTreeMap::new(),
+            parent: None,
+        };
         watcher.watch_parent();
         Ok(watcher)
     }
@@ -66,11 +71,11 @@ impl Watcher {
         let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
         let flags = WatchFlags::CREATE | WatchFlags::MOVED_TO | WatchFlags::ONLYDIR;
         // Without it the root's return is seen at the next scan.
-        self.parent = inotify::add_watch(&self.fd, parent, flags).ok().map(|number| (number, name.to_owned()));
+        self.parent = inotify::add_watch(&self.fd, parent, flags).ok().map(|wd| (wd, name.to_owned()));
     }
 
     /// The descriptor: readable when there are signals.
-    pub(super) fn fd(&self) -> BorrowedFd<'_> {
+    pub(crate) fn fd(&self) -> BorrowedFd<'_> {
         self.fd.as_fd()
     }
 
@@ -78,22 +83,22 @@ impl Watcher {
     ///
     /// # Errors
     /// When the folder is gone or the limit of watches is reached (`fs.inotify.max_user_watches`).
-    pub(super) fn watch(&mut self, folder: &Path) -> Result<(), Errno> {
-        let mut flags = FOLDER_EVENTS;
-        if !folder.as_os_str().is_empty() {
+    pub(crate) fn watch(&mut self, directory: &Path) -> Result<(), Errno> {
+        let mut flags = DIRECTORY_EVENTS;
+        if !directory.as_os_str().is_empty() {
             flags |= WatchFlags::DONT_FOLLOW;
         }
-        let number = inotify::add_watch(&self.fd, self.root.join(folder), flags)?;
-        if let Some(old) = self.folders.insert(number, folder.to_owned())
-            && old != folder
+        let wd = inotify::add_watch(&self.fd, self.root.join(directory), flags)?;
+        if let Some(old) = self.directories.insert(wd, directory.to_owned())
+            && old != directory
         {
             // The same folder under another name: it was moved.
-            self.numbers.remove(&old);
+            self.descriptors.remove(&old);
         }
-        if let Some(old) = self.numbers.insert(folder.to_owned(), number)
-            && old != number
+        if let Some(old) = self.descriptors.insert(directory.to_owned(), wd)
+            && old != wd
         {
-            self.folders.remove(&old);
+            self.directories.remove(&old);
             // It may be gone already, and its number with it.
             let _ = inotify::remove_watch(&self.fd, old);
         }
@@ -101,22 +106,23 @@ impl Watcher {
     }
 
     /// Forgets a folder and everything below it.
-    pub(super) fn forget(&mut self, folder: &Path) {
-        let below: Vec<PathBuf> = self.numbers.keys().filter(|path| path.starts_with(folder)).cloned().collect();
+    pub(crate) fn unwatch(&mut self, directory: &Path) {
+        let below: Vec<PathBuf> = self.descriptors.keys().filter(|path| path.starts_with(directory)).cloned().collect();
         for path in below {
-            if let Some(number) = self.numbers.remove(&path) {
-                self.folders.remove(&number);
-                let _ = inotify::remove_watch(&self.fd, number);
+            if let Some(wd) = self.descriptors.remove(&path) {
+                self.directories.remove(&wd);
+                let _ = inotify::remove_watch(&self.fd, wd);
             }
         }
     }
 
     /// Forgets every folder that is not among these.
-    pub(super) fn keep_only(&mut self, folders: &[PathBuf]) {
-        let folders: BTreeSet<&PathBuf> = folders.iter().collect();
-        let others: Vec<PathBuf> = self.numbers.keys().filter(|path| !folders.contains(path)).cloned().collect();
+    pub(crate) fn retain(&mut self, directories: &[PathBuf]) {
+        let directories: BTreeSet<&PathBuf> = directories.iter().collect();
+        let others: Vec<PathBuf> =
+            self.descriptors.keys().filter(|path| !directories.contains(path)).cloned().collect();
         for path in others {
-            self.forget(&path);
+            self.unwatch(&path);
         }
     }
 
@@ -124,8 +130,8 @@ impl Watcher {
     ///
     /// # Errors
     /// When the descriptor cannot be read, which only a bug explains.
-    pub(super) fn drain(&mut self) -> Result<Vec<Signal>, Errno> {
-        let mut signals = Vec::new();
+    pub(crate) fn drain(&mut self) -> Result<Vec<Event>, Errno> {
+        let mut events = Vec::new();
         let mut buffer = [MaybeUninit::uninit(); 16 * 1024];
         let mut dead = Vec::new();
         {
@@ -138,7 +144,7 @@ impl Watcher {
                         if flags.contains(ReadFlags::IGNORED) {
                             dead.push(event.wd());
                         } else {
-                            self.translate(event.wd(), flags, name, &mut signals);
+                            self.decode_event(event.wd(), flags, name, &mut events);
                         }
                     }
                     Err(Errno::WOULDBLOCK) => break,
@@ -147,65 +153,62 @@ impl Watcher {
                 }
             }
         }
-        for number in dead {
-            if let Some(path) = self.folders.remove(&number)
-                && self.numbers.get(&path) == Some(&number)
+        for wd in dead {
+            if let Some(path) = self.directories.remove(&wd)
+                && self.descriptors.get(&path) == Some(&wd)
             {
-                self.numbers.remove(&path);
+                self.descriptors.remove(&path);
             }
-            if self.parent.as_ref().is_some_and(|(parent, _)| *parent == number) {
+            if self.parent.as_ref().is_some_and(|(parent, _)| *parent == wd) {
                 self.parent = None;
             }
         }
-        Ok(signals)
+        Ok(events)
     }
 
-    fn translate(&self, number: i32, flags: ReadFlags, name: Option<&OsStr>, signals: &mut Vec<Signal>) {
+    fn decode_event(&self, wd: i32, flags: ReadFlags, name: Option<&OsStr>, events: &mut Vec<Event>) {
         if flags.contains(ReadFlags::QUEUE_OVERFLOW) {
-            signals.push(Signal::Everything);
+            events.push(Event::Rescan);
             return;
         }
-        let folder = self.folders.get(&number);
-        if folder.is_none()
-            && self
-                .parent
-                .as_ref()
-                .is_some_and(|(parent, root)| *parent == number && name.is_some_and(|name| name == root))
+        let directory = self.directories.get(&wd);
+        if directory.is_none()
+            && self.parent.as_ref().is_some_and(|(parent, root)| *parent == wd && name.is_some_and(|name| name == root))
         {
-            signals.push(Signal::Everything);
+            events.push(Event::Rescan);
             return;
         }
         // A number that is not known belongs to a folder that was forgotten.
-        let Some(folder) = folder else { return };
+        let Some(directory) = directory else { return };
         let Some(name) = name else {
             if flags.intersects(ReadFlags::DELETE_SELF | ReadFlags::MOVE_SELF | ReadFlags::UNMOUNT) {
-                signals.push(match folder.as_os_str().is_empty() {
-                    true => Signal::Everything,
-                    false => Signal::FolderGone(folder.clone()),
+                events.push(match directory.as_os_str().is_empty() {
+                    true => Event::Rescan,
+                    false => Event::DirectoryRemoved(directory.clone()),
                 });
             }
             return;
         };
-        let path = folder.join(name);
+        let path = directory.join(name);
         let gone = flags.intersects(ReadFlags::DELETE | ReadFlags::MOVED_FROM);
-        if translate::manifest::is_hidden(name) {
+        if crate::rules::is_hidden(name) {
             // Mounted Kubernetes volumes swap a hidden link that the visible ones lead through.
             if flags.intersects(ReadFlags::MOVED_TO) && name.as_bytes().starts_with(b"..") {
-                signals.push(Signal::Everything);
+                events.push(Event::Rescan);
             }
             return;
         }
-        signals.push(match (flags.contains(ReadFlags::ISDIR), gone) {
-            (true, true) => Signal::FolderGone(path),
-            (true, false) => Signal::Folder(path),
-            (false, true) => Signal::FileGone(path),
+        events.push(match (flags.contains(ReadFlags::ISDIR), gone) {
+            (true, true) => Event::DirectoryRemoved(path),
+            (true, false) => Event::Directory(path),
+            (false, true) => Event::FileRemoved(path),
             (false, false) => {
                 let created_only = flags.contains(ReadFlags::CREATE);
                 // A new plain file is read when its writer closes it; a link has no writer.
-                if created_only && !super::scan::is_link(&self.root.join(&path)) {
+                if created_only && !crate::scan::is_link(&self.root.join(&path)) {
                     return;
                 }
-                Signal::File(path)
+                Event::File(path)
             }
         });
     }

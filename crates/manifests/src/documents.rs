@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 use serde_json::Value;
+use translate::{DecodeError, Object};
 
-use super::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError, yaml};
-use crate::objects::{DecodeError, Object};
+use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError, yaml};
 
 /// One object of a file, or one document that holds none.
 #[derive(Clone, Debug)]
@@ -20,6 +20,17 @@ pub struct Document {
     pub line: usize,
     /// What it holds.
     pub outcome: Outcome,
+}
+
+impl Document {
+    /// Returns whether the document is of `kind`, or too malformed to rule that out.
+    pub(crate) fn may_be(&self, kind: &str) -> bool {
+        match &self.outcome {
+            Outcome::Object(object) => object.kind() == kind,
+            Outcome::Refused { object, .. } => object.as_ref().is_none_or(|object| object.kind == kind),
+            Outcome::Ignored { .. } => false,
+        }
+    }
 }
 
 /// What a document holds.
@@ -44,7 +55,7 @@ pub enum Outcome {
 }
 
 /// What is said of a document on which reading panics: nothing that anybody writes should be able to do that.
-pub const FAULT: &str = "a fault of this program: it cannot read this document; please report it";
+pub const PANIC_MESSAGE: &str = "a fault of this program: it cannot read this document; please report it";
 
 /// The documents of a file. A panic costs the document that it happens on: the file stays where it is, and whoever died
 /// on it would die again, for all that is in the other files.
@@ -70,7 +81,7 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
         let number = index + 1;
         // Nothing is shared with what may panic.
         let outcomes = catch_unwind(AssertUnwindSafe(|| outcomes(chunk, line)))
-            .unwrap_or_else(|_| vec![Outcome::Refused { object: None, message: FAULT.to_owned() }]);
+            .unwrap_or_else(|_| vec![Outcome::Refused { object: None, message: PANIC_MESSAGE.to_owned() }]);
         documents.extend(outcomes.into_iter().map(|outcome| Document { number, line, outcome }));
         if documents.len() > MAX_FILE_OBJECTS {
             return too_many(documents.len());
@@ -83,7 +94,7 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
 pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
     let read = |(line, chunk)| match yaml::values(chunk) {
         Ok(values) => values.into_iter().map(Ok).collect(),
-        Err(error) => vec![Err(place_in_file(error, line))],
+        Err(error) => vec![Err(offset_line(error, line))],
     };
     match std::str::from_utf8(bytes) {
         Ok(text) => chunks(text).into_iter().filter(|(_, chunk)| !is_blank(chunk)).flat_map(read).collect(),
@@ -98,7 +109,7 @@ fn outcomes(chunk: &str, line: usize) -> Vec<Outcome> {
     match yaml::values(chunk) {
         Ok(values) => values.into_iter().map(decode).collect(),
         Err(error) => {
-            vec![Outcome::Refused { object: None, message: place_in_file(error, line).to_string() }]
+            vec![Outcome::Refused { object: None, message: offset_line(error, line).to_string() }]
         }
     }
 }
@@ -109,21 +120,21 @@ fn chunks(text: &str) -> Vec<(usize, &str)> {
     let mut out = Vec::new();
     let (mut start, mut start_line, mut offset) = (0, 1, 0);
     for (index, line) in text.split_inclusive('\n').enumerate() {
-        let marker = without_mark(line)
+        let marker = strip_bom(line)
             .strip_prefix("---")
             .is_some_and(|rest| rest.is_empty() || rest.starts_with([' ', '\t', '\r', '\n']));
         if marker && offset > start {
-            out.push((start_line, without_mark(&text[start..offset])));
+            out.push((start_line, strip_bom(&text[start..offset])));
             (start, start_line) = (offset, index + 1);
         }
         offset += line.len();
     }
-    out.push((start_line, without_mark(&text[start..])));
+    out.push((start_line, strip_bom(&text[start..])));
     out
 }
 
 /// Without a byte order mark. Files that were joined have one before each of their documents (YAML 1.2, section 5.2).
-fn without_mark(text: &str) -> &str {
+fn strip_bom(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
@@ -135,10 +146,10 @@ fn is_blank(chunk: &str) -> bool {
     })
 }
 
-fn place_in_file(error: ManifestError, first_line: usize) -> ManifestError {
+fn offset_line(error: ManifestError, first_line: usize) -> ManifestError {
     match error {
-        ManifestError::Syntax { line, column, why } if line > 0 => {
-            ManifestError::Syntax { line: line + first_line as u64 - 1, column, why }
+        ManifestError::Syntax { line, column, cause } if line > 0 => {
+            ManifestError::Syntax { line: line + first_line as u64 - 1, column, cause }
         }
         other => other,
     }
@@ -190,7 +201,7 @@ mod tests {
     use super::*;
 
     /// A document with this in it makes reading panic.
-    pub(super) const PANICS: &str = "panics-in-a-test";
+    pub(crate) const PANICS: &str = "panics-in-a-test";
 
     #[test]
     fn a_document_on_which_reading_panics_hides_only_itself() {
@@ -204,7 +215,7 @@ mod tests {
                 other => panic!("{other:?}"),
             })
             .collect();
-        let wanted = [(1, "ConfigMap/default/a"), (4, FAULT), (8, "ConfigMap/default/c")];
+        let wanted = [(1, "ConfigMap/default/a"), (4, PANIC_MESSAGE), (8, "ConfigMap/default/c")];
         assert_eq!(read, wanted.map(|(line, said)| (line, said.to_owned())));
     }
 }

@@ -64,6 +64,20 @@ impl fmt::Debug for FilePath {
     }
 }
 
+/// A path as people and programs see it: relative, with control characters and what is not UTF-8 escaped.
+pub fn display_path(path: &Path) -> String {
+    let mut out = String::new();
+    for chunk in path.as_os_str().as_bytes().utf8_chunks() {
+        for c in chunk.valid().chars() {
+            if c.is_control() { out.extend(c.escape_default()) } else { out.push(c) }
+        }
+        for byte in chunk.invalid() {
+            out.push_str(&format!("\\x{byte:02x}"));
+        }
+    }
+    out
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,5 +91,13 @@ mod tests {
                 assert_eq!(ours, one.cmp(other), "{one:?} and {other:?}");
             }
         }
+    }
+
+    #[test]
+    fn strange_names_are_shown_so_that_they_steer_nothing() {
+        assert_eq!(
+            display_path(Path::new(std::ffi::OsStr::from_bytes(b"a\xff\n\x1bb.yaml"))),
+            "a\\xff\\n\\u{1b}b.yaml"
+        );
     }
 }

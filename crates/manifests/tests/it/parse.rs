@@ -1,12 +1,10 @@
 //! What files of manifests hold, however strangely they are written, and which file of a folder has an object.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop where it is")]
-
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use translate::manifest::{
-    Content, Document, Folder, MAX_FILE_BYTES, MAX_FILE_OBJECTS, Outcome, UNREADABLE, Unreadable, documents,
+use manifests::{
+    Content, Document, Index, MAX_FILE_BYTES, MAX_FILE_OBJECTS, Outcome, UNREADABLE, Unreadable, documents,
 };
 use translate::{Change, Object};
 
@@ -15,7 +13,7 @@ fn config_map(name: &str, value: &str) -> String {
 }
 
 /// Number, line and what it is, in short.
-fn shorts(documents: &[Document]) -> Vec<String> {
+fn summaries(documents: &[Document]) -> Vec<String> {
     let short = |document: &Document| {
         let Document { number, line, outcome } = document;
         let what = match outcome {
@@ -31,7 +29,7 @@ fn shorts(documents: &[Document]) -> Vec<String> {
 }
 
 fn read(text: &str) -> Vec<String> {
-    shorts(&documents(text.as_bytes()))
+    summaries(&documents(text.as_bytes()))
 }
 
 fn message(document: &Document) -> &str {
@@ -83,8 +81,8 @@ fn a_marker_inside_of_a_text_is_text() {
     assert_eq!(annotations, [("last", " ---"), ("more", "---"), ("value", "first\n---\nsecond\n")]);
     // YAML has it that a marker at the beginning of a line ends the document even here.
     let cut = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata:\n  value: |\n    first\n---\n    second\n";
-    assert_eq!(shorts(&documents(cut.as_bytes())), ["1@1 ConfigMap/default/a", "2@7 refused "]);
-    assert_eq!(shorts(&documents(b"---no marker\n")), ["1@1 refused "]);
+    assert_eq!(summaries(&documents(cut.as_bytes())), ["1@1 ConfigMap/default/a", "2@7 refused "]);
+    assert_eq!(summaries(&documents(b"---no marker\n")), ["1@1 refused "]);
 }
 
 #[test]
@@ -110,7 +108,7 @@ fn json_and_lists_are_read_and_a_broken_item_hides_only_itself() {
 fn what_is_no_text_or_too_much_of_it_is_refused_as_a_whole() {
     let whole = |bytes: &[u8]| {
         let read = documents(bytes);
-        assert_eq!(shorts(&read), ["1@1 refused "]);
+        assert_eq!(summaries(&read), ["1@1 refused "]);
         message(&read[0]).to_owned()
     };
     assert!(whole(b"ab\xff").contains("not UTF-8 text (byte 2)"));
@@ -123,25 +121,25 @@ fn content(text: &str) -> Content {
     Content::Documents(documents(text.as_bytes()))
 }
 
-fn look(folder: &mut Folder, files: &[(&str, Content)]) {
+fn rescan(index: &mut Index, files: &[(&str, Content)]) {
     let files = files.iter().map(|(name, content)| (PathBuf::from(name), content.clone())).collect();
-    folder.take_in(files, BTreeMap::new());
+    index.replace_all(files, BTreeMap::new());
 }
 
-fn values(folder: &Folder) -> Vec<(String, String)> {
+fn values(index: &Index) -> Vec<(String, String)> {
     let value = |object: &Object| match object {
         Object::ConfigMap(map) => map.data.get("ca.crt").cloned().unwrap_or_default(),
         _ => String::new(),
     };
-    folder.objects().map(|object| (object.metadata().name().to_owned(), value(object))).collect()
+    index.objects().map(|object| (object.metadata().name().to_owned(), value(object))).collect()
 }
 
 fn pairs(wanted: &[(&str, &str)]) -> Vec<(String, String)> {
     wanted.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-fn told(folder: &mut Folder, path: &str) -> Vec<String> {
-    let all = folder.take_findings();
+fn findings_of(index: &mut Index, path: &str) -> Vec<String> {
+    let all = index.take_findings();
     let of = all.into_iter().find(|(file, _)| file == Path::new(path)).map(|(_, findings)| findings);
     of.unwrap_or_default()
         .into_iter()
@@ -151,51 +149,51 @@ fn told(folder: &mut Folder, path: &str) -> Vec<String> {
 
 #[test]
 fn the_first_file_has_an_object_until_it_lets_go() {
-    let mut folder = Folder::default();
+    let mut index = Index::default();
     let (one, two) = (content(&config_map("x", "1")), content(&config_map("x", "2")));
-    look(&mut folder, &[("b.yaml", two.clone()), ("a/z.yaml", one.clone())]);
-    assert_eq!(values(&folder), pairs(&[("x", "1")]), "of two that are new, the first by path");
+    rescan(&mut index, &[("b.yaml", two.clone()), ("a/z.yaml", one.clone())]);
+    assert_eq!(values(&index), pairs(&[("x", "1")]), "of two that are new, the first by path");
     let already = "1@1 ManifestDuplicate: ConfigMap/default/x is already in the file a/z.yaml; remove one of the two";
-    assert_eq!(told(&mut folder, "b.yaml"), [already]);
-    look(&mut folder, &[("b.yaml", two.clone()), ("a/z.yaml", one.clone()), ("a/a.yaml", two.clone())]);
-    assert_eq!(values(&folder), pairs(&[("x", "1")]), "the one that had it, whatever comes before it now");
-    assert_eq!(told(&mut folder, "a/a.yaml").len(), 1);
-    look(&mut folder, &[("a/a.yaml", two.clone()), ("a/y.yaml", one), ("b.yaml", two)]);
-    assert_eq!(values(&folder), pairs(&[("x", "2")]), "the first of those that are left");
-    assert_eq!(told(&mut folder, "b.yaml"), [already.replace("a/z.yaml", "a/a.yaml")], "who has it now is said");
+    assert_eq!(findings_of(&mut index, "b.yaml"), [already]);
+    rescan(&mut index, &[("b.yaml", two.clone()), ("a/z.yaml", one.clone()), ("a/a.yaml", two.clone())]);
+    assert_eq!(values(&index), pairs(&[("x", "1")]), "the one that had it, whatever comes before it now");
+    assert_eq!(findings_of(&mut index, "a/a.yaml").len(), 1);
+    rescan(&mut index, &[("a/a.yaml", two.clone()), ("a/y.yaml", one), ("b.yaml", two)]);
+    assert_eq!(values(&index), pairs(&[("x", "2")]), "the first of those that are left");
+    assert_eq!(findings_of(&mut index, "b.yaml"), [already.replace("a/z.yaml", "a/a.yaml")], "who has it now is said");
 }
 
 #[test]
 fn what_is_not_readable_keeps_what_it_held_and_what_is_gone_does_not() {
-    let mut folder = Folder::default();
+    let mut index = Index::default();
     let good = |name: &str| content(&config_map(name, "1"));
-    look(&mut folder, &[("a.yaml", good("a")), ("b.yaml", good("b")), ("c/c.yaml", good("c"))]);
-    let _ = (folder.take_changes(), folder.take_findings());
+    rescan(&mut index, &[("a.yaml", good("a")), ("b.yaml", good("b")), ("c/c.yaml", good("c"))]);
+    let _ = (index.take_changes(), index.take_findings());
     let files = BTreeMap::from([
         (PathBuf::from("a.yaml"), content("kind: [")),
-        (PathBuf::from("b.yaml"), Content::Unreadable(Unreadable::NotPlain)),
+        (PathBuf::from("b.yaml"), Content::Unreadable(Unreadable::NotRegular)),
     ]);
-    let unreadable = BTreeMap::from([(PathBuf::from("c"), Unreadable::Folder("no".to_owned()))]);
-    folder.take_in(files, unreadable);
-    assert_eq!(folder.take_changes().len(), 0);
+    let unreadable = BTreeMap::from([(PathBuf::from("c"), Unreadable::Directory("no".to_owned()))]);
+    index.replace_all(files, unreadable);
+    assert_eq!(index.take_changes().len(), 0);
     let findings: Vec<(PathBuf, &str)> =
-        folder.take_findings().into_iter().map(|(path, findings)| (path, findings[0].reason)).collect();
+        index.take_findings().into_iter().map(|(path, findings)| (path, findings[0].reason)).collect();
     let wanted = [("a.yaml", "ManifestInvalid"), ("b.yaml", UNREADABLE), ("c", UNREADABLE)];
     assert_eq!(findings, wanted.map(|(path, reason)| (PathBuf::from(path), reason)));
-    look(&mut folder, &[]);
-    assert!(folder.is_empty());
-    assert_eq!(folder.take_changes().iter().filter(|change| matches!(change, Change::Delete(_))).count(), 3);
-    assert!(folder.take_findings().iter().all(|(_, findings)| findings.is_empty()));
+    rescan(&mut index, &[]);
+    assert!(index.is_empty());
+    assert_eq!(index.take_changes().iter().filter(|change| matches!(change, Change::Delete(_))).count(), 3);
+    assert!(index.take_findings().iter().all(|(_, findings)| findings.is_empty()));
 }
 
 #[test]
 fn a_second_look_at_the_same_changes_nothing() {
-    let mut folder = Folder::default();
+    let mut index = Index::default();
     let text = format!("{0}---\n{0}---\nkind: [\n---\n{1}", config_map("x", "1"), config_map("z", "1"));
     let files = [("a.yaml", content(&text)), ("b.yaml", content(&text))];
-    look(&mut folder, &files);
-    let before = folder.take_findings();
-    assert_eq!((folder.take_changes().len(), before.len()), (2, 2));
-    look(&mut folder, &files);
-    assert_eq!((folder.take_changes().len(), folder.take_findings()), (0, before));
+    rescan(&mut index, &files);
+    let before = index.take_findings();
+    assert_eq!((index.take_changes().len(), before.len()), (2, 2));
+    rescan(&mut index, &files);
+    assert_eq!((index.take_changes().len(), index.take_findings()), (0, before));
 }

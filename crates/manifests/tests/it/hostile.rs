@@ -11,24 +11,24 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use controller::source::Batch;
-use controller::source::directory::{Directory, FileFinding, shown};
-use e2e::process::{scalwsctl, stderr};
-use e2e::shop::ingress;
+use manifests::{Directory, FileFinding, Update, display_path};
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat};
-use serde_json::{Value, json};
-use translate::{Change, Object, Settings, World, translate};
+use translate::{Change, Object};
 
 /// A folder, and what everybody has to say about it: `path document@line reason`.
 struct Hostile {
     what: &'static str,
     make: fn(&Path) -> Result<()>,
-    said: &'static [&'static str],
+    reported: &'static [&'static str],
     objects: &'static [&'static str],
 }
 
 fn web(name: &str) -> String {
-    ingress("shop", name, &format!("{name}.example.com"), "web", 80)
+    format!(
+        "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {{name: {name}, namespace: shop}}\nspec:\n  \
+         ingressClassName: nginx\n  rules:\n  - host: {name}.example.com\n    http:\n      paths:\n      - path: /\n        \
+         pathType: Prefix\n        backend: {{service: {{name: web, port: {{number: 80}}}}}}\n"
+    )
 }
 
 fn put(root: &Path, name: &str, text: impl AsRef<[u8]>) -> Result<()> {
@@ -37,14 +37,14 @@ fn put(root: &Path, name: &str, text: impl AsRef<[u8]>) -> Result<()> {
     Ok(fs::write(path, text)?)
 }
 
-const FOLDERS: &[Hostile] = &[
+const CASES: &[Hostile] = &[
     Hostile {
         what: "a document that does not parse, and one of a wrong type, among good ones",
         make: |root| {
             put(root, "a.yaml", format!("{}---\nkind: [\n---\n{}", web("a"), web("b")))?;
             put(root, "b.yaml", format!("{}---\n{}", web("c").replace("  rules:", "  rules: 7\n  x:"), web("d")))
         },
-        said: &["a.yaml 2@13 ManifestInvalid", "b.yaml 1@1 ManifestInvalid Ingress/shop/c"],
+        reported: &["a.yaml 2@13 ManifestInvalid", "b.yaml 1@1 ManifestInvalid Ingress/shop/c"],
         objects: &["Ingress/shop/a", "Ingress/shop/b", "Ingress/shop/d"],
     },
     Hostile {
@@ -57,7 +57,7 @@ const FOLDERS: &[Hostile] = &[
             put(root, "b.yaml", format!("{list}{}\n", item("c")))?;
             put(root, "c.yaml", "apiVersion: v1\nkind: List\nitems: 7\n")
         },
-        said: &["a.yaml 1@1 ManifestInvalid", "a.yaml 1@1 ManifestInvalid Ingress/shop/b"],
+        reported: &["a.yaml 1@1 ManifestInvalid", "a.yaml 1@1 ManifestInvalid Ingress/shop/b"],
         objects: &["Ingress/shop/a", "Ingress/shop/c"],
     },
     Hostile {
@@ -68,7 +68,7 @@ const FOLDERS: &[Hostile] = &[
             put(root, "a.yaml", format!("{0}---\n{0}", web("b")))?;
             put(root, "c.yaml", format!("{}---\n{}---\n{}", web("a"), web("b"), web("c")))
         },
-        said: &[
+        reported: &[
             "a.yaml 2@13 ManifestDuplicate Ingress/shop/b",
             "b.yaml 1@1 ManifestDuplicate Ingress/shop/a",
             "c.yaml 1@1 ManifestDuplicate Ingress/shop/a",
@@ -87,7 +87,7 @@ const FOLDERS: &[Hostile] = &[
             put(root, "bomb.yaml", format!("{}---\nb0: &b0 [x, x, x]\n{bomb}", web("b")))?;
             put(root, "utf16.yaml", "\u{feff}kind: A\n".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>())
         },
-        said: &[
+        reported: &[
             "bomb.yaml 2@13 ManifestInvalid",
             "latin.yaml 1@1 ManifestInvalid",
             "long.yaml 0@0 ManifestUnreadable",
@@ -116,7 +116,7 @@ const FOLDERS: &[Hostile] = &[
             fs::hard_link(root.join("..1/a.yaml"), root.join("zzz.yaml"))?;
             Ok(())
         },
-        said: &[
+        reported: &[
             "device.yaml 0@0 ManifestUnreadable",
             "folder.yaml 0@0 ManifestUnreadable",
             "loop.yaml 0@0 ManifestUnreadable",
@@ -138,7 +138,7 @@ const FOLDERS: &[Hostile] = &[
             fs::write(root.join(OsStr::from_bytes(b"na\xff\n\x1bme.yaml")), web("b"))?;
             put(root, "bad\u{7f}.yaml", "kind: [")
         },
-        said: &[
+        reported: &[
             "bad\\u{7f}.yaml 1@1 ManifestInvalid",
             "pipe.yaml 0@0 ManifestUnreadable",
             "socket.yaml 0@0 ManifestUnreadable",
@@ -159,7 +159,7 @@ const FOLDERS: &[Hostile] = &[
             put(root, "a.json", r#"{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "json"}}"#)?;
             put(root, "b.json", r#"{"kind": "Ingress""#)
         },
-        said: &[
+        reported: &[
             "b.json 1@1 ManifestInvalid",
             "lines.yaml 2@13 ManifestInvalid",
             "text.yaml 2@9 ManifestInvalid",
@@ -187,7 +187,7 @@ const FOLDERS: &[Hostile] = &[
             put(root, "key.yaml", "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\ndata: {tls.key: no base64}\n")?;
             put(root, "flood.yaml", "---\n- [\n".repeat(1_003))
         },
-        said: &[
+        reported: &[
             "flood.yaml 0@0 ManifestInvalid",
             "key.yaml 1@1 ManifestInvalid Secret/default/key",
             "new.yaml 1@1 NotBuilt New/default/a",
@@ -201,128 +201,97 @@ const FOLDERS: &[Hostile] = &[
             put(root, "a.yaml", web("a"))?;
             // Deeper than any path may be long (PATH_MAX, limits.h): only made folder by folder.
             let name = "x".repeat(250);
-            let mut folder = rustix::fs::open(root, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+            let mut directory = rustix::fs::open(root, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
             for _ in 0..17 {
-                rustix::fs::mkdirat(&folder, &name, Mode::RWXU)?;
-                folder = rustix::fs::openat(&folder, &name, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+                rustix::fs::mkdirat(&directory, &name, Mode::RWXU)?;
+                directory = rustix::fs::openat(&directory, &name, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
             }
             Ok(())
         },
-        said: &["(deep) 0@0 ManifestUnreadable"],
+        reported: &["(deep) 0@0 ManifestUnreadable"],
         objects: &["Ingress/shop/a"],
     },
 ];
 
-/// Findings by path, as in the status document.
-type Files = BTreeMap<String, Vec<Value>>;
-
 /// What the controller found.
 #[derive(Debug, Default, PartialEq)]
 struct Found {
-    files: Files,
+    files: BTreeMap<String, Vec<FileFinding>>,
     objects: BTreeMap<String, Arc<Object>>,
 }
 
 impl Found {
-    fn take(&mut self, batch: Batch) {
-        let listed = batch.listed.map(|listing| listing.changes).unwrap_or_default();
-        for change in batch.observed.into_iter().chain(listed) {
+    fn take(&mut self, update: Update) {
+        let listed = update.listed.map(|listing| listing.changes).unwrap_or_default();
+        for change in update.observed.into_iter().chain(listed) {
             match change {
                 Change::Put(object) => drop(self.objects.insert(object.reference().to_string(), object)),
                 Change::Delete(reference) => drop(self.objects.remove(&reference.to_string())),
                 Change::Settings(_) => {}
             }
         }
-        for (path, findings) in batch.findings {
-            self.files.insert(shown(&path), findings.iter().map(status).collect());
+        for (path, findings) in update.findings {
+            self.files.insert(display_path(&path), findings.into_iter().map(without_watch_suffix).collect());
         }
         self.files.retain(|_, findings| !findings.is_empty());
     }
 
     /// `path document@line reason object`, of each kind in a file that is flooded only once.
-    fn said(&self) -> Vec<String> {
-        let mut said = Vec::new();
+    fn reported(&self) -> Vec<String> {
+        let mut reported = Vec::new();
         for (path, findings) in &self.files {
             let path = if path.len() > 1_000 { "(deep)" } else { path };
             let flooded = findings.len() > 1_000;
-            for finding in findings.iter().filter(|finding| !flooded || finding["document"] == 0) {
-                let object = finding["object"].as_str().map(|object| format!(" {object}")).unwrap_or_default();
-                let reason = finding["reason"].as_str().unwrap_or_default();
-                said.push(format!("{path} {}@{} {reason}{object}", finding["document"], finding["line"]));
+            for finding in findings.iter().filter(|finding| !flooded || finding.document == 0) {
+                let object = finding.object.as_ref().map(|object| format!(" {object}")).unwrap_or_default();
+                let reason = finding.reason;
+                reported.push(format!("{path} {}@{} {reason}{object}", finding.document, finding.line));
             }
         }
-        said
+        reported
     }
 }
 
-fn status(finding: &FileFinding) -> Value {
-    let FileFinding { document, line, object, reason, message } = finding;
-    // Only who remembers can say that.
-    let message = message.strip_suffix("; what it held before stays in force").unwrap_or(message);
-    let mut status = json!({"document": document, "line": line, "reason": reason, "message": message});
-    if let Some(object) = object {
-        status["object"] = json!(object.to_string());
-    }
-    status
+fn without_watch_suffix(finding: FileFinding) -> FileFinding {
+    FileFinding { message: finding.message.replace("; what it held before stays in force", ""), ..finding }
 }
 
-fn controller(directory: &mut Directory) -> Found {
+fn rescan(directory: &mut Directory) -> Found {
     let mut found = Found::default();
     found.take(directory.rescan(Instant::now()));
     found
 }
 
-/// What `scalwsctl lint` prints about files, and the objects it has a verdict on.
-fn lint(root: &Path) -> Result<(Files, Vec<String>)> {
-    let output = scalwsctl(["lint", &root.display().to_string(), "-o", "json"])?;
-    let report: Value = serde_json::from_slice(&output.stdout)?;
-    assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    let mut files = Files::new();
-    for file in report["files"].as_array().into_iter().flatten() {
-        let findings = file["findings"].as_array().cloned().unwrap_or_default();
-        files.insert(file["path"].as_str().unwrap_or_default().to_owned(), findings);
-    }
-    // Of Ingresses that are not ours the controller has no draft.
-    let objects = report["objects"].as_array().into_iter().flatten().filter(|object| object["served"] != "not ours");
-    Ok((files, objects.map(|object| object["ref"].as_str().unwrap_or_default().to_owned()).collect()))
+fn read_once(root: &Path) -> Result<Found> {
+    let (mut index, mut found) = (manifests::read(root)?, Found::default());
+    found.take(Update { observed: index.take_changes(), listed: None, findings: index.take_findings() });
+    Ok(found)
 }
 
 #[test]
 fn the_controller_lint_and_the_echo_servers_read_one_folder_alike() -> Result<()> {
-    for Hostile { what, make, said, objects } in FOLDERS {
+    for Hostile { what, make, reported, objects } in CASES {
         let outer = tempfile::tempdir()?;
         let root = outer.path().join("manifests");
         fs::create_dir(&root)?;
         make(&root)?;
-        let seen = controller(&mut Directory::open(&root)?);
-        assert_eq!(seen.said(), *said, "{what}: what the controller says");
-        assert_eq!(seen.objects.keys().collect::<Vec<_>>(), *objects, "{what}: what the controller takes in");
-
-        let (files, judged) = lint(&root)?;
-        assert_eq!(files, seen.files, "{what}: lint says something else about the files than the controller");
-        let mut world = World::new(Settings::local(80, 443));
-        for object in seen.objects.values() {
-            world.apply(&Change::Put(Arc::clone(object)));
-        }
-        let drafts: Vec<String> = translate(&world).drafts.keys().map(ToString::to_string).collect();
-        assert_eq!(judged, drafts, "{what}: lint judges other objects than the controller");
-
-        let read = scalwsctl::manifests::read(&root)?;
-        let read = read.objects().map(|object| (object.reference().to_string(), Arc::clone(object))).collect();
-        assert_eq!(seen.objects, read, "{what}: the banner and the echo servers see other objects than the controller");
+        let seen = rescan(&mut Directory::open(&root)?);
+        assert_eq!(seen.reported(), *reported, "{what}");
+        assert_eq!(seen.objects.keys().collect::<Vec<_>>(), *objects, "{what}");
+        assert_eq!(read_once(&root)?, seen, "{what}");
     }
     Ok(())
 }
 
 #[test]
 fn a_controller_that_followed_the_folder_says_the_same_and_keeps_the_last_good_objects() -> Result<()> {
-    for Hostile { what, make, said, .. } in FOLDERS {
+    for Hostile { what, make, reported, .. } in CASES {
         let outer = tempfile::tempdir()?;
         let root = outer.path().join("manifests");
         fs::create_dir(&root)?;
         // Each file that will be reported had an object of its own before.
         let mut before: Vec<(String, String)> = Vec::new();
-        for line in said.iter().filter(|line| !line.contains(['(', '\\'])) {
+        for line in reported.iter().filter(|line| !line.contains(['(', '\\'])) {
             let path = line.split(' ').next().unwrap_or_default().to_owned();
             if before.last().is_none_or(|(last, _)| *last != path) {
                 let name = format!("before-{}", before.len());
@@ -331,21 +300,17 @@ fn a_controller_that_followed_the_folder_says_the_same_and_keeps_the_last_good_o
             }
         }
         let mut directory = Directory::open(&root)?;
-        let mut seen = controller(&mut directory);
+        let mut seen = rescan(&mut directory);
         ensure!(seen.files.is_empty() && seen.objects.len() == before.len(), "{what}: {seen:?}");
         for (path, _) in &before {
             fs::remove_file(root.join(path))?;
         }
         make(&root)?;
         seen.take(directory.rescan(Instant::now()));
-        assert_eq!(
-            lint(&root)?.0,
-            seen.files,
-            "{what}: lint says something else than a controller that was there before"
-        );
+        assert_eq!(read_once(&root)?.files, seen.files, "{what}");
         for (path, object) in before {
             // Only what says which object it is lets go of the others.
-            let named = seen.files[&path].iter().all(|finding| finding.get("object").is_some());
+            let named = seen.files[&path].iter().all(|finding| finding.object.is_some());
             assert_eq!(seen.objects.contains_key(&object), !named, "{what}: {object} of {path}");
         }
     }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{MAX_FILE_OBJECTS, ManifestError};
+use crate::{MAX_FILE_OBJECTS, ManifestError};
 
 /// How much aliases may add to a document, as a multiple of its length. It bounds a whole file too, however many
 /// documents it has.
@@ -15,7 +15,7 @@ const ALIAS_FACTOR: usize = 4;
 /// # Errors
 ///
 /// When it is not YAML, has one key twice in a mapping, or more than [`MAX_FILE_OBJECTS`] objects.
-pub(super) fn values(text: &str) -> Result<Vec<Value>, ManifestError> {
+pub(crate) fn values(text: &str) -> Result<Vec<Value>, ManifestError> {
     let replayed = text.len().saturating_mul(ALIAS_FACTOR);
     let options = serde_saphyr::options! {
         // The length of the text bounds the work; these stop aliases from multiplying it.
@@ -61,7 +61,7 @@ fn push_flat(document: Value, out: &mut Vec<Value>) {
 
 fn syntax_error(error: &serde_saphyr::Error) -> ManifestError {
     let (line, column) = error.location().map_or((0, 0), |l| (l.line(), l.column()));
-    let why = match error.without_snippet() {
+    let cause = match error.without_snippet() {
         // These quote the file.
         serde_saphyr::Error::DuplicateMappingKey { .. } => "a key stands twice in one mapping; remove one".to_owned(),
         serde_saphyr::Error::UnsupportedTag { .. } => "a tag that is not of YAML's core schema".to_owned(),
@@ -72,11 +72,11 @@ fn syntax_error(error: &serde_saphyr::Error) -> ManifestError {
             // Only the first line: the rest, if any, quotes the file. The place is said by us.
             let text = other.to_string();
             let text = text.lines().next().unwrap_or("unreadable");
-            let place = format!(" at line {line}, column {column}");
-            text.split_once(&place).map_or(text, |(why, _)| why).to_owned()
+            let location = format!(" at line {line}, column {column}");
+            text.split_once(&location).map_or(text, |(cause, _)| cause).to_owned()
         }
     };
-    ManifestError::Syntax { line, column, why }
+    ManifestError::Syntax { line, column, cause }
 }
 
 #[cfg(test)]

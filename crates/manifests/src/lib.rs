@@ -1,18 +1,27 @@
-//! A folder of manifests as everybody reads it: which names count, what a file holds, which file has an object; pure.
+//! Reads and watches a directory of Kubernetes manifests, for the controller and `scalwsctl`.
 //!
-//! Whoever reads a folder does the walking and opening, and asks here what it means: the same folder then means the same
-//! to the controller, to `scalwsctl lint` and to the echo servers.
+//! - `watch`: [`Directory`] turns `inotify` events into object changes.
+//! - `scan`: walks the directory and reads files, subject to `rules`. [`read`] does so once.
+//! - `documents`, `yaml`: parse the bytes of one file into objects.
+//! - `index`: tracks which file owns each object, and keeps the last valid version.
+//!
+//! The behavior is specified in `docs/reference/manifest-folder.md`.
 
 mod documents;
-mod folder;
+mod index;
+mod inotify;
 mod path;
 mod rules;
+mod scan;
+mod watch;
 mod yaml;
 
-pub use documents::{Document, FAULT, Outcome, documents, values};
-pub use folder::{Content, FileFinding, Folder, UNREADABLE};
-pub use path::FilePath;
-pub use rules::{Entry, Unreadable, entry, fits, is_hidden, is_manifest, leads_inside, shown};
+pub use documents::{Document, Outcome, PANIC_MESSAGE, documents, values};
+pub use index::{Content, FileFinding, Index, UNREADABLE};
+pub use path::{FilePath, display_path};
+pub use rules::Unreadable;
+pub use scan::{count_files, read, read_values};
+pub use watch::{Directory, Listing, Update};
 
 /// The longest file that is read, in bytes. An API server takes 1.5 MiB per object; a file may hold several.
 pub const MAX_FILE_BYTES: usize = 8 * 1024 * 1024;
@@ -46,17 +55,17 @@ pub enum ManifestError {
         offset: usize,
     },
     /// Not YAML or JSON.
-    #[error("not valid YAML{}: {why}", place(*line, *column))]
+    #[error("not valid YAML{}: {cause}", location(*line, *column))]
     Syntax {
         /// The line, counted from 1; 0 if it is not known.
         line: u64,
         /// The column, counted from 1.
         column: u64,
         /// What the parser said.
-        why: String,
+        cause: String,
     },
 }
 
-fn place(line: u64, column: u64) -> String {
+fn location(line: u64, column: u64) -> String {
     if line == 0 { String::new() } else { format!(" at line {line}, column {column}") }
 }

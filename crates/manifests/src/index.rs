@@ -8,14 +8,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use config::ObjectRef;
+use translate::few::{Map, Set};
+use translate::{Change, Object, ObjectId};
 
-use super::{Document, FilePath, Outcome, Unreadable, shown};
-use crate::few::{Map, Set};
-use crate::objects::{Object, ObjectId};
-use crate::world::Change;
+use crate::documents::{Document, Outcome};
+use crate::path::{FilePath, display_path};
+use crate::rules::Unreadable;
 
 /// So many findings of one file are told; of more, only how many there are.
-const FINDINGS: usize = 1_000;
+const MAX_FINDINGS: usize = 1_000;
 
 /// The reason of findings about a file or folder that cannot be read.
 pub const UNREADABLE: &str = "ManifestUnreadable";
@@ -62,13 +63,13 @@ struct FileState {
     unreadable: Option<Box<Unreadable>>,
     findings: Vec<FileFinding>,
     /// The objects it holds.
-    holds: Set<ObjectId>,
+    owns: Set<ObjectId>,
     /// The objects it names while another file holds them.
     contends: Set<ObjectId>,
 }
 
 #[derive(Debug)]
-struct Held {
+struct Owned {
     file: FilePath,
     object: Arc<Object>,
 }
@@ -94,14 +95,14 @@ struct Claims {
 /// the first in the order in which they are taken in. So that this does not depend on who reads, that is the order of
 /// their paths.
 #[derive(Debug, Default)]
-pub struct Folder {
+pub struct Index {
     files: BTreeMap<FilePath, FileState>,
-    /// Files that are no longer there; their objects stay until [`Folder::sweep`], or until another file names them.
+    /// Files that are no longer there; their objects stay until [`Index::sweep`], or until another file names them.
     gone: BTreeSet<FilePath>,
-    objects: BTreeMap<ObjectId, Held>,
+    objects: BTreeMap<ObjectId, Owned>,
     /// Files that name an object which another file holds.
     contenders: BTreeMap<ObjectId, BTreeSet<FilePath>>,
-    /// Objects that changed since [`Folder::take_changes`], with what they were before.
+    /// Objects that changed since [`Index::take_changes`], with what they were before.
     touched: BTreeMap<ObjectId, Option<Arc<Object>>>,
     /// Files and folders that have findings or had some.
     dirty_findings: BTreeSet<FilePath>,
@@ -111,11 +112,11 @@ pub struct Folder {
     waiting: BTreeSet<FilePath>,
 }
 
-impl Folder {
+impl Index {
     /// Takes in a look at everything: what was read of each file, and the folders that could not be listed.
-    pub fn take_in(&mut self, files: BTreeMap<PathBuf, Content>, unreadable: BTreeMap<PathBuf, Unreadable>) {
-        self.unreadable_folders(unreadable);
-        for path in self.lost(|path| files.contains_key(path)) {
+    pub fn replace_all(&mut self, files: BTreeMap<PathBuf, Content>, unreadable: BTreeMap<PathBuf, Unreadable>) {
+        self.set_unreadable_directories(unreadable);
+        for path in self.missing_files(|path| files.contains_key(path)) {
             self.mark_gone(&path);
         }
         for (path, content) in files {
@@ -135,23 +136,23 @@ impl Folder {
                 state.content = documents;
                 state.unreadable = None;
             }
-            Content::Unreadable(why) => state.unreadable = Some(Box::new(why)),
+            Content::Unreadable(cause) => state.unreadable = Some(Box::new(cause)),
         }
         self.evaluate(&path);
         self.evaluate_waiting();
     }
 
     /// Notes which folders cannot be listed now.
-    pub fn unreadable_folders(&mut self, folders: BTreeMap<PathBuf, Unreadable>) {
-        let folders_told = self.unreadable.keys().chain(folders.keys());
-        self.dirty_findings.extend(folders_told.map(|folder| FilePath::from(folder.as_path())));
-        self.unreadable = folders;
+    pub fn set_unreadable_directories(&mut self, directories: BTreeMap<PathBuf, Unreadable>) {
+        let affected = self.unreadable.keys().chain(directories.keys());
+        self.dirty_findings.extend(affected.map(|directory| FilePath::from(directory.as_path())));
+        self.unreadable = directories;
     }
 
     /// The files that a look at everything did not find. What is below a folder that cannot be listed is not lost.
-    pub fn lost(&self, is_there: impl Fn(&Path) -> bool) -> Vec<FilePath> {
-        let hidden = |path: &Path| self.unreadable.keys().any(|folder| path.starts_with(folder));
-        self.files.keys().filter(|path| !is_there(path) && !hidden(path)).cloned().collect()
+    pub fn missing_files(&self, exists: impl Fn(&Path) -> bool) -> Vec<FilePath> {
+        let hidden = |path: &Path| self.unreadable.keys().any(|directory| path.starts_with(directory));
+        self.files.keys().filter(|path| !exists(path) && !hidden(path)).cloned().collect()
     }
 
     /// Notes that a file is not there any more.
@@ -177,7 +178,7 @@ impl Folder {
             if !state.findings.is_empty() {
                 self.dirty_findings.insert(path);
             }
-            for object in state.holds.keys() {
+            for object in state.owns.keys() {
                 self.release(object);
             }
         }
@@ -185,11 +186,11 @@ impl Folder {
     }
 
     /// All files below a folder.
-    pub fn files_below(&self, folder: &Path) -> Vec<FilePath> {
+    pub fn files_below(&self, directory: &Path) -> Vec<FilePath> {
         self.files
-            .range(FilePath::from(folder)..)
+            .range(FilePath::from(directory)..)
             .map(|(path, _)| path)
-            .take_while(|path| path.starts_with(folder))
+            .take_while(|path| path.starts_with(directory))
             .cloned()
             .collect()
     }
@@ -211,7 +212,7 @@ impl Folder {
 
     /// The objects that are in force, in the order of their names.
     pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
-        self.objects.values().map(|held| &held.object)
+        self.objects.values().map(|owned| &owned.object)
     }
 
     /// Kinds that are not read, and the files with such objects.
@@ -220,7 +221,7 @@ impl Folder {
         for (path, state) in &self.files {
             for document in &state.content {
                 if let Outcome::Ignored { kind, .. } = &document.outcome {
-                    out.entry(kind.clone()).or_default().insert(shown(path));
+                    out.entry(kind.clone()).or_default().insert(display_path(path));
                 }
             }
         }
@@ -233,8 +234,8 @@ impl Folder {
         let mut changes = Vec::with_capacity(touched.len());
         for (reference, before) in touched {
             match (before, self.objects.get(&reference)) {
-                (Some(before), Some(held)) if before == held.object => {}
-                (_, Some(held)) => changes.push(Change::Put(held.object.clone())),
+                (Some(before), Some(owned)) if before == owned.object => {}
+                (_, Some(owned)) => changes.push(Change::Put(owned.object.clone())),
                 (Some(_), None) => changes.push(Change::Delete(reference.reference())),
                 (None, None) => {}
             }
@@ -249,7 +250,7 @@ impl Folder {
             .map(|path| {
                 let mut findings = self.files.get(&path).map(|state| state.findings.clone()).unwrap_or_default();
                 let unlisted = self.unreadable.get(&*path);
-                findings.extend(unlisted.map(|why| FileFinding::whole(UNREADABLE, why.to_string())));
+                findings.extend(unlisted.map(|cause| FileFinding::whole(UNREADABLE, cause.to_string())));
                 (path.to_path_buf(), findings)
             })
             .collect()
@@ -257,7 +258,7 @@ impl Folder {
 
     fn touch(&mut self, reference: &ObjectId) {
         if !self.touched.contains_key(reference) {
-            let before = self.objects.get(reference).map(|held| held.object.clone());
+            let before = self.objects.get(reference).map(|owned| owned.object.clone());
             self.touched.insert(reference.clone(), before);
         }
     }
@@ -267,20 +268,20 @@ impl Folder {
         self.forget_contender(path);
         let Some(state) = self.files.get_mut(path) else { return };
         let had_findings = !state.findings.is_empty();
-        if let Some(why) = &state.unreadable {
-            state.findings = vec![FileFinding::whole(UNREADABLE, why.to_string())];
+        if let Some(cause) = &state.unreadable {
+            state.findings = vec![FileFinding::whole(UNREADABLE, cause.to_string())];
             self.dirty_findings.insert(path.clone());
             return;
         }
-        let before = std::mem::take(&mut state.holds);
+        let before = std::mem::take(&mut state.owns);
         let content = std::mem::take(&mut state.content);
         let mut claims = Claims::default();
         for (position, document) in content.iter().enumerate() {
             self.claim(path, position, document, &mut claims);
         }
-        if claims.findings.len() > FINDINGS {
-            let more = claims.findings.len() - FINDINGS;
-            claims.findings.truncate(FINDINGS);
+        if claims.findings.len() > MAX_FINDINGS {
+            let more = claims.findings.len() - MAX_FINDINGS;
+            claims.findings.truncate(MAX_FINDINGS);
             let message = format!("{more} more findings in this file; mend those that are named first");
             claims.findings.push(FileFinding::whole(INVALID, message));
         }
@@ -290,17 +291,17 @@ impl Folder {
                 continue;
             }
             if let Some(Outcome::Object(object)) = content.get(*position).map(|document| &document.outcome) {
-                self.hold(path, reference.clone(), object.clone());
+                self.assign(path, reference.clone(), object.clone());
             }
         }
-        let mut holds: Set<ObjectId> = claims.wins.keys().map(|reference| (reference.clone(), ())).collect();
+        let mut owns: Set<ObjectId> = claims.wins.keys().map(|reference| (reference.clone(), ())).collect();
         let mut released = Vec::new();
         for reference in before.keys() {
-            if holds.contains(reference) {
+            if owns.contains(reference) {
                 continue;
             }
             if claims.keep_all || claims.kept.contains(reference) {
-                holds.insert(reference.clone(), ());
+                owns.insert(reference.clone(), ());
             } else {
                 released.push(reference.clone());
             }
@@ -310,7 +311,7 @@ impl Folder {
         }
         if let Some(state) = self.files.get_mut(path) {
             state.content = content;
-            state.holds = holds;
+            state.owns = owns;
             state.findings = claims.findings;
         }
         for reference in released {
@@ -354,8 +355,8 @@ impl Folder {
         }
         claims.seen.insert(reference.clone(), document.number);
         match self.objects.get(&reference) {
-            Some(held) if held.file != *path && !self.gone.contains(&held.file) => {
-                let file = shown(&held.file);
+            Some(owned) if owned.file != *path && !self.gone.contains(&owned.file) => {
+                let file = display_path(&owned.file);
                 let message = format!("{reference} is already in the file {file}; remove one of the two");
                 claims.findings.push(finding(Some(reference.reference()), DUPLICATE, message));
                 self.contenders.entry(reference.clone()).or_default().insert(path.clone());
@@ -369,15 +370,15 @@ impl Folder {
         }
     }
 
-    fn hold(&mut self, path: &FilePath, reference: ObjectId, object: Arc<Object>) {
+    fn assign(&mut self, path: &FilePath, reference: ObjectId, object: Arc<Object>) {
         self.touch(&reference);
-        let held = Held { file: path.clone(), object };
-        if let Some(old) = self.objects.insert(reference.clone(), held)
+        let owned = Owned { file: path.clone(), object };
+        if let Some(old) = self.objects.insert(reference.clone(), owned)
             && old.file != *path
             && let Some(state) = self.files.get_mut(&old.file)
         {
-            state.holds.remove(&reference);
-            self.wait(&reference);
+            state.owns.remove(&reference);
+            self.queue_contenders(&reference);
         }
     }
 
@@ -385,11 +386,11 @@ impl Folder {
     fn release(&mut self, reference: &ObjectId) {
         self.touch(reference);
         self.objects.remove(reference);
-        self.wait(reference);
+        self.queue_contenders(reference);
     }
 
     /// An object has another holder, or none: what those say that name it too is not true any more.
-    fn wait(&mut self, reference: &ObjectId) {
+    fn queue_contenders(&mut self, reference: &ObjectId) {
         self.waiting.extend(self.contenders.get(reference).into_iter().flatten().cloned());
     }
 

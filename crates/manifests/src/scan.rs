@@ -1,0 +1,275 @@
+//! Walking a folder and reading one manifest file, safely: no devices, no pipes, no way out of the folder.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata, OpenOptions};
+use std::io::{self, Read};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use rustix::fs::OFlags;
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use crate::MAX_FILE_BYTES;
+use crate::documents::{documents, values};
+use crate::index::{Content, Index};
+use crate::path::FilePath;
+use crate::rules::{Entry, Unreadable, check_size, entry, is_inside};
+
+/// Reads every manifest below `root` once.
+///
+/// # Errors
+/// Fails if `root` cannot be listed. Problems below it become findings.
+pub fn read(root: &Path) -> io::Result<Index> {
+    let Walk { files, unreadable, .. } = walk_root(root)?;
+    let contents = files.iter().filter_map(|(path, _)| Some((path.to_path_buf(), parse_file(root, path)?.0)));
+    let mut index = Index::default();
+    index.replace_all(contents.collect(), unreadable);
+    Ok(index)
+}
+
+/// Returns the undecoded objects of every kind below `root`, or an error message in their place, each with its path.
+///
+/// # Errors
+/// Fails if `root` cannot be listed.
+pub fn read_values(root: &Path) -> io::Result<Vec<(FilePath, Result<Value, String>)>> {
+    let Walk { files, unreadable, .. } = walk_root(root)?;
+    let mut out: Vec<_> =
+        unreadable.iter().map(|(path, error)| (path.as_path().into(), Err(error.to_string()))).collect();
+    for (path, _) in files {
+        match read_file(root, &path) {
+            Ok((bytes, _)) => {
+                out.extend(values(&bytes).into_iter().map(|value| (path.clone(), value.map_err(|e| e.to_string()))));
+            }
+            Err(ReadError::Gone) => {}
+            Err(error) => out.push((path, Err(error.to_string()))),
+        }
+    }
+    Ok(out)
+}
+
+/// Returns the number of manifest files below `root` without reading them.
+pub fn count_files(root: &Path) -> usize {
+    walk_root(root).map_or(0, |walk| walk.files.len())
+}
+
+fn walk_root(root: &Path) -> io::Result<Walk> {
+    fs::read_dir(root)?;
+    Ok(walk(root, Path::new(""), |_| {}))
+}
+
+/// Reads and parses one file. Returns `None` if it no longer exists.
+///
+/// The signature is present only if any later write is certain to change it.
+pub(crate) fn parse_file(root: &Path, path: &Path) -> Option<(Content, Option<Signature>)> {
+    match read_file(root, path) {
+        Ok((bytes, signature)) => {
+            let stable = Some(signature).filter(|signature| !signature.is_racy(SystemTime::now()));
+            Some((Content::Documents(documents(&bytes)), stable))
+        }
+        Err(ReadError::Gone) => None,
+        Err(ReadError::Unreadable(error)) => Some((Content::Unreadable(error), None)),
+    }
+}
+
+/// What tells one version of a file from another without reading it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Signature {
+    /// Not a pipe or the like.
+    plain: bool,
+    device: u64,
+    inode: u64,
+    length: u64,
+    modified_ns: i64,
+    changed_ns: i64,
+}
+
+impl Signature {
+    fn of(metadata: &Metadata) -> Signature {
+        // Until the year 2262.
+        let ns = |seconds: i64, nanoseconds: i64| seconds.saturating_mul(1_000_000_000).saturating_add(nanoseconds);
+        Signature {
+            plain: metadata.is_file(),
+            device: metadata.dev(),
+            inode: metadata.ino(),
+            length: metadata.len(),
+            modified_ns: ns(metadata.mtime(), metadata.mtime_nsec()),
+            changed_ns: ns(metadata.ctime(), metadata.ctime_nsec()),
+        }
+    }
+
+    /// Whether it was emptied a moment ago, as whoever writes a file in place does first.
+    pub(crate) fn is_being_written(&self, now: SystemTime) -> bool {
+        // A time in the future is that of a clock that was set back since.
+        self.plain && self.length == 0 && (0..200_000_000).contains(&(unix_nanos(now) - self.modified_ns))
+    }
+
+    /// Whether a later write might have left the same signature: the file changed just before it was read, and clocks
+    /// of file systems are coarse.
+    fn is_racy(&self, read_at: SystemTime) -> bool {
+        unix_nanos(read_at) - self.changed_ns < 2_000_000_000
+    }
+}
+
+fn unix_nanos(time: SystemTime) -> i64 {
+    time.duration_since(UNIX_EPOCH).map_or(0, |since| i64::try_from(since.as_nanos()).unwrap_or(i64::MAX))
+}
+
+/// Everything below a root that counts.
+#[derive(Debug, Default)]
+pub(crate) struct Walk {
+    /// Manifest files, by path relative to the root, sorted.
+    pub(crate) files: Vec<(FilePath, Option<Signature>)>,
+    /// Folders, the root first.
+    pub(crate) directories: Vec<PathBuf>,
+    /// Folders that could not be listed, and why: what was known of them stays.
+    pub(crate) unreadable: BTreeMap<PathBuf, Unreadable>,
+    /// The folder where the walk began is not there.
+    pub(crate) missing: bool,
+}
+
+/// Whether this is a symbolic link or one of several hard links.
+pub(crate) fn is_link(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_ok_and(|m| m.file_type().is_symlink() || m.nlink() > 1)
+}
+
+/// Walks from `start` (relative to the root). `on_folder` is called with each folder before it is listed.
+pub(crate) fn walk(root: &Path, start: &Path, mut on_directory: impl FnMut(&Path)) -> Walk {
+    let mut walk = Walk::default();
+    let mut waiting = vec![start.to_owned()];
+    while let Some(directory) = waiting.pop() {
+        on_directory(&directory);
+        let entries = match fs::read_dir(root.join(&directory)) {
+            Ok(entries) => entries,
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+                walk.missing |= directory == start;
+                continue;
+            }
+            Err(error) => {
+                walk.unreadable.insert(directory, Unreadable::Directory(error.to_string()));
+                continue;
+            }
+        };
+        walk.directories.push(directory.clone());
+        for found in entries {
+            let found = match found {
+                Ok(found) => found,
+                Err(error) => {
+                    walk.unreadable.insert(directory, Unreadable::Directory(error.to_string()));
+                    break;
+                }
+            };
+            let Ok(kind) = found.file_type() else { continue };
+            let name = found.file_name();
+            let path = directory.join(&name);
+            match entry(&name, kind.is_dir()) {
+                Entry::Directory => waiting.push(path),
+                Entry::File => {
+                    let signature = fs::metadata(root.join(&path)).ok().map(|m| Signature::of(&m));
+                    walk.files.push((path.as_path().into(), signature));
+                }
+                Entry::Other => {}
+            }
+        }
+    }
+    walk.files.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+    walk
+}
+
+/// Why a file was not read.
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    /// It is not there (any more).
+    #[error("the file is gone")]
+    Gone,
+    /// It is there and cannot be read.
+    #[error(transparent)]
+    Unreadable(#[from] Unreadable),
+}
+
+/// Reads a manifest file. Its bytes may hold keys, so they are wiped when they are dropped.
+///
+/// A symbolic link is followed when it leads to a plain file inside the root. What is not a plain file (a pipe, a
+/// device, a folder) is never opened for real.
+fn read_file(root: &Path, path: &Path) -> Result<(Zeroizing<Vec<u8>>, Signature), ReadError> {
+    let whole = root.join(path);
+    let fail = |error: io::Error| match error.kind() {
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => ReadError::Gone,
+        _ => ReadError::Unreadable(Unreadable::File(error.to_string())),
+    };
+    let seen = fs::symlink_metadata(&whole).map_err(fail)?;
+    let target = if seen.file_type().is_symlink() {
+        let root = fs::canonicalize(root).map_err(fail)?;
+        let target = fs::canonicalize(&whole).map_err(|error| Unreadable::BrokenSymlink(error.to_string()))?;
+        if !is_inside(&root, &target) {
+            return Err(Unreadable::SymlinkEscapes.into());
+        }
+        target
+    } else {
+        whole
+    };
+    // Not blocking, so that a pipe cannot stop the one thread that reads; not following, so that the check above holds.
+    let flags = (OFlags::NONBLOCK | OFlags::NOFOLLOW | OFlags::CLOEXEC).bits();
+    let file: File = OpenOptions::new().read(true).custom_flags(flags.cast_signed()).open(&target).map_err(fail)?;
+    let metadata = file.metadata().map_err(fail)?;
+    if !metadata.is_file() {
+        return Err(Unreadable::NotRegular.into());
+    }
+    check_size(metadata.len())?;
+    let capacity = usize::try_from(metadata.len()).unwrap_or(0) + 1;
+    let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
+    file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(fail)?;
+    Ok((bytes, Signature::of(&metadata)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn an_empty_file_is_being_written_for_a_moment_and_not_until_a_clock_that_was_set_back_gets_there() {
+        let now = UNIX_EPOCH + Duration::from_secs(1_800_000_000);
+        let emptied = |at: SystemTime| {
+            let modified_ns = unix_nanos(at);
+            let signature =
+                Signature { plain: true, device: 1, inode: 1, length: 0, modified_ns, changed_ns: modified_ns };
+            signature.is_being_written(now)
+        };
+        assert!(emptied(now) && emptied(now - Duration::from_millis(150)));
+        assert!(!emptied(now - Duration::from_millis(250)));
+        assert!(!emptied(now + Duration::from_secs(3_600)), "its time is that of the clock before");
+    }
+
+    #[test]
+    fn a_signature_is_racy_only_shortly_after_a_change() {
+        let signature = Signature { plain: true, device: 1, inode: 1, length: 1, modified_ns: 0, changed_ns: 0 };
+        assert!(signature.is_racy(UNIX_EPOCH) && !signature.is_racy(UNIX_EPOCH + Duration::from_secs(2)));
+    }
+
+    #[test]
+    fn unsafe_files_are_rejected_with_their_reason() {
+        let outer = tempfile::tempdir().unwrap();
+        let root = outer.path().join("root");
+        assert!(read(&root).is_err());
+        fs::create_dir_all(root.join("sub")).unwrap();
+        fs::write(outer.path().join("out.yaml"), "kind: A\n").unwrap();
+        rustix::fs::mkfifoat(rustix::fs::CWD, root.join("pipe"), rustix::fs::Mode::RUSR).unwrap();
+        File::create(root.join("long")).unwrap().set_len(1 << 40).unwrap();
+        for (name, target) in [("a", "../out.yaml"), ("b", "/dev/zero"), ("c", "c"), ("d", "nowhere"), ("e", "sub")] {
+            std::os::unix::fs::symlink(target, root.join(name)).unwrap();
+        }
+        let error = |name: &str| match parse_file(&root, Path::new(name)) {
+            Some((Content::Unreadable(error), None)) => error,
+            other => panic!("{name}: {other:?}"),
+        };
+        for name in ["pipe", "sub", "e", "/dev/zero"] {
+            assert_eq!(error(name), Unreadable::NotRegular, "{name}");
+        }
+        assert_eq!((error("a"), error("b")), (Unreadable::SymlinkEscapes, Unreadable::SymlinkEscapes));
+        assert!(matches!((error("c"), error("d")), (Unreadable::BrokenSymlink(_), Unreadable::BrokenSymlink(_))));
+        assert_eq!(error("long"), Unreadable::TooLong(crate::ManifestError::TooLong { bytes: 1 << 40 }));
+        assert!(parse_file(&root, Path::new("missing")).is_none());
+    }
+}

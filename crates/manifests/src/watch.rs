@@ -1,0 +1,385 @@
+//! A folder of manifests as a source of objects: watched for edits, read file by file.
+//!
+//! A rename or a close acts at once. Removals wait a few milliseconds, so that a folder that is being removed file by
+//! file is told apart from a file that was.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::io;
+use std::os::fd::BorrowedFd;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use translate::Change;
+
+use crate::index::{Content, FileFinding, Index, UNREADABLE};
+use crate::inotify::{Event, Watcher};
+use crate::path::{FilePath, display_path};
+use crate::rules::is_manifest;
+use crate::scan::{self, Signature, parse_file};
+
+/// Removals are acted on when no further one came for this long, ...
+const SETTLE: Duration = Duration::from_millis(10);
+/// ... and at the latest after this long.
+const SETTLE_MAX: Duration = Duration::from_millis(500);
+/// How often a folder that is not there is looked for.
+const MISSING_ROOT_POLL: Duration = Duration::from_millis(200);
+/// How often everything is looked at when the kernel cannot tell what changed.
+const FALLBACK_POLL: Duration = Duration::from_secs(1);
+
+/// The changes since the previous update.
+#[derive(Debug, Default)]
+pub struct Update {
+    /// Changes reported by file events. Apply them before `listed`.
+    pub observed: Vec<Change>,
+    /// Changes found by a rescan or implied by a removed directory.
+    pub listed: Option<Listing>,
+    /// Files whose findings changed. An empty list means that the file is now valid or deleted.
+    pub findings: Vec<(PathBuf, Vec<FileFinding>)>,
+}
+
+/// The difference between the directory and its previously known contents.
+#[derive(Debug)]
+pub struct Listing {
+    /// One change per object.
+    pub changes: Vec<Change>,
+    /// The number of objects after the changes.
+    pub objects: usize,
+    /// Whether the root directory is missing.
+    pub missing: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Settling {
+    first: Instant,
+    last: Instant,
+}
+
+/// The folder.
+#[derive(Debug)]
+pub struct Directory {
+    root: PathBuf,
+    watcher: Option<Watcher>,
+    index: Index,
+    signatures: HashMap<FilePath, Option<Signature>>,
+    kind: Option<&'static str>,
+    settling: Option<Settling>,
+    missing: bool,
+    next_rescan: Option<Instant>,
+}
+
+impl Directory {
+    /// Opens a folder. Nothing is read before the first [`Directory::rescan`].
+    ///
+    /// # Errors
+    /// When there is no such folder.
+    pub fn open(root: &Path) -> io::Result<Directory> {
+        if !std::fs::metadata(root)?.is_dir() {
+            return Err(io::Error::new(io::ErrorKind::NotADirectory, "not a folder"));
+        }
+        let watcher = match Watcher::new(root) {
+            Ok(watcher) => Some(watcher),
+            Err(error) => {
+                tracing::warn!(%error, "the kernel gives no inotify instance (fs.inotify.max_user_instances); looking at the folder every second instead");
+                None
+            }
+        };
+        Ok(Directory {
+            root: root.to_owned(),
+            watcher,
+            index: Index::default(),
+            signatures: HashMap::new(),
+            kind: None,
+            settling: None,
+            missing: false,
+            next_rescan: None,
+        })
+    }
+
+    /// Discards objects of other kinds as soon as they are parsed.
+    pub fn only(self, kind: &'static str) -> Directory {
+        Directory { kind: Some(kind), ..self }
+    }
+
+    /// Returns the current objects, or `None` while the root directory is missing.
+    pub fn index(&self) -> Option<&Index> {
+        (!self.missing).then_some(&self.index)
+    }
+
+    /// Blocks until [`Directory::step`] has work or `deadline` passes. May return early.
+    pub fn wait(&self, deadline: Instant) {
+        let until = self.wake_at().map_or(deadline, |at| at.min(deadline));
+        let timeout = Timespec::try_from(until.saturating_duration_since(Instant::now())).ok();
+        let mut fd = self.fd().map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
+        let _ = poll(fd.as_mut_slice(), timeout.as_ref());
+    }
+
+    /// The descriptor that is readable when [`Directory::step`] has something to do.
+    pub fn fd(&self) -> Option<BorrowedFd<'_>> {
+        self.watcher.as_ref().map(Watcher::fd)
+    }
+
+    /// When [`Directory::step`] has something to do even without an event.
+    pub fn wake_at(&self) -> Option<Instant> {
+        let settle = self.settling.map(|s| (s.last + SETTLE).min(s.first + SETTLE_MAX));
+        [settle, self.next_rescan].into_iter().flatten().min()
+    }
+
+    /// Whether removals are waiting to be acted on.
+    pub fn is_settling(&self) -> bool {
+        self.settling.is_some()
+    }
+
+    /// Kinds of objects that are there and not read, with the files they are in.
+    pub fn ignored(&self) -> BTreeMap<String, BTreeSet<String>> {
+        self.index.ignored()
+    }
+
+    /// Takes in what the kernel signalled, and what is due.
+    pub fn step(&mut self, now: Instant) -> Update {
+        let events = match self.watcher.as_mut().map(Watcher::drain) {
+            Some(Ok(events)) => events,
+            Some(Err(error)) => {
+                tracing::warn!(%error, "inotify cannot be read; looking at the folder every second instead");
+                self.watcher = None;
+                vec![Event::Rescan]
+            }
+            None => Vec::new(),
+        };
+        let mut files = BTreeSet::new();
+        let mut rescan = self.next_rescan.is_some_and(|at| at <= now);
+        for event in events {
+            match event {
+                Event::File(path) => {
+                    if is_manifest(&path) {
+                        files.insert(FilePath::from(path.as_path()));
+                    }
+                }
+                Event::FileRemoved(path) => {
+                    let path = FilePath::from(path.as_path());
+                    files.remove(&path);
+                    self.gone(&path, now);
+                }
+                Event::Directory(path) => {
+                    let walk = self.walk(&path);
+                    files.extend(walk.files.into_iter().map(|(path, _)| path));
+                }
+                Event::DirectoryRemoved(path) => {
+                    if let Some(watcher) = self.watcher.as_mut() {
+                        watcher.unwatch(&path);
+                    }
+                    files.retain(|file| !file.starts_with(&path));
+                    for file in self.index.files_below(&path) {
+                        self.gone(&file, now);
+                    }
+                }
+                Event::Rescan => rescan = true,
+            }
+        }
+        self.read(files.into_iter().collect(), now);
+        let mut update = Update { observed: self.index.take_changes(), ..Update::default() };
+        if rescan {
+            self.list(now, &mut update);
+        } else if self.settling.is_some_and(|s| now >= s.last + SETTLE || now >= s.first + SETTLE_MAX) {
+            self.settle(now, &mut update);
+        }
+        update.findings.extend(self.take_findings());
+        update
+    }
+
+    /// Adds what a look at everything shows.
+    fn list(&mut self, now: Instant, update: &mut Update) {
+        let Update { observed, listed, findings } = self.rescan(now);
+        update.observed.extend(observed);
+        update.listed = listed;
+        update.findings.extend(findings);
+    }
+
+    /// Acts on removals: those from a folder that is still there were seen to happen, the others are a list's word.
+    fn settle(&mut self, now: Instant, update: &mut Update) {
+        if !self.root.is_dir() {
+            self.list(now, update);
+            return;
+        }
+        self.settling = None;
+        let parents: BTreeSet<PathBuf> =
+            self.index.gone().iter().filter_map(|path| path.parent()).map(Path::to_owned).collect();
+        let present: BTreeSet<&PathBuf> = parents.iter().filter(|parent| self.root.join(parent).is_dir()).collect();
+        self.index.sweep(|path| path.parent().is_some_and(|parent| present.contains(&parent.to_owned())));
+        update.observed.append(&mut self.index.take_changes());
+        if !self.index.gone().is_empty() {
+            self.index.sweep(|_| true);
+            let changes = self.index.take_changes();
+            update.listed = Some(Listing { changes, objects: self.index.len(), missing: false });
+        }
+    }
+
+    /// Looks at everything and reads each file that is not as it was when it was last read.
+    pub fn rescan(&mut self, now: Instant) -> Update {
+        self.settling = None;
+        let walk = self.walk(Path::new(""));
+        if walk.missing != self.missing {
+            match walk.missing {
+                true => {
+                    tracing::warn!(directory = %display_path(&self.root), "the folder is gone; what it held stays in force")
+                }
+                false => tracing::info!(directory = %display_path(&self.root), "the folder is back"),
+            }
+        }
+        self.missing = walk.missing;
+        if let Some(watcher) = self.watcher.as_mut() {
+            watcher.retain(&walk.directories);
+        }
+        self.next_rescan = match (self.missing, &self.watcher) {
+            (true, _) => Some(now + MISSING_ROOT_POLL),
+            (false, None) => Some(now + FALLBACK_POLL),
+            (false, Some(_)) => None,
+        };
+        let mut stale = Vec::new();
+        for (path, signature) in &walk.files {
+            let known = self.signatures.get(path);
+            if known.is_some() && signature.is_some_and(|signature| signature.is_being_written(SystemTime::now())) {
+                // Whoever truncated it has not written yet; the end of that is signalled.
+                continue;
+            }
+            let same = signature.is_some() && known == Some(signature);
+            if !same || self.index.gone().contains(path) {
+                stale.push(path.clone());
+            }
+        }
+        self.read(stale, now);
+        self.index.set_unreadable_directories(walk.unreadable);
+        let present: HashSet<&Path> = walk.files.iter().map(|(path, _)| &**path).collect();
+        let missing_files = self.index.missing_files(|path| present.contains(path));
+        for path in missing_files {
+            self.gone(&path, now);
+        }
+        self.settling = None;
+        self.index.sweep(|_| true);
+        let changes = self.index.take_changes();
+        let listed = Some(Listing { changes, objects: self.index.len(), missing: self.missing });
+        Update { listed, findings: self.take_findings(), ..Update::default() }
+    }
+
+    /// The findings that changed, with what stays in force where the finding does not say so.
+    fn take_findings(&mut self) -> Vec<(PathBuf, Vec<FileFinding>)> {
+        let mut findings = self.index.take_findings();
+        for finding in findings.iter_mut().flat_map(|(_, findings)| findings).filter(|f| f.reason == UNREADABLE) {
+            finding.message.push_str("; what it held before stays in force");
+        }
+        findings
+    }
+
+    fn walk(&mut self, start: &Path) -> scan::Walk {
+        let watcher = &mut self.watcher;
+        let mut failed = None;
+        let walk = scan::walk(&self.root, start, |directory| {
+            if let Some(watcher) = watcher.as_mut()
+                && let Err(error) = watcher.watch(directory)
+                && !matches!(error, rustix::io::Errno::NOENT | rustix::io::Errno::NOTDIR | rustix::io::Errno::ACCESS)
+            {
+                failed = Some(error);
+            }
+        });
+        if let Some(error) = failed {
+            tracing::warn!(%error, "a folder cannot be watched (fs.inotify.max_user_watches); looking at all of them every second instead");
+            self.watcher = None;
+            self.next_rescan = Some(Instant::now() + FALLBACK_POLL);
+        }
+        walk
+    }
+
+    /// Reads files, and takes in what they hold in this order.
+    fn read(&mut self, paths: Vec<FilePath>, now: Instant) {
+        for (path, found) in paths.iter().zip(read_all(&self.root, &paths)) {
+            match found {
+                Some((mut content, signature)) => {
+                    if let (Some(kind), Content::Documents(documents)) = (self.kind, &mut content) {
+                        documents.retain(|document| document.may_be(kind));
+                    }
+                    self.signatures.insert(path.clone(), signature);
+                    self.index.update(path.clone(), content);
+                }
+                None => self.gone(path, now),
+            }
+        }
+    }
+
+    fn gone(&mut self, path: &FilePath, now: Instant) {
+        self.signatures.remove(path);
+        self.index.mark_gone(path);
+        if !self.index.gone().is_empty() {
+            let first = self.settling.map_or(now, |s| s.first);
+            self.settling = Some(Settling { first, last: now });
+        }
+    }
+}
+
+/// Files from which on it pays to read with several threads.
+const PARALLEL_THRESHOLD: usize = 64;
+/// Files that a thread takes at a time.
+const CHUNK_SIZE: usize = 32;
+
+/// Reads and parses files, with as many threads as there are processors when there are many. The answers are in the order
+/// of the files: what they come to does not depend on who read which.
+fn read_all(root: &Path, paths: &[FilePath]) -> Vec<Option<(Content, Option<Signature>)>> {
+    let one_by_one = || paths.iter().map(|path| parse_file(root, path)).collect();
+    if paths.len() < PARALLEL_THRESHOLD {
+        return one_by_one();
+    }
+    // Asking reads the limits of the control group from files, which costs more than reading a manifest.
+    let threads = std::thread::available_parallelism().map_or(1, usize::from).min(8);
+    if threads == 1 {
+        return one_by_one();
+    }
+    let chunks: Vec<&[FilePath]> = paths.chunks(CHUNK_SIZE).collect();
+    let (next, done) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
+    let work = || {
+        loop {
+            let number = next.fetch_add(1, Ordering::Relaxed);
+            let Some(chunk) = chunks.get(number) else { return };
+            let read: Vec<_> = chunk.iter().map(|path| parse_file(root, path)).collect();
+            done.lock().insert(number, read);
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 1..threads {
+            scope.spawn(work);
+        }
+        work();
+    });
+    done.into_inner().into_values().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rescan_skips_files_with_an_unchanged_signature() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::write(root.path().join("a.yaml"), "kind: [").unwrap();
+        let mut directory = Directory::open(root.path()).unwrap();
+        directory.signatures = directory.walk(Path::new("")).files.into_iter().collect();
+        assert!(directory.rescan(Instant::now()).findings.is_empty());
+        std::fs::write(root.path().join("a.yaml"), "kind: [[").unwrap();
+        assert_eq!(directory.rescan(Instant::now()).findings.len(), 1);
+    }
+
+    #[test]
+    fn reads_hidden_files_and_unfinished_writes_cause_no_event() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::write(root.path().join("read.yaml"), "kind: A").unwrap();
+        let mut directory = Directory::open(root.path()).unwrap();
+        directory.rescan(Instant::now());
+        std::fs::write(root.path().join(".hidden.yaml"), "").unwrap();
+        let mut file = std::fs::File::create(root.path().join("new.yaml")).unwrap();
+        io::Write::write_all(&mut file, b"kind: B").unwrap();
+        let mut watcher = directory.watcher.unwrap();
+        assert_eq!(watcher.drain().unwrap(), []);
+        drop(file);
+        assert_eq!(watcher.drain().unwrap(), [Event::File("new.yaml".into())]);
+    }
+}
