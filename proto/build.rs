@@ -10,6 +10,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let secret = ["Begin", "Chunk", "Blob", "EnrollRequest"].map(|message| format!(".scalws.push.v1.{message}"));
     tonic_prost_build::configure()
         .codec_path("crate::codec::SmallBuffers")
+        .server_mod_attribute(".", r#"#[cfg(feature = "server")]"#)
         .bytes(".")
         .skip_debug(secret)
         .compile_fds(files)?;

@@ -11,11 +11,11 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-use crate::bootstrap::{BootstrapError, Descriptor};
+use crate::connection::bootstrap::{BootstrapError, Descriptor};
+use crate::connection::replicas::{self, Replicas};
 use crate::driver::{Driver, End, Options};
-use crate::replicas::Replicas;
 use crate::status::Status;
-use crate::{check, link, replicas, status, swap, volume};
+use crate::{connection, crash_check, status, volume};
 
 /// How log lines look.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -114,7 +114,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     if !volume::is_in_memory(folder).with_context(look)? {
         bail!("the volume {} is not memory-backed (tmpfs or ramfs), and it holds private keys", folder.display());
     }
-    if swap::may_reach(folder) {
+    if volume::swap::may_reach(folder) {
         tracing::warn!(
             volume = %folder.display(),
             "this machine may swap the volume, and with it private keys, to a disk: turn swap off, or mount the volume with noswap"
@@ -122,9 +122,8 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     }
     let scalwsd = match &arguments.scalwsd {
         Some(path) => path.clone(),
-        None => {
-            check::beside_this_executable().context("cannot find the scalwsd executable; name it with --scalwsd")?
-        }
+        None => crash_check::beside_this_executable()
+            .context("cannot find the scalwsd executable; name it with --scalwsd")?,
     };
     let options = Options { volume: folder.clone(), admin: arguments.admin.clone(), scalwsd };
     // One thread: every hop of an apply stays on one core.
@@ -166,7 +165,7 @@ async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Optio
         Some(options) => {
             let replicas = Replicas::new(options);
             replicas.check().await.context("cannot join")?;
-            until_ended(driver, opened, link::keep(replicas, hand_over, figures), asked_to_end()?).await
+            until_ended(driver, opened, connection::keep(replicas, hand_over, figures), asked_to_end()?).await
         }
         None => {
             let (descriptor, stdin_end) = Descriptor::new();
@@ -179,7 +178,7 @@ async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Optio
                 }
                 "the supervisor is gone"
             };
-            let end = until_ended(driver, opened, link::keep(descriptor, hand_over, figures), gone).await;
+            let end = until_ended(driver, opened, connection::keep(descriptor, hand_over, figures), gone).await;
             if !matches!(end, Ok(Some(_))) {
                 // With the supervisor the proxy ends, and nobody starts another one on this volume.
                 volume::remove_keys(&options.volume).context("cannot remove the keys")?;
@@ -192,7 +191,7 @@ async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Optio
 /// Runs driver and link until one of them ends, or there is a reason to.
 async fn until_ended(
     driver: Driver,
-    opened: mpsc::Receiver<link::Opened>,
+    opened: mpsc::Receiver<connection::Opened>,
     link: impl Future<Output = Result<(), BootstrapError>>,
     reason: impl Future<Output = &'static str>,
 ) -> anyhow::Result<Option<End>> {

@@ -1,19 +1,13 @@
 //! The agent beside each proxy: takes pushes, applies them to scalwsd and says whether they took.
 //!
-//! [`core`] decides, without sockets, files or a clock; [`driver`] does what it says; [`link`] keeps a stream to a
+//! [`core`] decides, without sockets, files or a clock; [`driver`] does what it says; [`connection`] keeps a stream to a
 //! controller.
 
-pub mod admin;
-pub mod backoff;
-pub mod bootstrap;
-pub mod candidates;
-pub mod check;
 pub mod cli;
+pub mod connection;
 pub mod core;
+pub mod crash_check;
 pub mod driver;
-pub mod faults;
-pub mod link;
-pub mod replicas;
+mod proxy_client;
 pub mod status;
-mod swap;
 pub mod volume;

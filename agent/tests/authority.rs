@@ -10,14 +10,14 @@ mod world;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use agent::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
+use agent::connection;
+use agent::connection::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
 use agent::driver::{Driver, Options};
-use agent::link;
 use agent::status::Status;
 use arc_swap::ArcSwap;
 use controller::{Controller, SharedAddresses, item, until};
 use fake::Fake;
-use push::authority::{Authority, Minted, bundle_from_pem};
+use pki::{Ca, CaPem, bundle_from_pem};
 use push::fleet::FleetChange;
 use push::server_session::{Close, Event};
 use tokio::sync::mpsc;
@@ -26,15 +26,15 @@ use zeroize::Zeroizing;
 /// Of agents' certificates. They renew at half of it.
 const LIFETIME: Duration = Duration::from_secs(2);
 
-fn mint() -> Minted {
-    Authority::mint("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap()
+fn mint() -> CaPem {
+    Ca::generate("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap()
 }
 
 /// The first signs, all are trusted.
-fn authority(signer: &Minted, also: &[&Minted]) -> Authority {
+fn authority(signer: &CaPem, also: &[&CaPem]) -> Ca {
     let certificates: String =
         std::iter::once(&signer).chain(also).map(|minted| minted.certificate_pem.as_str()).collect();
-    Authority::from_pem(&certificates, &signer.key_pem).unwrap().with_lifetime(LIFETIME)
+    Ca::from_pem(&certificates, &signer.key_pem).unwrap().with_lifetime(LIFETIME)
 }
 
 /// Reads its trust file at each enrollment.
@@ -65,7 +65,7 @@ struct Agent {
 }
 
 impl Agent {
-    fn start(trusted: &Minted) -> Agent {
+    fn start(trusted: &CaPem) -> Agent {
         let dir = tempfile::tempdir().unwrap();
         let mut fake = Fake::new(dir.path());
         fake.start();
@@ -78,12 +78,12 @@ impl Agent {
         let files = Files { addresses: Arc::clone(&addresses), trust: Arc::clone(&trust) };
         let tasks = vec![
             tokio::spawn(driver.run(opened)).abort_handle(),
-            tokio::spawn(link::keep(files, hand_over, Arc::clone(&status))).abort_handle(),
+            tokio::spawn(connection::keep(files, hand_over, Arc::clone(&status))).abort_handle(),
         ];
         Agent { _dir: dir, _fake: fake, status, addresses, trust, tasks }
     }
 
-    fn controller(&self, authority: Authority, epoch: u64) -> Controller {
+    fn controller(&self, authority: Ca, epoch: u64) -> Controller {
         Controller::start(&Arc::new(ArcSwap::from_pointee(authority)), &self.addresses, epoch)
     }
 }

@@ -4,7 +4,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use agent::check::Checker;
+use agent::crash_check::Checker;
 
 /// What the agent finds when a child says two resources and then does this.
 async fn found(ends: &str) -> Vec<String> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proxy_api::admin::NotLive;
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, digest};
-use push::agent_session::{Holdings, MembersChange, Timings};
+use push::agent_session::{LocalState, MembersChange, Timings};
 use push::{Prefix, Version};
 use world::{Death, Wanted, World, resource, root_of};
 

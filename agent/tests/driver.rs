@@ -9,8 +9,8 @@ mod world;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent::connection::Opened;
 use agent::driver::{Driver, End, Options};
-use agent::link::Opened;
 use agent::status::Status;
 use agent::volume;
 use fake::Fake;

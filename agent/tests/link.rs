@@ -10,15 +10,15 @@ mod world;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use agent::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
+use agent::connection;
+use agent::connection::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
 use agent::driver::{Driver, Options};
-use agent::link;
 use agent::status::Status;
 use arc_swap::ArcSwap;
 use controller::{Controller, SharedAddresses, item, members, until};
 use fake::Fake;
+use pki::Ca;
 use proxy_api::Key;
-use push::authority::Authority;
 use push::fleet::FleetChange;
 use push::server_session::{Event, Role};
 use tokio::sync::mpsc;
@@ -26,7 +26,7 @@ use zeroize::Zeroizing;
 
 struct TestBootstrap {
     addresses: SharedAddresses,
-    authority: Arc<ArcSwap<Authority>>,
+    authority: Arc<ArcSwap<Ca>>,
 }
 
 impl Bootstrap for TestBootstrap {
@@ -45,7 +45,7 @@ impl Bootstrap for TestBootstrap {
 /// These and no others.
 struct Fixed {
     list: Vec<Addresses>,
-    authority: Arc<ArcSwap<Authority>>,
+    authority: Arc<ArcSwap<Ca>>,
 }
 
 impl Bootstrap for Fixed {
@@ -67,7 +67,7 @@ struct Agent {
 }
 
 impl Agent {
-    fn start(list: Vec<Addresses>, authority: &Arc<ArcSwap<Authority>>) -> Agent {
+    fn start(list: Vec<Addresses>, authority: &Arc<ArcSwap<Ca>>) -> Agent {
         let dir = tempfile::tempdir().unwrap();
         let mut fake = Fake::new(dir.path());
         fake.start();
@@ -76,8 +76,9 @@ impl Agent {
         let (hand_over, opened) = mpsc::channel(1);
         let driver = Driver::start(&options, Arc::default()).unwrap();
         let driver = tokio::spawn(driver.run(opened)).abort_handle();
-        let link = tokio::spawn(link::keep(Fixed { list, authority: authority.clone() }, hand_over, Arc::default()))
-            .abort_handle();
+        let link =
+            tokio::spawn(connection::keep(Fixed { list, authority: authority.clone() }, hand_over, Arc::default()))
+                .abort_handle();
         Agent { _dir: dir, _fake: fake, tasks: vec![driver, link] }
     }
 }
@@ -193,7 +194,7 @@ async fn what_is_published_runs_and_a_restarted_controller_is_found() {
     let (hand_over, opened) = mpsc::channel(1);
     let driver = tokio::spawn(Driver::start(&options, status.clone()).unwrap().run(opened));
     let bootstrap = TestBootstrap { addresses: addresses.clone(), authority: authority.clone() };
-    let link = tokio::spawn(link::keep(bootstrap, hand_over, status.clone()));
+    let link = tokio::spawn(connection::keep(bootstrap, hand_over, status.clone()));
 
     let controller = Controller::start(&authority, &addresses, 1);
     let fleet = &controller.hub.fleet;

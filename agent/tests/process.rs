@@ -9,8 +9,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
+use pki::join_token::{Claims, JoinKey};
 use push::fleet::FleetChange;
-use push::join::{Claims, JoinKey};
 use push::server_session::{Event, Role};
 
 fn agent() -> Command {

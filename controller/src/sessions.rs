@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use push::grpc::server::{Hub as SessionHub, Lane, Welcome};
-use push::identity::AgentIdentity;
-use push::server_session::measure::{Push, Remark};
+use pki::AgentIdentity;
+use push::grpc::server::{Lane, SessionHandler, Welcome};
+use push::server_session::measure::{Measurement, Push};
 use push::server_session::{Close, Event, OTHER_PROTOCOL, Role};
 use push::{Version, limits};
 use tokio::sync::watch;
@@ -82,8 +82,8 @@ pub struct Place {
     line: Option<Arc<FleetLine>>,
 }
 
-impl SessionHub for Sessions {
-    type Place = Place;
+impl SessionHandler for Sessions {
+    type Context = Place;
 
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<Place>> {
         if !self.is_member(agent) {
@@ -95,11 +95,11 @@ impl SessionHub for Sessions {
         Some(Welcome {
             fleet,
             name: agent.clone(),
-            place: Place { line: self.hub.line_to_serve(&name), fleet: name, agent },
+            context: Place { line: self.hub.line_to_serve(&name), fleet: name, agent },
         })
     }
 
-    fn may_stay(&self, agent: &AgentIdentity) -> bool {
+    fn is_authorized(&self, agent: &AgentIdentity) -> bool {
         self.is_member(agent)
     }
 
@@ -126,10 +126,10 @@ impl SessionHub for Sessions {
                 });
                 tell(AgentNews::Heartbeats { every_ms: self.heartbeat_ms() });
             }
-            Event::Heard { proxy_down } => tell(AgentNews::Heard { proxy_down }),
+            Event::HeartbeatReply { proxy_down } => tell(AgentNews::Heard { proxy_down }),
             Event::MembersStillRefused(sets) => tell(AgentNews::MembersStillRefused(sets)),
             Event::EpochReported(epoch) => self.raise_epoch(epoch),
-            Event::EpochAlarm(epoch) => {
+            Event::EpochRejected(epoch) => {
                 tracing::error!(agent = name, fleet = %fleet, epoch, repeats = true, "an agent reports an epoch that is not to be believed");
             }
             Event::Welcomed => tell(AgentNews::Welcomed { session }),
@@ -146,7 +146,7 @@ impl SessionHub for Sessions {
             Event::MembersCurrent { member_version } => tell(AgentNews::Members { member_version }),
             Event::MembersRefused { set, message, .. } => tell(AgentNews::MembersRefused { set, message }),
             Event::Closed(close) => {
-                if close == Close::Farewell(OTHER_PROTOCOL) {
+                if close == Close::GoAway(OTHER_PROTOCOL) {
                     tell(AgentNews::Outdated);
                 }
                 tell(AgentNews::Gone { session, why: reason(&close), silent: close == Close::Silent });
@@ -159,11 +159,11 @@ impl SessionHub for Sessions {
         self.lead.heartbeat_ms.unwrap_or(limits::HEARTBEAT_MS).clamp(shortest, longest)
     }
 
-    fn pushing(&self, place: &Place, session: u64, push: Push) -> Option<String> {
+    fn push_started(&self, place: &Place, session: u64, push: Push) -> Option<String> {
         place.line.as_ref()?.pushing(session, push)
     }
 
-    fn remark(&self, place: &Place, session: u64, remark: Remark) {
+    fn measure(&self, place: &Place, session: u64, remark: Measurement) {
         if let Some(line) = &place.line {
             line.remark(session, remark);
         }
@@ -180,7 +180,7 @@ fn overdue(fleet: &FleetName, name: &str, version: Version) {
 
 fn reason(close: &Close) -> String {
     match close {
-        Close::Farewell(word) => format!("told it {word}"),
+        Close::GoAway(word) => format!("told it {word}"),
         Close::Revoked => "its pod is gone, or its fleet is not declared or served by a class any more".to_owned(),
         Close::NoHello => "no Hello came in time".to_owned(),
         Close::Silent => "it did not answer three heartbeats".to_owned(),

@@ -277,7 +277,7 @@ impl MemberLane {
                 // A change whose stream ended is recorded here, too.
                 if self.sets.get(&name) != wanted.as_ref() {
                     self.record(&name, wanted, out);
-                    out.push(Effect::Report(Report::HoldingsChanged));
+                    out.push(Effect::Report(Report::LocalStateChanged));
                 }
             }
             // What cannot be put right now is found again by the next comparison.

@@ -7,8 +7,8 @@
 mod compaction;
 mod config_lane;
 mod member_lane;
-mod transfer;
 mod types;
+mod validate;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proxy_api::admin::NotLive;
 use proxy_api::{Digest, Key, MemberTree, Tree};
-use push::agent_session::Holdings;
+use push::agent_session::LocalState;
 
 pub use config_lane::ConfigLane;
 pub use member_lane::MemberLane;
-pub use transfer::{TransferError, plan};
 pub use types::{CallError, Effect, Facts, File, Input, MemberChange, Report, ScalwsdState, VolumeImage, refusals};
+pub use validate::{TransferError, plan};
 
 /// The whole state of an agent.
 #[derive(Debug)]
@@ -143,7 +143,7 @@ impl AgentCore {
 }
 
 /// For the session, which only looks. Roots are settled after every step.
-impl Holdings for AgentCore {
+impl LocalState for AgentCore {
     fn tree(&self) -> &Tree {
         self.config.held()
     }

@@ -259,7 +259,7 @@ pub enum Report {
     /// The list of what is not live changed without a reload.
     NotLiveChanged(Vec<NotLive>),
     /// What is held changed, and not by what this stream asked for.
-    HoldingsChanged,
+    LocalStateChanged,
     /// A member change is done: applied and journaled, or one of the two below came before.
     MembersApplied {
         /// Its number.
@@ -299,7 +299,7 @@ impl Report {
 /// Codes of [`Report::Refused`] and [`Report::MembersRefused`].
 pub mod refusals {
     /// `scalwsd` died on it. Never transient.
-    pub const CRASHED: &str = push::server_session::CRASHED;
+    pub const CRASHED: &str = push::rejection::CRASHED;
     /// `scalwsd` ended more than once while it loaded it, and no resource of it can be blamed for that. Transient.
     pub const DIED: &str = "died";
     /// `scalwsd` cannot use the whole.

@@ -8,18 +8,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use agent::bootstrap::Addresses;
+use agent::connection::bootstrap::Addresses;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use pki::join_token::JoinKey;
+use pki::{AgentIdentity, Ca, FleetId};
 use proxy_api::{Digest, Key};
-use push::authority::Authority;
 use push::fleet::{Fleet, FleetChange, Item};
 use push::grpc::accept::Limits;
 use push::grpc::enroll::{Authenticator, Rate};
-use push::grpc::server::{Hub, Welcome};
+use push::grpc::server::{SessionHandler, Welcome};
 use push::grpc::{SharedFleet, enroll, server, tls};
-use push::identity::{AgentIdentity, FleetId};
-use push::join::JoinKey;
 use push::server_session::{Event, Role};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -35,9 +34,9 @@ pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     assert!(limit.await.is_ok(), "within 10 s: {what}");
 }
 
-pub fn authority() -> (String, Arc<ArcSwap<Authority>>) {
-    let minted = Authority::mint("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
-    let authority = Authority::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap();
+pub fn authority() -> (String, Arc<ArcSwap<Ca>>) {
+    let minted = Ca::generate("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
+    let authority = Ca::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap();
     (minted.certificate_pem, Arc::new(ArcSwap::from_pointee(authority)))
 }
 
@@ -51,7 +50,7 @@ pub fn identity() -> AgentIdentity {
 }
 
 impl Authenticator for Tokens {
-    async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
+    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
         self.1.fetch_add(1, Ordering::SeqCst);
         if *token == "right" { Some(identity()) } else { self.0.verify(&token, now).ok() }
@@ -65,11 +64,11 @@ pub struct TestHub {
     pub events: Mutex<Vec<Event>>,
 }
 
-impl Hub for TestHub {
-    type Place = ();
+impl SessionHandler for TestHub {
+    type Context = ();
 
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<()>> {
-        let welcome = || Welcome { fleet: self.fleet.clone(), name: "replica-0".to_owned(), place: () };
+        let welcome = || Welcome { fleet: self.fleet.clone(), name: "replica-0".to_owned(), context: () };
         (agent.uid == "uid-0").then(welcome)
     }
 
@@ -86,7 +85,7 @@ impl Hub for TestHub {
     }
 }
 
-fn slots(authority: &Authority) -> [tls::TlsSlot; 2] {
+fn slots(authority: &Ca) -> [tls::TlsSlot; 2] {
     let (now, lifetime) = (SystemTime::now(), Duration::from_secs(600));
     let own = authority.server_identity(tls::CONTROLLER_NAME, now, lifetime).unwrap();
     [tls::slot(tls::push_server(&own, authority.bundle()).unwrap()), tls::slot(tls::enrollment_server(&own).unwrap())]
@@ -98,7 +97,7 @@ pub struct Controller {
     pub addresses: Addresses,
     /// How many times somebody enrolled.
     enrolled: Arc<AtomicUsize>,
-    authority: Arc<ArcSwap<Authority>>,
+    authority: Arc<ArcSwap<Ca>>,
     /// Of push and enrollment.
     slots: [tls::TlsSlot; 2],
     /// While it is there, the only thread of the runtime waits for it.
@@ -108,20 +107,14 @@ pub struct Controller {
 }
 
 impl Controller {
-    pub fn start(authority: &Arc<ArcSwap<Authority>>, addresses: &SharedAddresses, epoch: u64) -> Controller {
+    pub fn start(authority: &Arc<ArcSwap<Ca>>, addresses: &SharedAddresses, epoch: u64) -> Controller {
         let controller = Controller::replica(authority, "127.0.0.1", epoch, Role::Leading, push::limits::HEARTBEAT_MS);
         *addresses.lock().unwrap() = Some(controller.addresses.clone());
         controller
     }
 
     /// One of several, on an address of its own.
-    pub fn replica(
-        authority: &Arc<ArcSwap<Authority>>,
-        host: &str,
-        epoch: u64,
-        role: Role,
-        heartbeat_ms: u64,
-    ) -> Controller {
+    pub fn replica(authority: &Arc<ArcSwap<Ca>>, host: &str, epoch: u64, role: Role, heartbeat_ms: u64) -> Controller {
         let hub = Arc::new(TestHub {
             fleet: SharedFleet::new(Fleet::new(epoch)),
             role: watch::Sender::new(role),
@@ -157,7 +150,7 @@ impl Controller {
     }
 
     /// Another authority from now on, as a running controller takes one: connections that are there stay.
-    pub fn swap(&self, authority: Authority) {
+    pub fn swap(&self, authority: Ca) {
         for (slot, new) in self.slots.iter().zip(slots(&authority)) {
             slot.store(new.load_full());
         }

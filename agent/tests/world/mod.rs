@@ -443,9 +443,9 @@ impl World {
     /// A transfer from what the agent holds to what is wanted.
     pub fn transfer_to(&mut self, wanted: &Wanted, version: (u64, u64)) -> Transfer {
         let held: BTreeMap<Key, Bytes> = {
-            use push::agent_session::Holdings;
+            use push::agent_session::LocalState;
             let resources = Replay::of(&self.volume.config).resources;
-            Holdings::tree(&self.core).iter().map(|(key, _)| (key.clone(), resources[key].body.clone())).collect()
+            LocalState::tree(&self.core).iter().map(|(key, _)| (key.clone(), resources[key].body.clone())).collect()
         };
         let base_root = self.core.facts().root;
         let puts: Vec<TransferPut> = wanted

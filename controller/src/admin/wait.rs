@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use push::Version;
-use push::server_session::CRASHED;
+use push::rejection::CRASHED;
 use status::{Event, EventType, Lagging, ObjectStatus, WaitAnswer, WaitRequest};
 use tokio::time::Instant;
 use translate::{FleetName, ObjectId};

@@ -6,11 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
 use arc_swap::ArcSwap;
-use push::authority::Authority;
-use push::authority_folder;
+use pki::join_token::JoinKey;
+use pki::{AgentIdentity, Ca, ca_dir};
 use push::grpc::enroll;
-use push::identity::AgentIdentity;
-use push::join::JoinKey;
 use push::server_session::Role;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -54,7 +52,7 @@ fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
 }
 
 /// The authority, and who takes care of it when it is in a Secret.
-async fn authority(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcSwap<Authority>>, Option<Keeper>)> {
+async fn authority(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcSwap<Ca>>, Option<Keeper>)> {
     let ReplicaArgs { ca_secret, authority: folder, ca_configmap, .. } = replica;
     let lifetimes = Lifetimes { authority: replica.ca_lifetime, certificate: replica.certificate_lifetime };
     if let Some(secret) = ca_secret.clone() {
@@ -63,7 +61,7 @@ async fn authority(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<Ar
         return Ok((keeper.authority(), Some(keeper)));
     }
     let folder = folder.as_deref().context("no authority")?;
-    let authority = authority_folder::read(folder).with_context(|| {
+    let authority = ca_dir::read(folder).with_context(|| {
         format!("--authority {0}: no authority can be read; `scalwsctl authority {0}` makes one", folder.display())
     })?;
     Ok((Arc::new(ArcSwap::from_pointee(authority.with_lifetime(lifetimes.certificate))), None))
@@ -211,7 +209,7 @@ struct Authenticator {
 }
 
 impl enroll::Authenticator for Authenticator {
-    async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
+    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         if self.seen.as_ref().is_some_and(|seen| !seen.may_sign()) {
             // What is wrong with the Secret is said by who looks at it.
             tracing::debug!("an enrollment was refused: another authority may sign by now");
@@ -219,20 +217,20 @@ impl enroll::Authenticator for Authenticator {
             return None;
         }
         match &self.proof {
-            Proof::Join(authenticator) => authenticator.redeem(token).await,
-            Proof::Pod(authenticator) => authenticator.redeem(token).await,
+            Proof::Join(authenticator) => authenticator.authenticate(token).await,
+            Proof::Pod(authenticator) => authenticator.authenticate(token).await,
         }
     }
 }
 
 /// Checks join tokens.
 struct TokenAuthenticator {
-    authority: Arc<ArcSwap<Authority>>,
+    authority: Arc<ArcSwap<Ca>>,
     hub: Arc<Hub>,
 }
 
 impl enroll::Authenticator for TokenAuthenticator {
-    async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
+    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let now = SystemTime::UNIX_EPOCH.elapsed().map_or(u64::MAX, |since| since.as_secs());
         let agent = match JoinKey::of(&self.authority.load()).verify(&token, now) {
             Ok(agent) => Some(agent),
@@ -249,15 +247,15 @@ impl enroll::Authenticator for TokenAuthenticator {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pki::FleetId;
+    use pki::join_token::Claims;
     use push::grpc::enroll::Authenticator as _;
-    use push::identity::FleetId;
-    use push::join::Claims;
 
     #[tokio::test]
     async fn a_replica_that_does_not_know_who_signs_now_enrolls_nobody() {
         let (now, day) = (SystemTime::now(), Duration::from_secs(24 * 3600));
-        let minted = Authority::mint("test", now, day).unwrap();
-        let authority = Authority::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap();
+        let minted = Ca::generate("test", now, day).unwrap();
+        let authority = Ca::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap();
         let agent = AgentIdentity::new(FleetId::new("edge", "one"), "pod", "uid").unwrap();
         let token = JoinKey::of(&authority).issue(&Claims { agent: agent.clone(), not_after: u64::MAX }).unwrap();
         let authority = Arc::new(ArcSwap::from_pointee(authority));
@@ -267,7 +265,7 @@ mod tests {
             let seen = Seen::new(now - Duration::from_secs(hours * 3600), lifetimes);
             let proof = Proof::Join(TokenAuthenticator { authority: Arc::clone(&authority), hub: Arc::clone(&hub) });
             let authenticator = Authenticator { proof, seen: Some(Arc::new(seen)), hub: Arc::clone(&hub) };
-            let redeemed = authenticator.redeem(token.clone()).await;
+            let redeemed = authenticator.authenticate(token.clone()).await;
             assert_eq!(redeemed, enrolled.then(|| agent.clone()), "{hours} h after the last look at the Secret");
         }
     }

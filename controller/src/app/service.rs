@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context, anyhow};
 use arc_swap::ArcSwap;
 use futures_util::future::OptionFuture;
-use push::authority::Authority;
+use pki::Ca;
 use push::grpc::{accept, enroll, server};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::oneshot;
@@ -80,7 +80,7 @@ impl Service {
     /// Why it could not go on.
     pub(crate) async fn run<R: enroll::Authenticator>(
         self,
-        authority: Arc<ArcSwap<Authority>>,
+        authority: Arc<ArcSwap<Ca>>,
         authenticator: R,
         (enroll_listener, push_listener): (TcpListener, TcpListener),
         lead: Lead,

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use arc_swap::ArcSwap;
-use push::authority::Authority;
+use pki::{AgentIdentity, Ca, FleetId};
 use push::grpc::enroll;
-use push::identity::{AgentIdentity, FleetId};
 use push::server_session::Role;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -52,8 +51,7 @@ async fn serve(
 ) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("signals")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("signals")?;
-    let authority =
-        Authority::from_pem(&authority.certificate, &authority.key).context("the supervisor's authority")?;
+    let authority = Ca::from_pem(&authority.certificate, &authority.key).context("the supervisor's authority")?;
     let authority = Arc::new(ArcSwap::from_pointee(authority));
 
     // The epoch is raised before anything is served.
@@ -92,7 +90,7 @@ struct SupervisorAuthenticator {
 }
 
 impl enroll::Authenticator for SupervisorAuthenticator {
-    async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
+    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let answer = tokio::time::timeout(REDEEM, self.descriptor.redeem(&token)).await;
         let agent = match answer {
             Ok(Ok(Some(redeemed))) => {

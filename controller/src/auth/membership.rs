@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use push::identity::AgentIdentity;
+use pki::AgentIdentity;
 use tokio::sync::watch;
 
 use super::presence::Presence;
@@ -37,7 +37,7 @@ impl Membership {
 mod tests {
     use std::collections::BTreeSet;
 
-    use push::identity::FleetId;
+    use pki::FleetId;
     use translate::FleetName;
 
     use super::*;

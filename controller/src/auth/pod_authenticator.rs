@@ -10,8 +10,8 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::PostParams;
 use kube::{Api, Client};
+use pki::{AgentIdentity, FleetId};
 use push::grpc::enroll::{self, Bucket, Rate};
-use push::identity::{AgentIdentity, FleetId};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
@@ -123,7 +123,7 @@ fn unavailable(error: kube::Error) -> Refusal {
 }
 
 impl enroll::Authenticator for PodAuthenticator {
-    async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
+    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let checked = tokio::time::timeout(LIMIT, self.check(&token)).await.unwrap_or(Err(Refusal::Unavailable));
         match checked {
             Ok(agent) => {

@@ -9,8 +9,8 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
-use push::authority::{Authority, CaError, bundle_from_pem, bundle_to_pem, validity_of};
-use push::authority_folder::{CERTIFICATE, KEY};
+use pki::ca_dir::{CERTIFICATE, KEY};
+use pki::{Ca, CaError, bundle_from_pem, bundle_to_pem, validity_of};
 use zeroize::{Zeroize as _, Zeroizing};
 
 use super::rotation::{Held, Lifetimes, Step};
@@ -49,7 +49,7 @@ impl std::fmt::Debug for Contents {
 impl Contents {
     /// A new authority, alone.
     pub(super) fn mint(now: SystemTime, lifetime: Duration) -> Result<Contents, CaError> {
-        let minted = Authority::mint(NAME, now, lifetime)?;
+        let minted = Ca::generate(NAME, now, lifetime)?;
         Ok(Contents { certificates: minted.certificate_pem, key: minted.key_pem, next_key: None, signs_since: None })
     }
 
@@ -77,7 +77,7 @@ impl Contents {
         contents.authority()?;
         if let Some(next) = &contents.next_key {
             let announced = contents.bundle()?.pop().map(|last| bundle_to_pem(&[last])).unwrap_or_default();
-            Authority::from_pem(&announced, next).map_err(|error| ContentsError::Unusable(NEXT_KEY, error))?;
+            Ca::from_pem(&announced, next).map_err(|error| ContentsError::Unusable(NEXT_KEY, error))?;
         }
         Ok(contents)
     }
@@ -108,8 +108,8 @@ impl Contents {
     }
 
     /// The authority that signs, with all that is trusted.
-    pub(super) fn authority(&self) -> Result<Authority, ContentsError> {
-        Authority::from_pem(&self.certificates, &self.key).map_err(|error| ContentsError::Unusable(KEY, error))
+    pub(super) fn authority(&self) -> Result<Ca, ContentsError> {
+        Ca::from_pem(&self.certificates, &self.key).map_err(|error| ContentsError::Unusable(KEY, error))
     }
 
     /// All certificates that are trusted, PEM: public.
@@ -144,7 +144,7 @@ impl Contents {
         match step {
             Step::Keep => Ok(None),
             Step::Announce => {
-                let minted = Authority::mint(NAME, now, lifetimes.authority)
+                let minted = Ca::generate(NAME, now, lifetimes.authority)
                     .map_err(|error| ContentsError::Unusable(NEXT_KEY, error))?;
                 let announced = bundle_from_pem(&minted.certificate_pem)
                     .map_err(|error| ContentsError::Unusable(CERTIFICATE, error))?;

@@ -13,8 +13,8 @@ use arc_swap::ArcSwap;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::PostParams;
 use kube::{Api, Client};
-use push::authority::Authority;
-use push::authority_folder::CERTIFICATE;
+use pki::Ca;
+use pki::ca_dir::CERTIFICATE;
 use push::server_session::Role;
 use tokio::sync::watch;
 
@@ -92,7 +92,7 @@ pub struct Keeper {
     client: Client,
     settings: Settings,
     contents: Contents,
-    authority: Arc<ArcSwap<Authority>>,
+    authority: Arc<ArcSwap<Ca>>,
     seen: Arc<Seen>,
     /// What is wrong, as it was said last.
     said: Option<String>,
@@ -144,7 +144,7 @@ impl Keeper {
     }
 
     /// The authority, and every later one.
-    pub(crate) fn authority(&self) -> Arc<ArcSwap<Authority>> {
+    pub(crate) fn authority(&self) -> Arc<ArcSwap<Ca>> {
         Arc::clone(&self.authority)
     }
 

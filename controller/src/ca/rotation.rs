@@ -7,7 +7,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use push::authority::Validity;
+use pki::Validity;
 
 /// How long things are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

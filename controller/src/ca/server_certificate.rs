@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
-use push::authority::{Authority, BACKDATED, validity_of};
+use pki::{BACKDATED, Ca, validity_of};
 use push::grpc::tls;
 
 use crate::auth::SERVER_NAME;
@@ -20,7 +20,7 @@ const LOOK: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// When none can be made.
-pub(crate) fn slots(authority: &Authority, metrics: &Metrics) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
+pub(crate) fn slots(authority: &Ca, metrics: &Metrics) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
     let own = authority.server_identity(SERVER_NAME, SystemTime::now(), LIFETIME)?;
     if let Some(leaf) = own.chain.first() {
         metrics.certificate_ends(validity_of(leaf)?.not_after);
@@ -31,7 +31,7 @@ pub(crate) fn slots(authority: &Authority, metrics: &Metrics) -> anyhow::Result<
 /// Replaces the certificate in time, and whom it trusts when the authority changes, for ever. Gives an error when no new one can be
 /// made.
 pub(crate) async fn renew(
-    authority: &ArcSwap<Authority>,
+    authority: &ArcSwap<Ca>,
     enroll_tls: &tls::TlsSlot,
     push_tls: &tls::TlsSlot,
     metrics: &Metrics,

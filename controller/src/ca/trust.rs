@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
-use push::authority_folder::CERTIFICATE;
+use pki::ca_dir::CERTIFICATE;
 
 use super::{RequestFailed, within};
 use crate::args::Named;

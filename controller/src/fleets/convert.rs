@@ -3,11 +3,11 @@
 use std::sync::{Arc, LazyLock};
 
 use config::{Kind, Resource, ResourceId, SecretDigest};
+use pki::FleetId;
 use proxy_api::mutants::{self, Mutant};
 use proxy_api::{Digest, Key};
 use push::Secret;
 use push::fleet::{FleetChange, Item};
-use push::identity::FleetId;
 use translate::{FleetDelta, FleetName};
 
 /// The key of a resource as it travels. It shares its texts: there are keys by the hundred thousand, and a few kinds.

@@ -16,7 +16,7 @@ use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use push::authority_folder;
+use pki::ca_dir;
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
 
@@ -51,7 +51,7 @@ impl Scene {
         let folder = tempfile::tempdir().unwrap();
         fs::create_dir(folder.path().join("manifests")).unwrap();
         let authority = folder.path().join("authority");
-        authority_folder::make(&authority, "test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
+        ca_dir::create(&authority, "test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
         let api = Running::start(Server::new(Settings::default())).await.unwrap();
         let config = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "c", "users": [{ "name": "u", "user": {} }],

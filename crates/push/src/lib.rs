@@ -3,15 +3,14 @@
 //! `fleet` is what should be; `server_session` and `agent_session` bring an agent there; `grpc` puts them on a socket.
 
 pub mod agent_session;
-pub mod authority;
-pub mod authority_folder;
+#[cfg(feature = "server")]
 pub mod fleet;
 pub mod grpc;
-pub mod identity;
-pub mod join;
 pub mod limits;
 mod prefix;
+pub mod rejection;
 mod secret;
+#[cfg(feature = "server")]
 pub mod server_session;
 #[cfg(all(feature = "skew", debug_assertions))]
 pub mod skew;

@@ -5,9 +5,6 @@
 
 use std::sync::LazyLock;
 
-use crate::agent_session::HelloFacts;
-use crate::limits::PROTOCOL;
-
 static SKEW: LazyLock<String> = LazyLock::new(|| std::env::var("SCALWS_TEST_SKEW").unwrap_or_default());
 
 /// Whether this process is to be one of a later release.
@@ -16,16 +13,10 @@ pub fn is_newer() -> bool {
 }
 
 /// The protocol versions of that release.
-pub(crate) fn protocol() -> Option<(u32, u32)> {
+pub(crate) fn protocol((min, max): (u32, u32)) -> Option<(u32, u32)> {
     match SKEW.as_str() {
-        "newer" => Some((PROTOCOL.0, PROTOCOL.1 + 1)),
-        "incompatible" => Some((PROTOCOL.1 + 1, PROTOCOL.1 + 2)),
+        "newer" => Some((min, max + 1)),
+        "incompatible" => Some((max + 1, max + 2)),
         _ => None,
     }
-}
-
-/// What an agent of that release says of its `scalwsd`.
-pub(crate) fn facts(mut facts: HelloFacts) -> HelloFacts {
-    facts.schema_version += u32::from(is_newer());
-    facts
 }

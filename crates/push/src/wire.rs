@@ -1,12 +1,12 @@
 //! Between messages and the types of this crate, with every bound checked.
 
 use bytes::Bytes;
-use proto::v1::{self, AgentMessage, ControllerMessage, agent_message, controller_message};
+use proto::v1;
 use proxy_api::Digest;
-use proxy_api::admin::NotLive;
 
 use crate::Prefix;
-use crate::limits;
+#[cfg(feature = "server")]
+use {crate::limits, proxy_api::admin::NotLive};
 
 /// A peer broke the protocol; what it did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +15,11 @@ pub(crate) struct Broken(pub(crate) &'static str);
 /// 32 bytes.
 pub(crate) fn digest(bytes: &[u8]) -> Result<Digest, Broken> {
     Digest::from_slice(bytes).ok_or(Broken("a digest is not 32 bytes long"))
+}
+
+/// Parses a digest prefix of exactly 16 bytes.
+pub(crate) fn prefix(bytes: &[u8]) -> Result<Prefix, Broken> {
+    bytes.try_into().map(Prefix).map_err(|_| Broken("digest prefix is not 16 bytes long"))
 }
 
 /// At most so many digests.
@@ -26,6 +31,7 @@ pub(crate) fn digests(list: &[Bytes], most: usize) -> Result<Vec<Digest>, Broken
 }
 
 /// The digests of all 256 buckets.
+#[cfg(feature = "server")]
 pub(crate) fn buckets(bytes: &[u8]) -> Result<Vec<Digest>, Broken> {
     if bytes.len() != 256 * 32 {
         return Err(Broken("not the digests of 256 buckets"));
@@ -58,6 +64,7 @@ pub(crate) fn raw(digest: &Digest) -> Bytes {
 }
 
 /// The beginning of a digest as it travels.
+#[cfg(feature = "server")]
 pub(crate) fn beginning(digest: &Digest) -> Bytes {
     Bytes::copy_from_slice(Prefix::of(digest).bytes())
 }
@@ -68,6 +75,7 @@ pub(crate) fn raw_all(digests: &[Digest]) -> Bytes {
 }
 
 /// A not_live list from the wire; texts are cut.
+#[cfg(feature = "server")]
 pub(crate) fn not_live(list: Vec<v1::NotLive>) -> Result<Vec<NotLive>, Broken> {
     if list.len() > limits::NOT_LIVE {
         return Err(Broken("too many resources are not live"));
@@ -81,11 +89,12 @@ pub(crate) fn not_live(list: Vec<v1::NotLive>) -> Result<Vec<NotLive>, Broken> {
 }
 
 /// Wraps a message of the controller.
-pub(crate) fn to_agent(message: controller_message::Message) -> ControllerMessage {
-    ControllerMessage { message: Some(message), ..Default::default() }
+#[cfg(feature = "server")]
+pub(crate) fn to_agent(message: v1::controller_message::Message) -> v1::ControllerMessage {
+    v1::ControllerMessage { message: Some(message), ..Default::default() }
 }
 
 /// Wraps a message of an agent.
-pub(crate) fn to_controller(message: agent_message::Message) -> AgentMessage {
-    AgentMessage { message: Some(message), ..Default::default() }
+pub(crate) fn to_controller(message: v1::agent_message::Message) -> v1::AgentMessage {
+    v1::AgentMessage { message: Some(message), ..Default::default() }
 }

@@ -10,7 +10,7 @@ use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::digest::{self, leaf};
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, Key, MemberTree, Tree};
-use push::agent_session::{AgentSession, Close, Effect, HelloFacts, Holdings, Input as AgentInput, MembersChange};
+use push::agent_session::{AgentSession, Close, Effect, HelloFacts, Input as AgentInput, LocalState, MembersChange};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{Agent, Event, Input, Role, ServerSession};
 use push::{Prefix, Version};
@@ -31,7 +31,7 @@ struct Volume {
     highest_epoch: u64,
 }
 
-impl Holdings for Volume {
+impl LocalState for Volume {
     fn tree(&self) -> &Tree {
         &self.tree
     }
@@ -177,7 +177,7 @@ impl Pair {
                     }
                     Some(AgentInput::MembersApplied { seq, root: self.volume.members.root() })
                 }
-                Effect::Welcomed { .. } | Effect::LookElsewhere => None,
+                Effect::Welcomed { .. } | Effect::LeaderUnsure => None,
                 Effect::Close(close) => {
                     if close == Close::EpochRejected {
                         self.volume = Volume::default();

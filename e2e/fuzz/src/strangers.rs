@@ -6,18 +6,18 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
+use pki::join_token::JoinKey;
+use pki::{AgentIdentity, Ca, FleetId};
 use prost::Message;
 use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::push_client::PushClient;
 use proto::v1::{AgentMessage, EnrollRequest};
-use push::authority::{Authority, key_and_request};
 use push::fleet::Fleet;
 use push::grpc::accept::Limits;
-use push::grpc::server::{self, Hub, Welcome};
+use push::grpc::client::key_and_request;
+use push::grpc::server::{self, SessionHandler, Welcome};
 use push::grpc::tls::{self, CONTROLLER_NAME};
 use push::grpc::{SharedFleet, client, enroll};
-use push::identity::{AgentIdentity, FleetId};
-use push::join::JoinKey;
 use push::server_session::{Event, Role};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection};
@@ -57,11 +57,11 @@ struct Scene {
 
 struct OneFleet(SharedFleet, watch::Sender<Role>);
 
-impl Hub for OneFleet {
-    type Place = ();
+impl SessionHandler for OneFleet {
+    type Context = ();
 
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<()>> {
-        Some(Welcome { fleet: self.0.clone(), name: agent.uid.clone(), place: () })
+        Some(Welcome { fleet: self.0.clone(), name: agent.uid.clone(), context: () })
     }
 
     fn role(&self) -> watch::Receiver<Role> {
@@ -74,7 +74,7 @@ impl Hub for OneFleet {
 struct Authenticator(JoinKey);
 
 impl enroll::Authenticator for Authenticator {
-    async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
+    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         if *token == TOKEN { Some(identity()) } else { self.0.verify(&token, 0).ok() }
     }
 }
@@ -97,8 +97,8 @@ impl Scene {
 
     async fn listeners() -> Result<([Listener; 2], Vec<u8>), Box<dyn std::error::Error>> {
         let now = SystemTime::now();
-        let minted = Authority::mint("fuzz", now, DAY)?;
-        let authority = Authority::from_pem(&minted.certificate_pem, &minted.key_pem)?;
+        let minted = Ca::generate("fuzz", now, DAY)?;
+        let authority = Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?;
         let own = authority.server_identity(CONTROLLER_NAME, now, DAY)?;
         let (key, request) = key_and_request()?;
         let agent = authority.sign(&request, &identity(), now)?.chain;

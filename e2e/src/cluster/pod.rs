@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use push::authority_folder;
+use pki::ca_dir;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::runtime::Handle;
@@ -65,7 +65,7 @@ impl Pod {
         let filter = log;
         let folder = tempfile::tempdir()?;
         let authority = folder.path().join(AUTHORITY);
-        authority_folder::make(&authority, "test", SystemTime::now(), Duration::from_secs(24 * 3600))?;
+        ca_dir::create(&authority, "test", SystemTime::now(), Duration::from_secs(24 * 3600))?;
         let account = folder.path().join("account");
         fs::create_dir(&account)?;
         fs::copy(plane.keys().join("ca.crt"), account.join("ca.crt"))?;
@@ -108,7 +108,7 @@ impl Pod {
     /// # Errors
     /// When it cannot be read.
     pub fn trust(&self) -> Result<String> {
-        Ok(fs::read_to_string(self.folder.path().join(AUTHORITY).join(authority_folder::CERTIFICATE))?)
+        Ok(fs::read_to_string(self.folder.path().join(AUTHORITY).join(ca_dir::CERTIFICATE))?)
     }
 
     /// Replaces its token, as a kubelet does.

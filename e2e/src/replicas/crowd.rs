@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use agent::link::{self, Opened};
-use agent::replicas::{Options, Replicas};
+use agent::connection::replicas::{Options, Replicas};
+use agent::connection::{self, Opened};
 use anyhow::Result;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -68,7 +68,7 @@ impl Crowd {
             let member = Member::new(number, Arc::clone(&board));
             tasks.push(runtime.spawn(async move {
                 // It ends only when nobody takes its streams.
-                let _ = link::keep(bootstrap, hand_over, Arc::default()).await;
+                let _ = connection::keep(bootstrap, hand_over, Arc::default()).await;
             }));
             tasks.push(runtime.spawn(async move {
                 let mut member = member;

@@ -7,9 +7,8 @@ use std::time::{Duration, SystemTime};
 use ::controller::source::api_server::ApiServer;
 use anyhow::Result;
 use kube::Client;
-use push::authority_folder;
-use push::identity::{AgentIdentity, FleetId};
-use push::join::{Claims, JoinKey};
+use pki::join_token::{Claims, JoinKey};
+use pki::{AgentIdentity, FleetId, ca_dir};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -71,9 +70,9 @@ impl Ground {
 
         let folder = tempfile::tempdir()?;
         let authority = folder.path().join("authority");
-        authority_folder::make(&authority, "test", SystemTime::now(), DAY)?;
+        ca_dir::create(&authority, "test", SystemTime::now(), DAY)?;
         let tokens = tokens(&authority, agents, folder.path())?;
-        let trust = authority.join(authority_folder::CERTIFICATE);
+        let trust = authority.join(ca_dir::CERTIFICATE);
         let common = Common {
             authority,
             kubeconfig: plane.kubeconfig(),
@@ -88,7 +87,7 @@ impl Ground {
 
 /// Files with a join token for each agent.
 fn tokens(authority: &Path, count: usize, folder: &Path) -> Result<Vec<PathBuf>> {
-    let key = JoinKey::of(&authority_folder::read(authority)?);
+    let key = JoinKey::of(&ca_dir::read(authority)?);
     let not_after = (SystemTime::UNIX_EPOCH.elapsed()? + DAY).as_secs();
     let token = |number: usize| {
         let fleet = FleetId::new("scalws", "default");

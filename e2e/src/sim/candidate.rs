@@ -224,7 +224,7 @@ impl Candidate {
                     self.reported = (epoch, false);
                 }
             }
-            Event::EpochAlarm(epoch) => panic!("{agent} reports epoch {epoch}"),
+            Event::EpochRejected(epoch) => panic!("{agent} reports epoch {epoch}"),
             Event::Quarantined { leaves, .. } => {
                 self.pipeline.hub.quarantine(fleet, agent, &leaves);
             }
@@ -238,7 +238,7 @@ impl Candidate {
             | Event::MembersCurrent { .. }
             | Event::MembersRefused { .. }
             | Event::MembersStillRefused(_)
-            | Event::Heard { .. }
+            | Event::HeartbeatReply { .. }
             | Event::Closed(_) => {}
         }
     }

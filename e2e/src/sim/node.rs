@@ -338,7 +338,7 @@ impl Node {
         self.stream = Some(Stream {
             controller,
             server,
-            session: AgentSession::new(64 << 20).with_answer_limit(ANSWER_MS),
+            session: AgentSession::new(64 << 20).with_response_timeout(ANSWER_MS),
             down: VecDeque::new(),
             up: VecDeque::new(),
             dead_link: false,
@@ -376,7 +376,7 @@ impl Node {
                     inputs.push(Input::Members(MemberChange { seq, set, change, digest }));
                 }
                 session::Effect::Welcomed { .. } => {}
-                session::Effect::LookElsewhere => stream.leaves_at = Some(now + rng.below(500)),
+                session::Effect::LeaderUnsure => stream.leaves_at = Some(now + rng.below(500)),
                 session::Effect::Close(close) => stream.close = Some(close),
             }
         }
@@ -484,7 +484,7 @@ impl Node {
                 session::Input::Refused { version, root, code: code.to_owned(), message, leaves, transient }
             }
             Report::NotLiveChanged(not_live) => session::Input::NotLiveChanged(not_live),
-            Report::HoldingsChanged => session::Input::HoldingsChanged,
+            Report::LocalStateChanged => session::Input::LocalStateChanged,
             Report::MembersApplied { seq, root } => session::Input::MembersApplied { seq, root },
             Report::MembersBaseUnknown { set } => session::Input::MembersBaseUnknown { set },
             Report::MembersRefused { seq, set, code, message } => {

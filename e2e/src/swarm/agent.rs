@@ -6,8 +6,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent::backoff::Backoff;
-use agent::link::Ended;
+use agent::connection::Ended;
+use agent::connection::backoff::Backoff;
 use anyhow::{Context, Result};
 use prost::Message;
 use proto::v1::controller_message::Message as ToAgent;
@@ -190,7 +190,7 @@ impl Member {
         let now = || u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         let mut session = AgentSession::new(limits::STAGING);
         if let Some(answer_ms) = beside.answer_ms() {
-            session = session.with_answer_limit(answer_ms);
+            session = session.with_response_timeout(answer_ms);
         }
         let hello = HelloFacts {
             boot_id: format!("boot-{}", self.number),
@@ -216,7 +216,7 @@ impl Member {
                             ended.close = Some(close);
                             return;
                         }
-                        Effect::LookElsewhere => beside.unsure(true),
+                        Effect::LeaderUnsure => beside.unsure(true),
                         Effect::Welcomed { version, root } => {
                             ended.served = true;
                             beside.unsure(false);
@@ -296,7 +296,7 @@ impl Member {
                 self.notes.push(Note::Members { was, now, sets: self.volume.held.sets.len() });
                 vec![Input::MembersApplied { seq, root: self.member_root }]
             }
-            Effect::Send(_) | Effect::Close(_) | Effect::Welcomed { .. } | Effect::LookElsewhere => Vec::new(),
+            Effect::Send(_) | Effect::Close(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => Vec::new(),
         }
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail};
-use push::authority::{Authority, Minted, bundle_from_pem};
+use pki::{Ca, CaPem, bundle_from_pem};
 use rustls::pki_types::CertificateDer;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -35,7 +35,7 @@ pub struct Addresses {
 
 /// The authority and the tokens of a swarm; it outlives the controllers.
 pub struct Supervisor {
-    authority: Minted,
+    authority: CaPem,
     trust: Vec<CertificateDer<'static>>,
     tokens: Mutex<HashMap<String, usize>>,
     addresses: watch::Sender<Option<Addresses>>,
@@ -55,7 +55,7 @@ impl Supervisor {
     /// # Errors
     /// When no authority can be made.
     pub fn new(log: &Path) -> Result<Arc<Supervisor>> {
-        let authority = Authority::mint("swarm", SystemTime::now(), LIFETIME)?;
+        let authority = Ca::generate("swarm", SystemTime::now(), LIFETIME)?;
         let trust = bundle_from_pem(&authority.certificate_pem)?;
         let (tokens, addresses) = (Mutex::default(), watch::Sender::new(None));
         Ok(Arc::new(Supervisor { authority, trust, tokens, addresses, log: log.to_owned() }))
@@ -65,8 +65,8 @@ impl Supervisor {
     ///
     /// # Errors
     /// When it cannot be read back.
-    pub fn authority(&self) -> Result<Authority> {
-        Ok(Authority::from_pem(&self.authority.certificate_pem, &self.authority.key_pem)?)
+    pub fn authority(&self) -> Result<Ca> {
+        Ok(Ca::from_pem(&self.authority.certificate_pem, &self.authority.key_pem)?)
     }
 
     /// Whom the agents trust.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::Prefix;
-use push::agent_session::{Holdings, MembersChange, Transfer};
+use push::agent_session::{LocalState, MembersChange, Transfer};
 
 /// See the module. It is said to have every secret that is asked about.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub struct Held {
     bodies: HashMap<Key, Bytes>,
 }
 
-impl Holdings for Held {
+impl LocalState for Held {
     fn tree(&self) -> &Tree {
         &self.tree
     }

@@ -16,6 +16,7 @@ use controller::auth::SERVER_NAME;
 use controller::fleets::convert;
 use futures_util::{Stream, StreamExt};
 use manifests::Directory;
+use pki::{AgentIdentity, Ca, FleetId};
 use prost::Message;
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::push_server::{Push, PushServer};
@@ -23,12 +24,10 @@ use proto::v1::{
     AgentMessage, Applied, Begin, Change, Chunk, Commit, ControllerMessage, Members, MembersFull, Put, agent_message,
     change, members,
 };
-use push::authority::Authority;
 use push::fleet::FleetChange;
 use push::grpc::accept::Limits;
 use push::grpc::client::Link;
 use push::grpc::{enroll, tls};
-use push::identity::{AgentIdentity, FleetId};
 use push::limits;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -49,7 +48,7 @@ pub fn serve(manifests: &Path) -> Result<()> {
     let mut lines = std::io::stdin().lines();
     let first: Value = serde_json::from_str(&lines.next().context("no authority")??)?;
     let text = |name: &str| first["authority"][name].as_str().unwrap_or_default().to_owned();
-    let authority = Authority::from_pem(&text("ca_certificate_pem"), &text("ca_key_pem"))?;
+    let authority = Ca::from_pem(&text("ca_certificate_pem"), &text("ca_key_pem"))?;
     let state: State = Arc::new(Mutex::new(translated(manifests)?));
     let changed = watch::Sender::new(0);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -87,7 +86,7 @@ fn move_endpoint(state: &mut FleetChange, number: usize, serial: u64) {
     }
 }
 
-async fn listen(authority: Authority, serving: Naive) -> Result<()> {
+async fn listen(authority: Ca, serving: Naive) -> Result<()> {
     let own = authority.server_identity(SERVER_NAME, SystemTime::now(), Duration::from_secs(24 * 3600))?;
     let (enrollment, push) =
         (tls::slot(tls::enrollment_server(&own)?), Arc::new(tls::push_server(&own, authority.bundle())?));
@@ -137,7 +136,7 @@ async fn listen(authority: Authority, serving: Naive) -> Result<()> {
 struct Everybody;
 
 impl enroll::Authenticator for Everybody {
-    async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
+    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let name = token.rsplit('-').next()?.to_owned();
         AgentIdentity::new(FleetId::new("scalws", "default"), &name, &name).ok()
     }

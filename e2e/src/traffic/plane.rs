@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
-use push::authority::{Authority, bundle_from_pem};
+use pki::{Ca, bundle_from_pem};
 use push::grpc::client::{self, Credentials, Link};
 use scalwsctl::up::descriptor::{Addresses, Agent, Fleet, FromController, ToController, line};
 use tempfile::TempDir;
@@ -35,7 +35,7 @@ impl Plane {
         for part in ["manifests", "state", "run"] {
             fs::create_dir(folder.path().join(part))?;
         }
-        let minted = Authority::mint("test", SystemTime::now(), Duration::from_secs(3600))?;
+        let minted = Ca::generate("test", SystemTime::now(), Duration::from_secs(3600))?;
         let mut command = Command::new(program("scalws-controller")?);
         command.args(["--supervised", "--http", "80", "--https", "443", "--allow-empty", "--allow-loopback-endpoints"]);
         command.arg("--manifests").arg(folder.path().join("manifests")).arg("--state").arg(folder.path().join("state"));

@@ -11,13 +11,12 @@ use e2e::cluster::{ControlPlane, Pod, Settings};
 use e2e::process::until;
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::relay::{Relay, Way};
+use pki::{AgentIdentity, Ca, bundle_from_pem};
 use prost::Message as _;
 use proto::codec::SmallBuffers;
 use proto::v1::{EnrollRequest, EnrollResponse};
-use push::authority::{Authority, bundle_from_pem};
 use push::grpc::client::{self, ClientError, Credentials};
 use push::grpc::tls;
-use push::identity::AgentIdentity;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use rustls::pki_types::PrivateKeyDer;
@@ -443,9 +442,9 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
     let good = scene.enroll(&token)?.with_context(|| scene.pod.log())?;
     let gone = scene.enroll(&other)?.with_context(|| scene.pod.log())?;
     // The same names, signed by somebody else.
-    let minted = Authority::mint("another", SystemTime::now(), Duration::from_secs(3_600))?;
-    let stranger = Authority::from_pem(&minted.certificate_pem, &minted.key_pem)?;
-    let (key, request) = push::authority::key_and_request()?;
+    let minted = Ca::generate("another", SystemTime::now(), Duration::from_secs(3_600))?;
+    let stranger = Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?;
+    let (key, request) = push::grpc::client::key_and_request()?;
     let agent = AgentIdentity::from_certificate(good.chain.first().context("an empty chain")?)?;
     let signed = stranger.sign(&request, &agent, SystemTime::now())?;
     let foreign = Credentials { chain: signed.chain, key: key.into(), ..good.clone() };

@@ -12,7 +12,7 @@ use e2e::http_client::Connection;
 use e2e::process::{Below, below, events_in, until};
 use e2e::replicas::proxy::Proxy;
 use e2e::secrets::{Secrets, Seen, files, views};
-use push::authority::{Authority, bundle_from_pem};
+use pki::{Ca, bundle_from_pem};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -261,7 +261,7 @@ fn start(what: &str) -> Result<Option<Scene>> {
         plane.kubectl(&["create", "namespace", namespace])?;
     }
     let day = Duration::from_secs(24 * 3600);
-    let minted = Authority::mint("an old one", SystemTime::now() - 200 * day, 365 * day)?;
+    let minted = Ca::generate("an old one", SystemTime::now() - 200 * day, 365 * day)?;
     let (certificate, key) = (minted.certificate_pem.as_str(), minted.key_pem.as_str());
     let objects = [
         json!({

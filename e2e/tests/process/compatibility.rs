@@ -17,7 +17,7 @@ use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::digest::leaf;
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, Key, MemberTree, Tree};
-use push::agent_session::{self, AgentSession, Effect, HelloFacts, Holdings, MembersChange, Transfer};
+use push::agent_session::{self, AgentSession, Effect, HelloFacts, LocalState, MembersChange, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Agent, Event, Role, ServerSession};
 use push::{Prefix, Secret, Version};
@@ -125,7 +125,7 @@ struct Volume {
     applied: Option<Version>,
 }
 
-impl Holdings for Volume {
+impl LocalState for Volume {
     fn tree(&self) -> &Tree {
         &self.tree
     }
@@ -233,7 +233,7 @@ impl Half {
                     None
                 }
                 Effect::Close(close) => bail!("the agent closes the stream: {close:?}"),
-                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LookElsewhere => None,
+                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => None,
             };
             if let Some((version, root)) = follows {
                 let applied = Input::Applied { version, root, timings: Default::default(), not_live: Vec::new() };

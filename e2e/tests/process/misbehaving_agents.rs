@@ -96,7 +96,7 @@ async fn converse(mut link: Link, manner: Manner, told: watch::Sender<Vec<Arc<st
                         inputs.insert(0, Input::MembersApplied { seq, root: held.members.root() });
                     }
                     Effect::Close(_) => return Ok(()),
-                    Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LookElsewhere => {}
+                    Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => {}
                 }
             }
             if manner == Manner::StopsReading {

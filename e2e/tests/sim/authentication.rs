@@ -9,20 +9,20 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use pki::{AgentIdentity, Ca, FleetId};
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::push_client::PushClient;
 use proto::v1::{AgentMessage, EnrollRequest, Hello};
 use proxy_api::{Key, MemberTree};
-use push::authority::{Authority, key_and_request};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::grpc::accept::Limits;
 use push::grpc::client;
-use push::grpc::server::{self, Hub, Welcome};
+use push::grpc::client::key_and_request;
+use push::grpc::server::{self, SessionHandler, Welcome};
 use push::grpc::tls::{self, CONTROLLER_NAME};
 use push::grpc::{SharedFleet, enroll};
-use push::identity::{AgentIdentity, FleetId};
 use push::server_session::{Event, Role};
 use rcgen::{CertificateParams, KeyPair, SanType};
 use rustls::pki_types::CertificateDer;
@@ -58,12 +58,12 @@ struct Fleets {
     role: watch::Sender<Role>,
 }
 
-impl Hub for Fleets {
-    type Place = ();
+impl SessionHandler for Fleets {
+    type Context = ();
 
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<()>> {
         let (_, fleet) = self.fleets.iter().find(|(id, _)| *id == agent.fleet)?;
-        Some(Welcome { fleet: fleet.clone(), name: agent.uid.clone(), place: () })
+        Some(Welcome { fleet: fleet.clone(), name: agent.uid.clone(), context: () })
     }
 
     fn role(&self) -> watch::Receiver<Role> {
@@ -77,7 +77,7 @@ impl Hub for Fleets {
 struct OneToken;
 
 impl enroll::Authenticator for OneToken {
-    async fn redeem(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
+    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         if *token == "token" { identity(FLEETS[1]).ok() } else { None }
     }
 }
@@ -86,19 +86,19 @@ fn identity(fleet: &str) -> Result<AgentIdentity> {
     Ok(AgentIdentity::new(FleetId::new("scalws", fleet), "pod", "uid-1")?)
 }
 
-fn mint() -> Result<Authority> {
-    let minted = Authority::mint("test", SystemTime::now(), DAY)?;
-    Ok(Authority::from_pem(&minted.certificate_pem, &minted.key_pem)?)
+fn mint() -> Result<Ca> {
+    let minted = Ca::generate("test", SystemTime::now(), DAY)?;
+    Ok(Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?)
 }
 
-fn signed(authority: &Authority, agent: &AgentIdentity, now: SystemTime) -> Result<Own> {
+fn signed(authority: &Ca, agent: &AgentIdentity, now: SystemTime) -> Result<Own> {
     let (key, request) = key_and_request()?;
     Ok((authority.sign(&request, agent, now)?.chain, key))
 }
 
 /// A controller with two fleets and both listeners.
 struct Controller {
-    authority: Arc<ArcSwap<Authority>>,
+    authority: Arc<ArcSwap<Ca>>,
     push: SocketAddr,
     enroll: SocketAddr,
 }

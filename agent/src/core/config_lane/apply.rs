@@ -11,8 +11,8 @@ use push::agent_session::{Timings, Transfer};
 
 use super::{ConfigLane, Phase, Work, leaves, pair, version_of};
 use crate::core::compaction;
-use crate::core::transfer::{TransferError, plan, plant};
 use crate::core::types::{CallError, Effect, Report, refusals};
+use crate::core::validate::{TransferError, plan, plant};
 
 impl ConfigLane {
     pub(super) fn start(&mut self, transfer: Transfer, out: &mut Vec<Effect>) {
@@ -228,7 +228,7 @@ impl ConfigLane {
         if work.stream == self.stream {
             self.applied_report(work.timings, out);
         } else {
-            self.say(Report::HoldingsChanged, out);
+            self.say(Report::LocalStateChanged, out);
         }
         if !released.is_empty() {
             self.unlink_unnamed(out);

@@ -186,9 +186,9 @@ impl FleetSeries {
             Close::Gone => "gone",
             Close::Silent | Close::NoHello => "silent",
             Close::Expired => "expired",
-            Close::Revoked | Close::Farewell(FLEET_ENDED) => "revoked",
+            Close::Revoked | Close::GoAway(FLEET_ENDED) => "revoked",
             Close::Protocol(_) => "protocol",
-            Close::Farewell(word) => word,
+            Close::GoAway(word) => word,
         };
         count(&REASONS, &self.disconnects, reason);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use push::agent_session::Timings;
-use push::server_session::measure::{Position, Push, Remark};
+use push::server_session::measure::{Measurement, Position, Push};
 use push::server_session::{BUSY, Close, Event};
 
 use super::line::Line;
@@ -43,12 +43,12 @@ impl FleetLine {
         Some(spans::traceparent(trace, lane, session))
     }
 
-    pub(crate) fn remark(&self, session: u64, remark: Remark) {
+    pub(crate) fn remark(&self, session: u64, remark: Measurement) {
         match remark {
-            Remark::ConfigurationResync => _ = self.series.lane(Lane::Configuration).resyncs.inc(),
-            Remark::MembersResync => _ = self.series.lane(Lane::Members).resyncs.inc(),
-            Remark::ConfigurationTook(us) => self.line(Lane::Configuration).took(session, us),
-            Remark::MembersTook(us) => self.line(Lane::Members).took(session, us),
+            Measurement::ConfigurationResync => _ = self.series.lane(Lane::Configuration).resyncs.inc(),
+            Measurement::MembersResync => _ = self.series.lane(Lane::Members).resyncs.inc(),
+            Measurement::ConfigurationTook(us) => self.line(Lane::Configuration).took(session, us),
+            Measurement::MembersTook(us) => self.line(Lane::Members).took(session, us),
         }
     }
 
@@ -83,7 +83,7 @@ impl FleetLine {
                 if served {
                     self.series.disconnected(close);
                 }
-                if *close == Close::Farewell(BUSY) {
+                if *close == Close::GoAway(BUSY) {
                     self.series.not_admitted.inc();
                 }
             }

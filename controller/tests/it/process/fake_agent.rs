@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::Version;
-use push::agent_session::{AgentSession, Effect, HelloFacts, Holdings, Input, MembersChange, Timings, Transfer};
+use push::agent_session::{AgentSession, Effect, HelloFacts, Input, LocalState, MembersChange, Timings, Transfer};
 use push::grpc::client::{self, Credentials};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -26,7 +26,7 @@ pub(crate) struct Volume {
     pub(crate) transfers: usize,
 }
 
-impl Holdings for Volume {
+impl LocalState for Volume {
     fn tree(&self) -> &Tree {
         &self.tree
     }
@@ -155,7 +155,7 @@ async fn run(mut link: client::Link, volume: Arc<Mutex<Volume>>) {
                         let root = volume.members.root();
                         inputs.insert(0, Input::MembersApplied { seq, root });
                     }
-                    Effect::Welcomed { .. } | Effect::LookElsewhere => {}
+                    Effect::Welcomed { .. } | Effect::LeaderUnsure => {}
                     Effect::Close(_) => return,
                 }
             }

@@ -17,7 +17,7 @@ use fake_agent::{FakeAgent, Volume};
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
-use push::authority::{Authority, Minted, bundle_from_pem};
+use pki::{Ca, CaPem, bundle_from_pem};
 use push::grpc::client::{self, ClientError, Credentials};
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
@@ -29,7 +29,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 /// The test as a supervisor.
 struct Supervisor {
     outer: tempfile::TempDir,
-    authority: Minted,
+    authority: CaPem,
     tokens: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
@@ -49,7 +49,7 @@ impl Supervisor {
         fs::create_dir(outer.path().join("run")).unwrap();
         let supervisor = Supervisor {
             outer,
-            authority: Authority::mint("test", SystemTime::now(), Duration::from_secs(3600)).unwrap(),
+            authority: Ca::generate("test", SystemTime::now(), Duration::from_secs(3600)).unwrap(),
             tokens: Arc::default(),
         };
         files.iter().for_each(|(name, text)| supervisor.place(name, text));

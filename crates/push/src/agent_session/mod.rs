@@ -2,8 +2,8 @@
 //!
 //! The agent's volume core owns what is held and does the work; the session decides what may be done, and answers.
 
-mod config;
-mod members;
+mod config_lane;
+mod member_lane;
 mod staging;
 mod types;
 
@@ -22,8 +22,8 @@ use crate::Version;
 use crate::limits;
 use crate::wire::{self, Broken};
 
-use config::{ConfigLane, Stop};
-use members::{MemberLane, Taken};
+use config_lane::{ConfigLane, Stop};
+use member_lane::{MemberLane, Taken};
 pub use types::*;
 
 /// What the stream is at.
@@ -78,7 +78,7 @@ impl AgentSession {
 
     /// Waits for the first answer to Hello only so long, in milliseconds, and not for three heartbeats: for an agent that
     /// knows of other controllers. What is stopped or overloaded takes connections, and answers nothing.
-    pub fn with_answer_limit(mut self, ms: u64) -> AgentSession {
+    pub fn with_response_timeout(mut self, ms: u64) -> AgentSession {
         self.answer_ms = ms.min(self.answer_ms);
         self
     }
@@ -113,7 +113,7 @@ impl AgentSession {
     }
 
     /// One step: what happened, what is held, what to do.
-    pub fn step(&mut self, now: u64, input: Input, holdings: &dyn Holdings) -> Vec<Effect> {
+    pub fn step(&mut self, now: u64, input: Input, holdings: &dyn LocalState) -> Vec<Effect> {
         let mut out = Vec::new();
         if self.phase == Phase::Closed {
             return out;
@@ -147,7 +147,7 @@ impl AgentSession {
         }
     }
 
-    fn event(&mut self, now: u64, input: Input, holdings: &dyn Holdings, out: &mut Vec<Effect>) {
+    fn event(&mut self, now: u64, input: Input, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
         match input {
             // Handled by the caller.
             Input::Received(_) => {}
@@ -181,11 +181,11 @@ impl AgentSession {
                 self.reply(holdings, out);
             }
             Input::NotLiveChanged(not_live) => self.config.say(&not_live, out),
-            Input::HoldingsChanged if self.phase == Phase::Live => {
+            Input::LocalStateChanged if self.phase == Phase::Live => {
                 self.config.compare(now, holdings);
                 send_member_buckets(holdings, out);
             }
-            Input::HoldingsChanged => {}
+            Input::LocalStateChanged => {}
             Input::Tick => {
                 if self.phase != Phase::New && now >= self.silent_at() {
                     self.close(Close::Silent, out);
@@ -194,12 +194,12 @@ impl AgentSession {
         }
     }
 
-    fn connected(&mut self, now: u64, facts: HelloFacts, holdings: &dyn Holdings, out: &mut Vec<Effect>) {
+    fn connected(&mut self, now: u64, facts: HelloFacts, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
         if self.phase != Phase::New {
             return;
         }
         #[cfg(all(feature = "skew", debug_assertions))]
-        let facts = crate::skew::facts(facts);
+        let facts = HelloFacts { schema_version: facts.schema_version + u32::from(crate::skew::is_newer()), ..facts };
         self.phase = Phase::Waiting;
         self.heard = now;
         self.config.connected(facts.highest_epoch, facts.applied);
@@ -223,7 +223,7 @@ impl AgentSession {
         );
     }
 
-    fn acknowledge(&mut self, news: Option<u64>, root: Digest, holdings: &dyn Holdings, out: &mut Vec<Effect>) {
+    fn acknowledge(&mut self, news: Option<u64>, root: Digest, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
         if let Some(seq) = news {
             send(ToController::MembersAck(MembersAck { seq }), out);
         }
@@ -236,7 +236,7 @@ impl AgentSession {
         &mut self,
         now: u64,
         message: ControllerMessage,
-        holdings: &dyn Holdings,
+        holdings: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
         if self.phase == Phase::New {
@@ -266,7 +266,7 @@ impl AgentSession {
             }
             FromController::RetryAfter(retry) => Err(Stop::Close(Close::RetryAfter { ms: u64::from(retry.ms) })),
             FromController::Unsure(_) => {
-                out.push(Effect::LookElsewhere);
+                out.push(Effect::LeaderUnsure);
                 Ok(())
             }
             FromController::Heartbeat(heartbeat) => self.heartbeat(now, &heartbeat, holdings, out),
@@ -305,10 +305,10 @@ impl AgentSession {
         }
     }
 
-    fn taken(&mut self, taken: Taken, holdings: &dyn Holdings, out: &mut Vec<Effect>) {
+    fn taken(&mut self, taken: Taken, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
         match taken {
             Taken::Nothing => {}
-            Taken::Change(members::Change { seq, set, change, digest }) => {
+            Taken::Change(member_lane::Change { seq, set, change, digest }) => {
                 out.push(Effect::Members { seq, set, change, digest })
             }
             Taken::Unusable { seq, set, why } => {
@@ -327,7 +327,7 @@ impl AgentSession {
         &mut self,
         now: u64,
         welcome: &Welcome,
-        holdings: &dyn Holdings,
+        holdings: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
         let target = welcome.target.as_ref().ok_or(Broken("Welcome without a target"))?;
@@ -362,7 +362,7 @@ impl AgentSession {
         &mut self,
         now: u64,
         heartbeat: &Heartbeat,
-        holdings: &dyn Holdings,
+        holdings: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
         if let Some(target) = heartbeat.target.as_ref().filter(|_| self.phase == Phase::Live) {
@@ -380,7 +380,7 @@ impl AgentSession {
         Ok(())
     }
 
-    fn reply(&self, holdings: &dyn Holdings, out: &mut Vec<Effect>) {
+    fn reply(&self, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
         let reply = HeartbeatReply {
             applied: self.config.applied().map(Version::to_wire),
             root: wire::raw(&holdings.tree().root_after(&BTreeMap::new())),
@@ -396,17 +396,17 @@ fn send(message: ToController, out: &mut Vec<Effect>) {
     out.push(Effect::Send(wire::to_controller(message)));
 }
 
-fn member_root(holdings: &dyn Holdings) -> Digest {
+fn member_root(holdings: &dyn LocalState) -> Digest {
     holdings.members().root_after(&BTreeMap::new())
 }
 
-fn send_member_buckets(holdings: &dyn Holdings, out: &mut Vec<Effect>) {
+fn send_member_buckets(holdings: &dyn LocalState, out: &mut Vec<Effect>) {
     let digests = holdings.members().digests_after(&BTreeMap::new());
     send(ToController::MemberBuckets(MemberBuckets { bucket_digests: wire::raw_all(&digests) }), out);
 }
 
 /// Every set of these buckets, in messages of bounded length; the last one says so.
-fn send_member_sets(buckets: &[u8], holdings: &dyn Holdings, out: &mut Vec<Effect>) {
+fn send_member_sets(buckets: &[u8], holdings: &dyn LocalState, out: &mut Vec<Effect>) {
     let sets = buckets.iter().flat_map(|number| holdings.members().bucket(*number));
     let mut sets =
         sets.map(|(name, digest)| MemberSet { name: name.to_string(), digest: wire::raw(digest) }).peekable();

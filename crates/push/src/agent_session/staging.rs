@@ -10,7 +10,7 @@ use proxy_api::mutants::{self, Mutant};
 use proxy_api::{Digest, Key};
 use zeroize::Zeroizing;
 
-use super::{Holdings, Transfer, TransferPut};
+use super::{LocalState, Transfer, TransferPut};
 use crate::limits;
 use crate::secret::Secret;
 use crate::wire::{self, Broken};
@@ -70,7 +70,7 @@ impl Staging {
     pub(super) fn new(begin: &Begin, limit: u64) -> Result<Result<Staging, Unusable>, Broken> {
         let version = Version::from(begin.version.ok_or(Broken("Begin without a version"))?);
         let replaced = wire::bucket_numbers(&begin.replaced_buckets)?.to_vec();
-        let (base_root, root) = (Prefix::from_wire(&begin.base_root)?, wire::digest(&begin.root)?);
+        let (base_root, root) = (wire::prefix(&begin.base_root)?, wire::digest(&begin.root)?);
         if begin.bytes > limit {
             return Ok(Err(Unusable("too_large", "the transfer is larger than this agent stages")));
         }
@@ -178,7 +178,7 @@ impl Staging {
     }
 
     /// Makes puts of the differences. `None` when a body is not as they need it: whole buckets put that right.
-    fn patched(&mut self, holdings: &dyn Holdings) -> Option<()> {
+    fn patched(&mut self, holdings: &dyn LocalState) -> Option<()> {
         for (key, patch) in std::mem::take(&mut self.patches) {
             let held = holdings.tree().get(&key).and_then(|_| holdings.body(&key))?;
             let secrets = wire::digests(&patch.secrets, limits::SECRETS).ok()?;
@@ -189,7 +189,7 @@ impl Staging {
     }
 
     /// Secrets that a put needs and that are neither here nor on the volume.
-    pub(super) fn missing(&self, holdings: &dyn Holdings) -> Vec<Digest> {
+    pub(super) fn missing(&self, holdings: &dyn LocalState) -> Vec<Digest> {
         if mutants::active(Mutant::MissingKeyIsNotAskedFor) || mutants::active(Mutant::KeyIsNotWaitedFor) {
             return Vec::new();
         }
@@ -202,7 +202,7 @@ impl Staging {
     }
 
     /// Works out what it means for what is held now, and checks the root.
-    pub(super) fn conclude(mut self, holdings: &dyn Holdings) -> Result<Outcome, Unusable> {
+    pub(super) fn conclude(mut self, holdings: &dyn LocalState) -> Result<Outcome, Unusable> {
         let tree = holdings.tree();
         let base_root = tree.root_after(&BTreeMap::new());
         if !self.base_root.fits(&base_root) || self.patched(holdings).is_none() {

@@ -15,7 +15,7 @@ use crate::{Prefix, Version};
 ///
 /// While an [`Effect::Apply`] or [`Effect::Adopt`] is under way it may show either state; the session asks again after
 /// the answer.
-pub trait Holdings {
+pub trait LocalState {
     /// The digests of the accepted configuration. A leaf whose key file is missing or wrong counts as absent.
     fn tree(&self) -> &Tree;
     /// The digests of the member sets, as `scalwsd` last confirmed them.
@@ -109,7 +109,7 @@ pub enum Input {
     NotLiveChanged(Vec<NotLive>),
     /// What is held changed behind the session's back: `scalwsd` restarted, or a key file turned out to be bad. The
     /// session compares anew.
-    HoldingsChanged,
+    LocalStateChanged,
     /// `scalwsd` stopped to serve what was applied, or serves it again. Only after [`Input::Connected`].
     ProxyDown(bool),
     /// Time passed; due at [`super::AgentSession::deadline`].
@@ -231,7 +231,7 @@ pub enum Effect {
         root: Digest,
     },
     /// The leader is not sure to lead: keep the stream and what runs, and look for another replica.
-    LookElsewhere,
+    LeaderUnsure,
     /// Close the stream. Nothing follows.
     Close(Close),
 }

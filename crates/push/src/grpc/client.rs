@@ -3,13 +3,14 @@
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::push_client::PushClient;
 use proto::v1::{AgentMessage, ControllerMessage, EnrollRequest};
+use rcgen::{CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::ClientConfig;
 use rustls_pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -23,7 +24,6 @@ use zeroize::Zeroizing;
 
 use super::tls::{self, CONTROLLER_NAME};
 use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW};
-use crate::authority::key_and_request;
 use crate::limits;
 
 /// How long TCP and TLS may take together.
@@ -44,6 +44,13 @@ pub struct Credentials {
     pub trust_bundle: Vec<CertificateDer<'static>>,
     /// When to renew.
     pub renew_after: Duration,
+}
+
+impl Credentials {
+    /// Returns when the certificate expires, or `None` if it cannot be parsed.
+    pub fn not_after(&self) -> Option<SystemTime> {
+        tls::not_after(self.chain.first()?)
+    }
 }
 
 impl std::fmt::Debug for Credentials {
@@ -89,6 +96,15 @@ pub struct Link {
     pub send: mpsc::Sender<AgentMessage>,
     /// Messages from the controller; it ends with the stream.
     pub receive: Streaming<ControllerMessage>,
+}
+
+/// A new P-256 key and a request to sign it; nothing but the key is in the request.
+pub fn key_and_request() -> Result<(Zeroizing<Vec<u8>>, Vec<u8>), rcgen::Error> {
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    let request = params.serialize_request(&key)?;
+    Ok((Zeroizing::new(key.serialize_der()), request.der().to_vec()))
 }
 
 /// Makes a key in memory and has it signed. `address` is `host:port`; the controller is known by its certificate.

@@ -1,18 +1,12 @@
 //! The sessions on sockets: gRPC over TLS 1.3, agents by their certificates.
 
-pub mod accept;
 pub mod client;
-pub mod enroll;
-mod identity_layer;
-mod live;
-mod pace;
+#[cfg(feature = "server")]
 pub mod server;
-mod shared;
-mod signal;
 pub mod tls;
 
-pub use identity_layer::Method;
-pub use shared::SharedFleet;
+#[cfg(feature = "server")]
+pub use server::{Method, SharedFleet, accept, enroll};
 
 use std::time::Duration;
 
@@ -28,5 +22,3 @@ const STREAM_WINDOW: u32 = limits::UNDER_WAY as u32;
 const CONNECTION_WINDOW: u32 = 2 * 1024 * 1024;
 /// The longest header list, in bytes.
 const HEADERS: u32 = 8 * 1024;
-/// Streams of one connection at a time. An agent needs one.
-const STREAMS: u32 = 2;

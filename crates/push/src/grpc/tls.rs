@@ -1,28 +1,22 @@
 //! TLS of both listeners and of the client: TLS 1.3 only, no resumption, so that every connection proves itself anew.
 
-use std::sync::Arc;
+#[cfg(feature = "server")]
+mod server;
 
-use arc_swap::ArcSwap;
-use proxy_api::mutants::{self, Mutant};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
 use rustls::crypto::CryptoProvider;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::version::TLS13;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use zeroize::Zeroizing;
 
-use crate::authority::ServerIdentity;
+#[cfg(feature = "server")]
+pub use server::*;
 
 /// The name in the controller's certificate, whatever address it is reached at.
 pub const CONTROLLER_NAME: &str = "controller.scalws.internal";
-
-/// A server configuration that is replaced while connections come in: new ones see the new one, old ones go on.
-pub type TlsSlot = Arc<ArcSwap<ServerConfig>>;
-
-/// A slot with this configuration.
-pub fn slot(config: ServerConfig) -> TlsSlot {
-    Arc::new(ArcSwap::from_pointee(config))
-}
 
 /// Why a TLS configuration cannot be made.
 #[derive(Debug, thiserror::Error)]
@@ -47,28 +41,10 @@ fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsEr
     if store.is_empty() { Err(TlsError::Authorities) } else { Ok(store) }
 }
 
-/// For the push listener: a client certificate of one of these authorities is a must.
-pub fn push_server(own: &ServerIdentity, authorities: &[CertificateDer<'static>]) -> Result<ServerConfig, TlsError> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(authorities)?), provider());
-    let open = mutants::active(Mutant::NobodyIsAsked);
-    let verifier = if open { verifier.allow_unauthenticated() } else { verifier };
-    let verifier = verifier.build().map_err(|_| TlsError::Authorities)?;
-    let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
-    finish(config.with_client_cert_verifier(verifier).with_single_cert(own.chain.clone(), own.private_key())?)
-}
-
-/// For the enrollment listener: the server proves itself, the caller's token comes later.
-pub fn enrollment_server(own: &ServerIdentity) -> Result<ServerConfig, TlsError> {
-    let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
-    finish(config.with_no_client_auth().with_single_cert(own.chain.clone(), own.private_key())?)
-}
-
-fn finish(mut config: ServerConfig) -> Result<ServerConfig, TlsError> {
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    config.max_early_data_size = 0;
-    Ok(config)
+/// Returns when a certificate expires, or `None` if it cannot be parsed.
+pub(super) fn not_after(certificate: &CertificateDer<'_>) -> Option<SystemTime> {
+    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    Some(SystemTime::UNIX_EPOCH + Duration::from_secs(parsed.validity().not_after.timestamp().try_into().ok()?))
 }
 
 /// For an agent: trusts these authorities, and shows this certificate if it has one.

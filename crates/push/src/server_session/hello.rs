@@ -66,7 +66,7 @@ impl ServerSession {
         let ours = fleet.version();
         let beyond = applied.is_some_and(|(version, root)| version > ours || version == ours && root != fleet.root());
         if reported > ours.epoch.saturating_add(limits::EPOCH_JUMP) {
-            self.events.push(Event::EpochAlarm(reported));
+            self.events.push(Event::EpochRejected(reported));
             return self.farewell(ToAgent::Unsupported(Unsupported { what: "epoch".to_owned() }), "unsupported");
         }
         if (reported > ours.epoch || beyond) && !mutants::active(Mutant::NoFence) {

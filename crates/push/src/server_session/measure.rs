@@ -32,7 +32,7 @@ pub struct Push {
 
 /// What a message of an agent tells beside the events that it leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Remark {
+pub enum Measurement {
     /// It gives the digests of its configuration, because no difference fits what it holds.
     ConfigurationResync,
     /// It gives the digests of its member sets, or asks for a whole one.
@@ -43,14 +43,14 @@ pub enum Remark {
     MembersTook(u64),
 }
 
-impl Remark {
+impl Measurement {
     /// What this message tells; most tell nothing.
-    pub fn of(message: &AgentMessage) -> Option<Remark> {
+    pub fn of(message: &AgentMessage) -> Option<Measurement> {
         match (message.message.as_ref()?, message.took_us) {
-            (FromAgent::Resync(_), _) => Some(Remark::ConfigurationResync),
-            (FromAgent::MembersResync(_) | FromAgent::MemberBuckets(_), _) => Some(Remark::MembersResync),
-            (FromAgent::Applied(_) | FromAgent::Refused(_), us @ 1..) => Some(Remark::ConfigurationTook(us)),
-            (FromAgent::MembersAck(_), us @ 1..) => Some(Remark::MembersTook(us)),
+            (FromAgent::Resync(_), _) => Some(Measurement::ConfigurationResync),
+            (FromAgent::MembersResync(_) | FromAgent::MemberBuckets(_), _) => Some(Measurement::MembersResync),
+            (FromAgent::Applied(_) | FromAgent::Refused(_), us @ 1..) => Some(Measurement::ConfigurationTook(us)),
+            (FromAgent::MembersAck(_), us @ 1..) => Some(Measurement::MembersTook(us)),
             _ => None,
         }
     }

@@ -24,6 +24,7 @@ use proxy_api::mutants::{self, Mutant};
 use crate::Version;
 use crate::fleet::{Admitted, Fleet};
 use crate::limits;
+use crate::rejection::CRASHED;
 use crate::wire::{self, Broken};
 
 use config_lane::{ConfigLane, Verdict};
@@ -44,7 +45,7 @@ enum Phase {
     /// Served.
     Live,
     /// One last message, then the end.
-    Farewell(Box<ToAgent>, Close),
+    GoAway(Box<ToAgent>, Close),
     /// Over.
     Closed(Close),
 }
@@ -190,7 +191,7 @@ impl ServerSession {
         }
         // A newer session of the same agent says what it runs.
         if let Phase::Closed(close) = &self.phase
-            && *close != Close::Farewell("superseded")
+            && *close != Close::GoAway("superseded")
         {
             fleet.agent_left(&self.agent.uid);
         }
@@ -205,8 +206,8 @@ impl ServerSession {
     }
 
     fn farewell(&mut self, message: ToAgent, word: &'static str) {
-        if !matches!(self.phase, Phase::Farewell(..)) {
-            self.phase = Phase::Farewell(Box::new(message), Close::Farewell(word));
+        if !matches!(self.phase, Phase::GoAway(..)) {
+            self.phase = Phase::GoAway(Box::new(message), Close::GoAway(word));
         }
     }
 
@@ -259,7 +260,7 @@ impl ServerSession {
 
     /// Leaves a waiting phase when what it waits for is there.
     fn advance(&mut self, now: u64, fleet: &mut Fleet) {
-        if fleet.is_ended() && !matches!(self.phase, Phase::Hello(_) | Phase::Farewell(..) | Phase::Closed(_)) {
+        if fleet.is_ended() && !matches!(self.phase, Phase::Hello(_) | Phase::GoAway(..) | Phase::Closed(_)) {
             // It may come back under the same name, as another one.
             return self.farewell(ToAgent::RetryAfter(RetryAfter { ms: ENDED_MS }), FLEET_ENDED);
         }
@@ -393,7 +394,7 @@ impl ServerSession {
     fn reply(&mut self, reply: &HeartbeatReply) -> Result<(), Broken> {
         let root = wire::digest(&reply.root)?;
         wire::digest(&reply.member_root)?;
-        self.events.push(Event::Heard { proxy_down: reply.proxy_down });
+        self.events.push(Event::HeartbeatReply { proxy_down: reply.proxy_down });
         if let (Phase::Live, Some(lanes)) = (&self.phase, &mut self.lanes) {
             lanes.config.compare(root);
         }
@@ -405,7 +406,7 @@ impl ServerSession {
         self.advance(now, fleet);
         let message = match &mut self.phase {
             Phase::Hello(_) | Phase::Closed(_) => None,
-            Phase::Farewell(message, close) => {
+            Phase::GoAway(message, close) => {
                 let (message, close) = ((**message).clone(), close.clone());
                 self.close(close);
                 Some(message)
@@ -489,9 +490,6 @@ pub const FLEET_ENDED: &str = "that its fleet is none any more";
 
 /// When they may look whether it is one again, in milliseconds.
 const ENDED_MS: u32 = 1_000;
-
-/// The code of a death during a reload; never transient.
-pub const CRASHED: &str = "crashed";
 
 fn target(fleet: &Fleet) -> Target {
     Target { generation: fleet.version().generation, root: wire::raw(&fleet.root()) }

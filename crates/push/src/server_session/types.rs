@@ -82,7 +82,7 @@ pub enum Event {
     /// (counter first), calls `Fleet::raise_epoch` and wakes the session, or loses its lead.
     EpochReported(u64),
     /// The agent reported an epoch that is not to be believed; it was told so.
-    EpochAlarm(u64),
+    EpochRejected(u64),
     /// The stream is served from now on.
     Welcomed,
     /// These leaves killed a `scalwsd`; these resources of the desired configuration hold them. No push starts until
@@ -159,7 +159,7 @@ pub const BUSY: &str = "that too many are brought up at the moment";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Close {
     /// It said farewell with a typed answer: `NotLeader`, `RetryAfter`, `Unsupported` or `Superseded`.
-    Farewell(&'static str),
+    GoAway(&'static str),
     /// The stream ended.
     Gone,
     /// The certificate ended.

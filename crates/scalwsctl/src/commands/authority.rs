@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use push::authority_folder::{self, CERTIFICATE, KEY};
+use pki::ca_dir::{self, CERTIFICATE, KEY};
 
 use super::{DONE, FAILED};
 use crate::cli::AuthorityArguments;
@@ -11,7 +11,7 @@ use crate::output::{answer, clean, say};
 /// Runs the command and gives its exit code.
 pub fn run(arguments: &AuthorityArguments) -> u8 {
     let folder = &arguments.folder;
-    match authority_folder::make(folder, "ScalWS authority", SystemTime::now(), arguments.valid) {
+    match ca_dir::create(folder, "ScalWS authority", SystemTime::now(), arguments.valid) {
         Ok(()) => {
             let shown = |file| clean(&folder.join(file).display().to_string());
             answer(&format!("made {} and {}", shown(CERTIFICATE), shown(KEY)));

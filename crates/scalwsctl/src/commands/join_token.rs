@@ -4,9 +4,9 @@ use std::io::ErrorKind;
 use std::time::SystemTime;
 
 use anyhow::Context as _;
-use push::authority_folder::{self, FolderError};
-use push::identity::{AgentIdentity, FleetId};
-use push::join::{Claims, JoinKey};
+use pki::ca_dir::{self, CaDirError};
+use pki::join_token::{Claims, JoinKey};
+use pki::{AgentIdentity, FleetId};
 use zeroize::Zeroizing;
 
 use super::{DONE, FAILED};
@@ -28,8 +28,8 @@ pub fn run(arguments: &JoinTokenArguments) -> u8 {
 }
 
 fn token(arguments: &JoinTokenArguments, now: SystemTime) -> anyhow::Result<Zeroizing<String>> {
-    let authority = authority_folder::read(&arguments.authority).map_err(|error| {
-        let missing = matches!(&error, FolderError::Io { cause, .. } if cause.kind() == ErrorKind::NotFound);
+    let authority = ca_dir::read(&arguments.authority).map_err(|error| {
+        let missing = matches!(&error, CaDirError::Io { cause, .. } if cause.kind() == ErrorKind::NotFound);
         let told = anyhow::Error::from(error);
         if missing { told.context("no authority (`scalwsctl authority DIR` makes one)") } else { told }
     })?;
@@ -69,8 +69,8 @@ mod tests {
         };
         let said = format!("{:#}", token(&arguments, now).unwrap_err());
         assert!(said.contains("ca.crt") && said.contains("scalwsctl authority"), "{said}");
-        authority_folder::make(dir.path(), "test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
-        let key = JoinKey::of(&authority_folder::read(dir.path()).unwrap());
+        ca_dir::create(dir.path(), "test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
+        let key = JoinKey::of(&ca_dir::read(dir.path()).unwrap());
         let agent = key.verify(&token(&arguments, now).unwrap(), 1_800_000_060).unwrap();
         assert_eq!(
             (&*agent.pod, &*agent.uid, agent.fleet.to_string()),

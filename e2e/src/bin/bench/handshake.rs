@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
-use push::authority::{Authority, key_and_request};
+use pki::{AgentIdentity, Ca, FleetId};
+use push::grpc::client::key_and_request;
 use push::grpc::tls;
-use push::identity::{AgentIdentity, FleetId};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, ServerConnection};
 
@@ -29,7 +29,7 @@ impl Floor {
 }
 
 /// The mean over so many handshakes in memory, with the configuration of the shipped programs.
-pub(crate) fn floor(authority: &Authority, count: u32) -> Result<Floor> {
+pub(crate) fn floor(authority: &Ca, count: u32) -> Result<Floor> {
     let own = authority.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600))?;
     let server = Arc::new(tls::push_server(&own, authority.bundle())?);
     let (key, request) = key_and_request()?;

@@ -22,7 +22,7 @@ fn no_members() -> Bytes {
 
 /// Enrolls as `agent-NUMBER` and says Hello, with what it runs as in `runs`.
 pub(crate) async fn greet(ground: &Ground, number: usize, runs: Hello) -> Result<Link> {
-    let trust = push::authority::bundle_from_pem(&std::fs::read_to_string(&ground.trust)?)?;
+    let trust = pki::bundle_from_pem(&std::fs::read_to_string(&ground.trust)?)?;
     let token = std::fs::read_to_string(&ground.tokens[number])?;
     let credentials = client::enroll(&format!("{}:{ENROLL}", known(1)), &trust, token.into()).await?;
     let link = client::connect(&format!("{}:{PUSH}", known(1)), &credentials).await?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use proxy_api::digest::leaf;
 use proxy_api::{Digest, Key, MemberTree, Tree};
-use push::agent_session::{self, AgentSession, Close, Effect, HelloFacts, Holdings, Transfer};
+use push::agent_session::{self, AgentSession, Close, Effect, HelloFacts, LocalState, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Event, Role, ServerSession};
 use push::{Version, limits};
@@ -28,7 +28,7 @@ struct Volume {
     seen: u64,
 }
 
-impl Holdings for Volume {
+impl LocalState for Volume {
     fn tree(&self) -> &Tree {
         &self.tree
     }

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use push::authority::{bundle_from_pem, validity_of};
+use pki::{bundle_from_pem, validity_of};
 use serde_json::Value;
 
 use super::survey::{Installed, Namespace, Seen, is_over};

@@ -85,7 +85,7 @@ impl Agent {
                 session::Effect::Members { seq, set, change, digest } => {
                     self.inputs.push_back(Input::Members(MemberChange { seq, set, change, digest }));
                 }
-                session::Effect::Welcomed { .. } | session::Effect::LookElsewhere => {}
+                session::Effect::Welcomed { .. } | session::Effect::LeaderUnsure => {}
                 session::Effect::Close(close) => bail!("the agent closed: {close:?}"),
             }
         }
@@ -147,7 +147,7 @@ impl Agent {
             Report::Applied { version, root, timings, not_live } => {
                 session::Input::Applied { version, root, timings, not_live }
             }
-            Report::HoldingsChanged => session::Input::HoldingsChanged,
+            Report::LocalStateChanged => session::Input::LocalStateChanged,
             Report::MembersApplied { seq, root } => session::Input::MembersApplied { seq, root },
             other => bail!("the agent reports {other:?}"),
         })

@@ -1,0 +1,159 @@
+//! The enrollment listener: a token and a public key in, a short-lived certificate out.
+
+use std::collections::HashMap;
+use std::future::Future;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use proto::v1::enrollment_server::{Enrollment, EnrollmentServer};
+use proto::v1::{EnrollRequest, EnrollResponse};
+use tokio::net::TcpListener;
+use tonic::{Request, Response, Status};
+use zeroize::Zeroizing;
+
+use super::accept::{Limits, Peer};
+use super::auth_layer::{Method, Only};
+use super::{ServeError, serve_on};
+use crate::grpc::tls::TlsSlot;
+use pki::{AgentIdentity, Ca, RequestError};
+
+/// The longest token, in bytes. A bound ServiceAccount token has about 1.2 KiB.
+const LONGEST_TOKEN: usize = 16 * 1024;
+/// The longest enrollment message, in bytes.
+const LONGEST_MESSAGE: usize = 32 * 1024;
+
+/// Strangers do not keep a connection for longer; one request takes less.
+const LONGEST_CONNECTION: Duration = Duration::from_secs(60);
+
+/// Turns a token into who presented it.
+pub trait Authenticator: Send + Sync + 'static {
+    /// Who this token proves, or nobody. Every doubt is nobody. Must have a time limit of its own.
+    fn authenticate(&self, token: Zeroizing<String>) -> impl Future<Output = Option<AgentIdentity>> + Send;
+}
+
+/// How often one source may ask.
+#[derive(Clone, Copy, Debug)]
+pub struct Rate {
+    /// Requests at once.
+    pub burst: u32,
+    /// And again so many each second.
+    pub per_second: u32,
+}
+
+impl Default for Rate {
+    fn default() -> Rate {
+        Rate { burst: 64, per_second: 8 }
+    }
+}
+
+/// Serves enrollment until `shutdown`. The authority can be replaced meanwhile.
+pub async fn serve<R: Authenticator>(
+    listener: TcpListener,
+    tls: TlsSlot,
+    limits: Limits,
+    rate: Rate,
+    authority: Arc<ArcSwap<Ca>>,
+    authenticator: R,
+    shutdown: impl Future<Output = ()> + Send,
+) -> Result<(), ServeError> {
+    let service = Service { authority, authenticator, sources: RateLimit { rate, sources: Mutex::default() } };
+    let service = EnrollmentServer::new(service).max_decoding_message_size(LONGEST_MESSAGE);
+    let routes = tonic::service::Routes::new(service);
+    serve_on(listener, tls, limits, Only(Method::Enroll), Some(LONGEST_CONNECTION), routes, shutdown).await
+}
+
+struct Service<R> {
+    authority: Arc<ArcSwap<Ca>>,
+    authenticator: R,
+    sources: RateLimit,
+}
+
+#[tonic::async_trait]
+impl<R: Authenticator> Enrollment for Service<R> {
+    async fn enroll(&self, request: Request<EnrollRequest>) -> Result<Response<EnrollResponse>, Status> {
+        let source = request.extensions().get::<Peer>().map(|peer| peer.address.ip());
+        let EnrollRequest { csr, token } = request.into_inner();
+        let token = Zeroizing::new(token);
+        if !source.is_some_and(|source| self.sources.permits(source, Instant::now())) {
+            return Err(Status::resource_exhausted("too many attempts"));
+        }
+        if token.is_empty() || token.len() > LONGEST_TOKEN {
+            return Err(Status::unauthenticated("enrollment refused"));
+        }
+        // Before the token is spent: whoever sends nonsense keeps it.
+        pki::check_request(&csr).map_err(bad_request)?;
+        let agent = self
+            .authenticator
+            .authenticate(token)
+            .await
+            .ok_or_else(|| Status::unauthenticated("enrollment refused"))?;
+        let authority = self.authority.load_full();
+        let signed = authority.sign(&csr, &agent, SystemTime::now()).map_err(bad_request)?;
+        tracing::info!(fleet = %agent.fleet, pod = %agent.pod, uid = %agent.uid, "enrolled an agent");
+        let der = |certificate: &rustls_pki_types::CertificateDer<'_>| bytes::Bytes::copy_from_slice(certificate);
+        Ok(Response::new(EnrollResponse {
+            chain: signed.chain.iter().map(der).collect(),
+            trust_bundle: authority.bundle().iter().map(der).collect(),
+            renew_after_seconds: signed.renew_after.as_secs(),
+        }))
+    }
+}
+
+fn bad_request(error: RequestError) -> Status {
+    match error {
+        RequestError::Request | RequestError::Key => Status::invalid_argument("the signing request cannot be used"),
+        RequestError::Sign => Status::internal("enrollment failed"),
+    }
+}
+
+/// What is left of a [`Rate`]; full at first.
+#[derive(Clone, Copy, Debug)]
+pub struct Bucket {
+    level: f64,
+    at: Instant,
+}
+
+impl Bucket {
+    /// A full one.
+    pub fn new(rate: Rate, now: Instant) -> Bucket {
+        Bucket { level: f64::from(rate.burst), at: now }
+    }
+
+    fn level(&self, rate: Rate, now: Instant) -> f64 {
+        let since = now.saturating_duration_since(self.at).as_secs_f64();
+        (self.level + since * f64::from(rate.per_second)).min(f64::from(rate.burst))
+    }
+
+    /// Whether there is one more request now, which is taken.
+    pub fn take(&mut self, rate: Rate, now: Instant) -> bool {
+        let level = self.level(rate, now);
+        let permitted = level >= 1.0;
+        *self = Bucket { level: if permitted { level - 1.0 } else { level }, at: now };
+        permitted
+    }
+}
+
+/// A bucket for each source.
+struct RateLimit {
+    rate: Rate,
+    sources: Mutex<HashMap<IpAddr, Bucket>>,
+}
+
+/// Sources that are remembered; when there are more, those whose bucket is full again are forgotten.
+const SOURCES: usize = 4_096;
+
+impl RateLimit {
+    fn permits(&self, source: IpAddr, now: Instant) -> bool {
+        let mut sources = self.sources.lock();
+        if sources.len() >= SOURCES && !sources.contains_key(&source) {
+            sources.retain(|_, bucket| bucket.level(self.rate, now) < f64::from(self.rate.burst));
+            if sources.len() >= SOURCES {
+                return false;
+            }
+        }
+        sources.entry(source).or_insert_with(|| Bucket::new(self.rate, now)).take(self.rate, now)
+    }
+}

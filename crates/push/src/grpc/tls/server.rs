@@ -1,0 +1,42 @@
+//! Builds the TLS configurations of the controller's listeners.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use pki::ServerIdentity;
+use rustls::ServerConfig;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::version::TLS13;
+use rustls_pki_types::CertificateDer;
+
+use super::{TlsError, provider, roots};
+
+/// A server configuration that is replaced while connections come in: new ones see the new one, old ones go on.
+pub type TlsSlot = Arc<ArcSwap<ServerConfig>>;
+
+/// A slot with this configuration.
+pub fn slot(config: ServerConfig) -> TlsSlot {
+    Arc::new(ArcSwap::from_pointee(config))
+}
+
+/// For the push listener: a client certificate of one of these authorities is a must.
+pub fn push_server(own: &ServerIdentity, authorities: &[CertificateDer<'static>]) -> Result<ServerConfig, TlsError> {
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(authorities)?), provider());
+    let verifier = verifier.build().map_err(|_| TlsError::Authorities)?;
+    let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
+    finish(config.with_client_cert_verifier(verifier).with_single_cert(own.chain.clone(), own.private_key())?)
+}
+
+/// For the enrollment listener: the server proves itself, the caller's token comes later.
+pub fn enrollment_server(own: &ServerIdentity) -> Result<ServerConfig, TlsError> {
+    let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
+    finish(config.with_no_client_auth().with_single_cert(own.chain.clone(), own.private_key())?)
+}
+
+fn finish(mut config: ServerConfig) -> Result<ServerConfig, TlsError> {
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    config.max_early_data_size = 0;
+    Ok(config)
+}
