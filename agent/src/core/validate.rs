@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proxy_api::mutants::{self, Mutant};
 use proxy_api::record::{RecordError, check_body};
 use proxy_api::{Digest, Key, Stored, Tree, digest};
 use push::agent_session::Transfer;
@@ -49,7 +48,7 @@ pub fn plan(
         let stored = Stored { body: put.body.clone(), secrets: put.secrets.as_slice().into() };
         changes.insert(put.key.clone(), Some(stored));
     }
-    if !missing.is_empty() && !mutants::active(Mutant::KeyIsNotWaitedFor) {
+    if !missing.is_empty() {
         return Err(TransferError::SecretsMissing(missing.into_iter().collect()));
     }
     let undo: Vec<_> = changes.keys().map(|key| (key.clone(), tree.get(key))).collect();

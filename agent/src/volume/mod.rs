@@ -8,7 +8,6 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use proxy_api::mutants::{self, Mutant};
 use proxy_api::{CONFIG_FILE, Compacted, Compaction, Digest, JournalFile, KEYS_DIR, MEMBERS_FILE, Rewrite};
 use zeroize::Zeroizing;
 
@@ -88,8 +87,7 @@ impl Volume {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a secret does not have the digest that names it"));
         }
         // A digest is 64 hexadecimal digits: no text from outside becomes a file name.
-        let text = mutants::active(Mutant::TextBecomesAFileName).then(|| String::from_utf8_lossy(bytes).into_owned());
-        let path = self.keys.join(text.unwrap_or_else(|| digest.to_string()));
+        let path = self.keys.join(digest.to_string());
         let temporary = self.keys.join(format!("{digest}.new"));
         let written = OpenOptions::new()
             .create(true)

@@ -4,7 +4,6 @@
 //! none at all, until somebody confirms it or `--allow-empty` was given. Removals that were seen to happen pass. Of an API server
 //! that is known to be the one of before, no objects of a kind that had fewer than 10 are like any other shrunken list.
 
-use proxy_api::mutants::{self, Mutant};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use translate::{Change, ObjectId};
@@ -127,9 +126,6 @@ impl Gate {
 
     /// Changes that were seen to happen. Gives what may go on.
     pub fn observed(&mut self, changes: Vec<Change>) -> Vec<Change> {
-        if mutants::active(Mutant::PublishedBeforeTheList) {
-            self.open = true;
-        }
         if !self.open {
             self.gather(changes);
             return Vec::new();
@@ -167,9 +163,8 @@ impl Gate {
         let since_ms = self.held.as_ref().filter(|_| same).map_or(now_ms, |held| held.since_ms);
         let equal_later = same && now_ms >= since_ms + EQUAL_LIST_AFTER_MS;
         // What is held once waits for its equal list even when a part of it came back.
-        let believed = mutants::active(Mutant::ShrunkenListIsBelieved);
         let released = equal_later && heals && (!empty || known);
-        let hold = !believed && (empty || shrinks || self.held.is_some()) && !released;
+        let hold = (empty || shrinks || self.held.is_some()) && !released;
         if !hold {
             return self.release(passed);
         }
@@ -196,7 +191,7 @@ impl Gate {
         let before = self.held.as_ref().map(|_| self.first.keys().cloned().collect::<BTreeSet<_>>());
         self.gather(changes);
         let same_objects = before.is_some_and(|before| before.iter().eq(self.first.keys()));
-        let of = if mutants::active(Mutant::HandoverForgetsWhatWasThere) { 0 } else { self.before.objects };
+        let of = self.before.objects;
         let empty = objects == 0 && of > 0 && !self.allow_empty;
         let shrinks = of >= GUARDED_FROM && objects * 2 < of;
         let equal_later =

@@ -4,7 +4,6 @@ use std::sync::{Arc, LazyLock};
 
 use config::{Kind, Resource, ResourceId, SecretDigest};
 use pki::FleetId;
-use proxy_api::mutants::{self, Mutant};
 use proxy_api::{Digest, Key};
 use push::Secret;
 use push::fleet::{FleetChange, Item};
@@ -37,7 +36,7 @@ fn digest(digest: &SecretDigest) -> Option<Digest> {
 pub fn change(delta: FleetDelta) -> FleetChange {
     let change = FleetChange {
         puts: delta.puts.into_iter().map(item).collect(),
-        removes: delta.removes.iter().filter(|_| !mutants::active(Mutant::RemovalIsLost)).map(key).collect(),
+        removes: delta.removes.iter().map(key).collect(),
         secrets: delta
             .secrets_added
             .into_iter()

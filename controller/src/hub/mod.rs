@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 
 use config::{ObjectRef, ResourceId};
 use k8s_openapi::jiff::Timestamp;
-use proxy_api::mutants::{self, Mutant};
 use proxy_api::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Published};
 use push::grpc::SharedFleet;
@@ -298,9 +297,6 @@ impl Hub {
     /// Takes resources that killed the proxy of this agent out of the desired state. Gives whether it changed.
     pub fn quarantine(&self, name: &FleetName, agent: &str, leaves: &[Digest]) -> bool {
         let Some(fleet) = self.fleets.get(name) else { return false };
-        if mutants::active(Mutant::PoisonIsNotSetAside) {
-            return false;
-        }
         self.tell(|report| {
             let change = fleet.with(|fleet| quarantine::quarantine(fleet, leaves));
             if fleet.with(|fleet| fleet.is_ended()) {

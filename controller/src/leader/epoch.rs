@@ -6,7 +6,6 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use proxy_api::mutants::{self, Mutant};
 use rustix::fs::{FlockOperation, flock};
 use tokio::sync::watch;
 
@@ -41,9 +40,6 @@ pub enum EpochError {
 
 /// The epoch after `old`, above what was reported too; nothing when there is none.
 pub fn next(old: u64, reported: u64) -> Option<u64> {
-    if mutants::active(Mutant::SameEpochAgain) {
-        return Some(old.max(1));
-    }
     old.max(reported).checked_add(1)
 }
 

@@ -9,7 +9,6 @@
 pub mod admin;
 pub mod digest;
 pub mod journal;
-pub mod mutants;
 
 pub use admin::AdminClient;
 pub use digest::{Digest, Key, MemberTree, Place, Tree};

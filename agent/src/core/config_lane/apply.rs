@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proxy_api::admin::{ConfigResponse, ReloadResponse};
-use proxy_api::mutants::{self, Mutant};
 use proxy_api::record::encode_transaction;
 use proxy_api::{Digest, Head, Key, Record, Stored};
 use push::Version;
@@ -88,9 +87,6 @@ impl ConfigLane {
 
     /// Why a version must not be applied, if it must not.
     pub(super) fn fence(&self, version: Version, root: Digest) -> Option<String> {
-        if mutants::active(Mutant::NoFence) {
-            return None;
-        }
         if version.epoch < self.highest_epoch {
             return Some(format!("epoch {} is below {}, which was seen", version.epoch, self.highest_epoch));
         }
@@ -150,7 +146,6 @@ impl ConfigLane {
                 }
                 self.abandon(refusals::READ_BACK, message, Vec::new(), false, out);
             }
-            Err(CallError::Refused(_)) if mutants::active(Mutant::RefusedByTheProxyIsApplied) => self.accept(out),
             Err(CallError::Refused(message)) => self.abandon(refusals::UNUSABLE, message, Vec::new(), false, out),
             Err(CallError::Gone | CallError::Conflict(_)) => self.down(),
         }
@@ -178,8 +173,7 @@ impl ConfigLane {
                 {
                     work.timings.read_back_us = took_us;
                     self.not_live = answer.not_live;
-                    let refuse = mutants::active(Mutant::OneBadRefusesAll) && !self.not_live.is_empty();
-                    if answer.root == work.head.root && answer.commit == work.head.commit && !refuse {
+                    if answer.root == work.head.root && answer.commit == work.head.commit {
                         return self.accept(out);
                     }
                     let message = format!("scalwsd runs root {} instead of {}", answer.root, work.head.root);

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use proxy_api::admin::{ConfigResponse, NotLive};
-use proxy_api::mutants::{self, Mutant};
 use proxy_api::{Digest, Head, Key, Record, Replay, Stored, Tree, digest};
 use push::Version;
 use push::agent_session::{Timings, Transfer};
@@ -221,7 +220,6 @@ impl ConfigLane {
     pub(super) fn scalwsd_state(&self) -> ScalwsdState {
         match (&self.up, self.head) {
             (None, _) => ScalwsdState::Down,
-            (Some(_), None) if mutants::active(Mutant::ReadyWhileEmpty) => ScalwsdState::Ready,
             (Some(_), None) => ScalwsdState::Starting,
             (Some(up), Some(head)) if up.root == head.root => ScalwsdState::Ready,
             (Some(_), Some(_)) => ScalwsdState::Starting,
@@ -299,8 +297,7 @@ impl ConfigLane {
 
     /// Starts the next thing when nothing is under way.
     fn pump(&mut self, out: &mut Vec<Effect>) {
-        let ignored = self.phase == Phase::Compacting && mutants::active(Mutant::RewriteForgetsWhatCame);
-        if self.phase != Phase::Idle && !ignored {
+        if self.phase != Phase::Idle {
             return;
         }
         if self.work.is_some() {

@@ -7,7 +7,6 @@
 //! stops by itself when its last successful renewal, counted from when that was sent, is older than the renew deadline, which
 //! is shorter than the lease.
 
-use proxy_api::mutants::{self, Mutant};
 use push::limits;
 
 use super::lease::{Observed, Record};
@@ -122,16 +121,6 @@ struct Seen {
     changed_ms: u64,
     /// When that look was asked for.
     asked_ms: u64,
-}
-
-impl Seen {
-    /// A planted bug: whether the times that stand in the Lease say that it is over, by the time of day.
-    fn ended_by_its_own_words(&self, now: Moment) -> bool {
-        self.lease.as_ref().is_none_or(|Observed { record, .. }| {
-            let lease_us = i64::try_from(record.lease_ms.saturating_mul(1_000)).unwrap_or(i64::MAX);
-            record.holder.is_empty() || record.renewed_us.saturating_add(lease_us) < now.wall_us
-        })
-    }
 }
 
 /// Our lead: what we wrote last, and how long it is good for.
@@ -256,7 +245,7 @@ impl Elector {
 
     /// What time alone changes.
     fn judge(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        if self.leads_until().is_some_and(|until| now.ms >= until) && !mutants::active(Mutant::LeadsPastItsDeadline) {
+        if self.leads_until().is_some_and(|until| now.ms >= until) {
             self.become_(Standing::Unsure, effects);
         }
         if matches!(self.standing, Standing::Following { leader: Some(_) }) && now.ms >= self.doubt_ms() {
@@ -375,11 +364,7 @@ impl Elector {
             return self.write(now, false, effects);
         }
         let free_at = self.free_at();
-        let is_free = match &self.seen {
-            Some(seen) if mutants::active(Mutant::LeaseByWallClock) => seen.ended_by_its_own_words(now),
-            _ => asked_ms >= free_at,
-        };
-        if is_free {
+        if asked_ms >= free_at {
             self.become_(Standing::Following { leader: None }, effects);
             return self.write(now, true, effects);
         }
@@ -450,10 +435,7 @@ impl Elector {
             // Another one each time, whatever the clock of the day does: that is how others see a renewal.
             renewed_us: if now.wall_us == held.renewed_us { held.renewed_us.wrapping_add(1) } else { now.wall_us },
         };
-        let mut over = lease.map(|lease| (lease.uid.clone(), lease.version.clone()));
-        if mutants::active(Mutant::LeaseWithoutVersion) {
-            over.iter_mut().for_each(|(_, version)| version.clear());
-        }
+        let over = lease.map(|lease| (lease.uid.clone(), lease.version.clone()));
         self.request = Some(Request::Write { sent_ms: now.ms, record: record.clone() });
         effects.push(Effect::Write { record, over });
     }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::transactions::{Change, Corrupt, Event, Parser, Put, Transaction, body_at, lines};
-use crate::mutants::{self, Mutant};
 use crate::{Digest, Key, Tree};
 
 /// A resource as the journal holds it.
@@ -75,32 +74,14 @@ pub struct Replay {
 impl Replay {
     /// Reads the bytes of a journal. Never fails: what cannot be read ends the journal there.
     pub fn of(text: &[u8]) -> Replay {
-        let outline = Outline::read(text);
+        let outline = Outline::of(text);
         let Outline { journal, highest_epoch, quarantined, head, tree, secrets, settled, open, corrupt } = outline;
         let mut resources: BTreeMap<Key, Stored> = BTreeMap::new();
         for (key, place) in tree.places() {
             let secrets = secrets.get(key).cloned().unwrap_or_default();
             resources.insert(key.clone(), Stored { body: body_at(text, place), secrets });
         }
-        let mut replay = Replay { journal, highest_epoch, quarantined, head, resources, tree, settled, open, corrupt };
-        if mutants::active(Mutant::CommitCountsAsAccepted) {
-            replay.take_open_as_accepted(text);
-        }
-        replay
-    }
-
-    /// What a replay that does not wait for `accepted` would do.
-    fn take_open_as_accepted(&mut self, text: &[u8]) {
-        let Some(open) = self.open.take() else { return };
-        for change in open.changes {
-            match change.put {
-                Some(put) => {
-                    let stored = Stored { body: put.body(text), secrets: put.secrets };
-                    drop(self.resources.insert(change.key, stored));
-                }
-                None => drop(self.resources.remove(&change.key)),
-            }
-        }
+        Replay { journal, highest_epoch, quarantined, head, resources, tree, settled, open, corrupt }
     }
 
     /// Reads a journal file; `None` when there is none.
@@ -159,14 +140,6 @@ pub struct Outline {
 impl Outline {
     /// Reads the bytes of a journal. Never fails: what cannot be read ends the journal there.
     pub fn of(text: &[u8]) -> Outline {
-        let mut outline = Outline::read(text);
-        if mutants::active(Mutant::CommitCountsAsAccepted) {
-            outline.open = None;
-        }
-        outline
-    }
-
-    fn read(text: &[u8]) -> Outline {
         let mut outline = Outline::default();
         let mut parser = Parser::default();
         for (from, to) in lines(text) {

@@ -7,7 +7,6 @@ use proto::v1::agent_message::Message;
 use proto::v1::{Applied, Begin, BlobRequest, Chunk, Commit, Refused, Resync};
 use proxy_api::Digest;
 use proxy_api::admin::NotLive;
-use proxy_api::mutants::{self, Mutant};
 
 use super::staging::{Outcome, Staging, Unusable};
 use super::{Close, Effect, LocalState, Timings};
@@ -78,7 +77,7 @@ impl ConfigLane {
 
     /// An epoch below the highest seen is refused; a higher one is recorded before anything of it is done.
     pub(super) fn fence(&mut self, epoch: u64, out: &mut Vec<Effect>) -> Result<(), Stop> {
-        if epoch < self.epoch && !mutants::active(Mutant::NoFence) {
+        if epoch < self.epoch {
             let seen = Version::new(self.epoch, self.applied().map_or(0, |version| version.generation));
             return Err(Stop::Close(Close::Fenced { got: Version::new(epoch, 0), seen }));
         }
@@ -113,7 +112,7 @@ impl ConfigLane {
             }
         };
         self.staging = None;
-        if let Some((applied, held)) = self.applied.filter(|_| !mutants::active(Mutant::NoFence)) {
+        if let Some((applied, held)) = self.applied {
             if version < applied || version == applied && held.is_some_and(|held| held != staging.root) {
                 return Err(Stop::Close(Close::Fenced { got: version, seen: applied }));
             }

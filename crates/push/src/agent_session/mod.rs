@@ -16,7 +16,6 @@ use proto::v1::{
     MembersRefused, MembersResync, Refused, Welcome,
 };
 use proxy_api::Digest;
-use proxy_api::mutants::{self, Mutant};
 
 use crate::Version;
 use crate::limits;
@@ -105,9 +104,6 @@ impl AgentSession {
     }
 
     fn silent_at(&self) -> u64 {
-        if mutants::active(Mutant::SilenceIsIgnored) {
-            return u64::MAX;
-        }
         let limit = if self.answered { limits::MISSES * self.heartbeat_ms } else { self.answer_ms };
         self.heard.saturating_add(limit)
     }
@@ -339,7 +335,7 @@ impl AgentSession {
         }
         self.config.fence(welcome.epoch, out)?;
         let version = Version::new(welcome.epoch, target.generation);
-        let beyond = |applied: &Version| version < *applied && !mutants::active(Mutant::NoFence);
+        let beyond = |applied: &Version| version < *applied;
         if let Some(applied) = self.config.applied().filter(beyond) {
             return Err(Stop::Close(Close::Fenced { got: version, seen: applied }));
         }

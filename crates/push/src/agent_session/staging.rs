@@ -6,7 +6,6 @@ use bytes::Bytes;
 use prost::Message;
 use proto::v1::{Begin, Change, Patch, Put, change};
 use proxy_api::digest::leaf;
-use proxy_api::mutants::{self, Mutant};
 use proxy_api::{Digest, Key};
 use zeroize::Zeroizing;
 
@@ -190,9 +189,6 @@ impl Staging {
 
     /// Secrets that a put needs and that are neither here nor on the volume.
     pub(super) fn missing(&self, holdings: &dyn LocalState) -> Vec<Digest> {
-        if mutants::active(Mutant::MissingKeyIsNotAskedFor) || mutants::active(Mutant::KeyIsNotWaitedFor) {
-            return Vec::new();
-        }
         let needed = self.puts.values().filter(|put| holdings.tree().get(&put.key) != Some(put.leaf));
         let mut needed: BTreeSet<Digest> = needed.flat_map(|put| put.secrets.iter().copied()).collect();
         // What a difference names was counted when it was decoded.

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use proxy_api::mutants::{self, Mutant};
-
 /// Counts transfers of whole buckets under way, over all fleets of one controller. Empty agents come first: a share of
 /// the places is kept for them.
 #[derive(Debug)]
@@ -33,7 +31,7 @@ impl Admission {
     /// A place until the answer is dropped; `None` when all are taken. `cold`: the agent has nothing at all.
     pub fn admit(self: &Arc<Admission>, cold: bool) -> Option<Admitted> {
         let limit = if cold { self.places } else { self.places / 2 };
-        let more = |busy| (busy < limit || mutants::active(Mutant::HerdIsLetIn)).then_some(busy + 1);
+        let more = |busy| (busy < limit).then_some(busy + 1);
         self.busy.fetch_update(Ordering::AcqRel, Ordering::Acquire, more).ok()?;
         Some(Admitted(Arc::clone(self)))
     }

@@ -18,7 +18,6 @@ use bytes::Bytes;
 use prost::Message;
 use proto::v1::{Change, Put, change};
 use proxy_api::digest::leaf;
-use proxy_api::mutants::{self, Mutant};
 use proxy_api::{Digest, Key, Tree};
 
 use crate::Version;
@@ -196,9 +195,7 @@ impl Fleet {
             self.history.push(serial, root, changed.into_iter().collect());
             self.serial = serial;
             self.root = root;
-            if !mutants::active(Mutant::SupersededIsSent) {
-                self.cache.clear();
-            }
+            self.cache.clear();
             self.members.root_changed();
         }
         self.members.settle(self.serial);

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 
 use proxy_api::Digest;
-use proxy_api::mutants::{self, Mutant};
 
 /// Roots that are remembered for each agent.
 const ROOTS: usize = 64;
@@ -65,7 +64,7 @@ impl Refusals {
 
     /// Whether and when this root may be sent.
     pub fn retry(&self, root: &Digest) -> Retry {
-        let same = |refused: &&Refused| refused.root == *root || mutants::active(Mutant::NoRecoveryAfterTheFix);
+        let same = |refused: &&Refused| refused.root == *root;
         self.refused.iter().find(same).map_or(Retry::Now, |refused| refused.retry)
     }
 }

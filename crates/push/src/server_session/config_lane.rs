@@ -7,7 +7,6 @@ use bytes::Bytes;
 use proto::v1::controller_message::Message;
 use proto::v1::{Abort, Begin, Chunk, Commit, SendBuckets};
 use proxy_api::Digest;
-use proxy_api::mutants::{self, Mutant};
 
 use crate::Version;
 use crate::fleet::{Fleet, Frames, Retry};
@@ -34,7 +33,6 @@ struct Flight {
     blobs: VecDeque<Bytes>,
     sent: u64,
     asked: bool,
-    _held: mutants::Held,
 }
 
 /// What is under way.
@@ -228,9 +226,6 @@ impl ConfigLane {
             return Some(Message::Abort(Abort { transfer, reason: reason.to_owned() }));
         }
         match &mut self.state {
-            State::Flying(flight) if flight.committed && mutants::active(Mutant::NoBackPressure) => {
-                self.begin(now, fleet, members_ready, member_seq)
-            }
             State::Flying(flight) => flight.next(now),
             State::AskBuckets => {
                 self.state = State::AskedBuckets(now + ASK_AGAIN_MS);
@@ -259,7 +254,7 @@ impl ConfigLane {
                 self.retry_at = Some(at);
                 false
             }
-            Retry::Never => mutants::active(Mutant::RefusedIsSentAgain),
+            Retry::Never => false,
         }
     }
 
@@ -271,14 +266,10 @@ impl ConfigLane {
         if !members_ready && self.base != Some(fleet.root()) {
             let since = *self.waiting_for_members.get_or_insert(now);
             if now < since.saturating_add(limits::MEMBER_WAIT_MS) {
-                if mutants::active(Mutant::UnansweredIsForgotten) {
-                    self.impossible = Some(fleet.root());
-                }
                 return None;
             }
         }
         self.waiting_for_members = None;
-        let held = mutants::hold(Mutant::LockedUntilAnswered)?;
         let frames = match (self.buckets.take(), self.base) {
             (Some(buckets), _) => fleet.replacement(&buckets),
             (None, Some(base)) => match fleet.delta(&base) {
@@ -301,7 +292,6 @@ impl ConfigLane {
             blobs: VecDeque::new(),
             sent: whole.as_ref().map_or(0, |whole| whole.len() as u64),
             asked: false,
-            _held: held,
             frames,
         };
         let begin = Begin {
@@ -388,10 +378,6 @@ impl ConfigLane {
             State::Adopting(adopting, _) if *adopting == version => self.state = State::Idle,
             _ => {}
         }
-        if mutants::active(Mutant::SentIsApplied) {
-            (self.applied, self.base) = (Some((version, root)), Some(root));
-            return Ok(());
-        }
         fleet.refusals(&self.agent, &self.scalwsd_version).add(root, transient, now);
         Ok(())
     }
@@ -423,10 +409,7 @@ impl ConfigLane {
 
     /// What a heartbeat's answer says: an agent that holds something else than it said needs a resync.
     pub(super) fn compare(&mut self, root: Digest) {
-        if matches!(self.state, State::Idle)
-            && self.base.is_some_and(|base| base != root)
-            && !mutants::active(Mutant::SentIsApplied)
-        {
+        if matches!(self.state, State::Idle) && self.base.is_some_and(|base| base != root) {
             self.lose_base();
         }
     }

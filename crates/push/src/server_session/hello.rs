@@ -3,7 +3,6 @@
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::{Hello, NotLeader, RetryAfter, Unsupported, Welcome};
 use proxy_api::Digest;
-use proxy_api::mutants::{self, Mutant};
 
 use super::config_lane::ConfigLane;
 use super::member_lane::MemberLane;
@@ -30,7 +29,7 @@ impl ServerSession {
         self.hello = Some(facts);
         self.protocol = range.1.min(ours.1);
         let other = self.protocol < range.0.max(ours.0);
-        if other && !mutants::active(Mutant::OtherProtocolIsAccepted) {
+        if other {
             self.farewell(ToAgent::Unsupported(Unsupported { what: "protocol".to_owned() }), OTHER_PROTOCOL);
             return Ok(());
         }
@@ -69,7 +68,7 @@ impl ServerSession {
             self.events.push(Event::EpochRejected(reported));
             return self.farewell(ToAgent::Unsupported(Unsupported { what: "epoch".to_owned() }), "unsupported");
         }
-        if (reported > ours.epoch || beyond) && !mutants::active(Mutant::NoFence) {
+        if reported > ours.epoch || beyond {
             if !matches!(self.phase, Phase::Epoch { .. }) {
                 self.events.push(Event::EpochReported(reported));
                 self.phase = Phase::Epoch { reported, until: now.saturating_add(limits::EPOCH_MS) };

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use proto::v1::controller_message::Message;
 use proto::v1::{Drop, Members, MembersDelta, MembersFull, SendMemberBuckets, SendMemberSets, members};
 use proxy_api::Digest;
-use proxy_api::mutants::{self, Mutant};
 
 use crate::Prefix;
 use crate::fleet::{Fleet, MemberSet};
@@ -83,7 +82,7 @@ impl MemberLane {
     pub(super) fn new(agent_root: Digest, fleet: &Fleet) -> MemberLane {
         let sets = fleet.members();
         let began_empty = agent_root == proxy_api::MemberTree::default().root();
-        let (cursor, baseline) = if agent_root == sets.root() || mutants::active(Mutant::NewLeaderKeepsItsBaseline) {
+        let (cursor, baseline) = if agent_root == sets.root() {
             (sets.version(), Baseline::Known)
         } else if began_empty {
             (0, Baseline::Known)
@@ -200,8 +199,7 @@ impl MemberLane {
         // A set that is there again is named again: the cursor comes to it and sends it whole.
         let back = |name: &str| fleet.members().get(name).is_some_and(|set| set.gone().is_none());
         let due = |(name, drop): &(&Arc<str>, &PendingDrop)| {
-            let unnamed = applied.is_some_and(|applied| applied >= drop.after) && !back(name);
-            unnamed || mutants::active(Mutant::BreakBeforeMake)
+            applied.is_some_and(|applied| applied >= drop.after) && !back(name)
         };
         let name = Arc::clone(self.drops.iter().find(due)?.0);
         self.drops.remove(&name);
@@ -410,7 +408,7 @@ impl MemberLane {
             }
         }
         for (name, digest) in got {
-            if sets.tree().get(&name).is_none() && !mutants::active(Mutant::RemovalWhileAwayIsLost) {
+            if sets.tree().get(&name).is_none() {
                 // One that nobody remembers may be named by what the agent runs: it waits for the present root.
                 let after = sets.get(&name).and_then(MemberSet::gone).map_or(fleet.serial(), |gone| gone.after);
                 self.drops.insert(name, PendingDrop { after, digest: Some(digest) });

@@ -19,7 +19,6 @@ use proto::v1::{
     Refused, RetryAfter, Standby, Superseded, Target, Unsure,
 };
 use proxy_api::Digest;
-use proxy_api::mutants::{self, Mutant};
 
 use crate::Version;
 use crate::fleet::{Admitted, Fleet};
@@ -219,10 +218,7 @@ impl ServerSession {
 
     fn tick(&mut self, now: u64) {
         self.place.take_if(|place| now >= place.until);
-        if now >= self.silent_at()
-            && !mutants::active(Mutant::SilenceIsIgnored)
-            && !matches!(self.phase, Phase::Hello(_))
-        {
+        if now >= self.silent_at() && !matches!(self.phase, Phase::Hello(_)) {
             return self.close(Close::Silent);
         }
         match &self.phase {
@@ -434,12 +430,8 @@ impl ServerSession {
         let lanes = self.lanes.as_mut()?;
         for _ in 0..2 {
             self.members_first = !self.members_first;
-            if mutants::active(Mutant::MembersWaitForConfiguration) && lanes.config.is_flying() {
-                self.members_first = true;
-            }
             let message = if self.members_first {
-                let ready = lanes.members.sent_up_to(fleet.member_version_at_root())
-                    || mutants::active(Mutant::RoutesBeforeMembers);
+                let ready = lanes.members.sent_up_to(fleet.member_version_at_root());
                 let message = lanes.config.poll(now, fleet, ready, lanes.members.seq());
                 if let (Some(ToAgent::Begin(begin)), Some(place)) = (&message, &mut self.place)
                     && !place.used

@@ -8,8 +8,6 @@ use http::header::{
     HeaderName, HeaderValue, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, SET_COOKIE, TE, TRANSFER_ENCODING, UPGRADE,
 };
 
-use proxy_api::mutants::{self, Mutant};
-
 pub use origin::{CertificateHeaders, Origin};
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
@@ -53,7 +51,7 @@ pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
         for token in value.as_bytes().split(|b| *b == b',') {
             if let Ok(name) = HeaderName::from_bytes(token.trim_ascii())
                 && !HOP_BY_HOP.contains(&name)
-                && (!is_protected(&name) || mutants::active(Mutant::ConnectionTakesOurHeaders))
+                && !is_protected(&name)
             {
                 named.push(name);
             }
@@ -155,9 +153,6 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
     };
     headers.insert(X_REQUEST_ID, id.clone());
     listening.request_headers.apply(headers);
-    if mutants::active(Mutant::ConnectionTakesOurHeaders) {
-        remove_hop_by_hop(headers);
-    }
     id
 }
 

@@ -108,11 +108,6 @@ fn without_the_version_two_lead_in_one_epoch() {
 }
 
 #[test]
-fn with_the_same_epoch_again_two_lead_in_one() {
-    breaks(Planted::SameEpoch, BOUNDS, NEVER[0]);
-}
-
-#[test]
 fn a_leader_that_does_not_look_at_its_clock_takes_an_object_back() {
     breaks(Planted::NoClock, Bounds { edits: 1, agents: 1, ..BOUNDS }, NEVER[2]);
 }

@@ -220,10 +220,7 @@ impl State {
     }
 
     fn step(&mut self, who: usize, input: Input, planted: Planted) {
-        let bug = (planted == Planted::SameEpoch).then_some(proxy_api::mutants::Mutant::SameEpochAgain);
-        proxy_api::mutants::activate(bug);
         let effects = Arc::make_mut(&mut self.controllers[who].elector).step(Controller::moment(self.now), input);
-        proxy_api::mutants::activate(None);
         for effect in effects {
             match effect {
                 Effect::Read => self.controllers[who].request = Some(Request::Read),

@@ -48,8 +48,6 @@ pub enum Planted {
     NoVersionCheck,
     /// A leader takes in changes and pushes without a look at its clock.
     NoClock,
-    /// The elector's own planted bug: whoever takes the Lease keeps its epoch.
-    SameEpoch,
     /// Nothing; but that two lead in one epoch is let pass, to see what comes of it.
     EpochMayRepeat,
 }

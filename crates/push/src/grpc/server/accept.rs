@@ -9,7 +9,6 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
-use proxy_api::mutants::{self, Mutant};
 use rustls::CertificateError;
 use rustls_pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -248,7 +247,6 @@ pub(super) async fn accept(
             match tokio::time::timeout(limit, acceptor.accept(tcp)).await {
                 Ok(Ok(io)) => {
                     let proven = io.get_ref().1.peer_certificates().and_then(|chain| proven(chain));
-                    let proven = proven.or_else(|| mutants::active(Mutant::NobodyIsAsked).then(anybody));
                     let gone = CancellationToken::new();
                     let peer = Peer { address, proven, cut: Cut::default(), gone: gone.clone() };
                     let connection =
@@ -270,11 +268,4 @@ fn proven(chain: &[CertificateDer<'_>]) -> Option<Proven> {
     let leaf = chain.first()?;
     let identity = AgentIdentity::from_certificate(leaf).ok()?;
     Some(Proven { identity, not_after: tls::not_after(leaf)? })
-}
-
-/// Whom a stranger is taken for where nobody asks.
-fn anybody() -> Proven {
-    let fleet = FleetId::new("scalws", "default");
-    let identity = AgentIdentity { fleet, pod: String::new(), uid: "anybody".to_owned(), workload: String::new() };
-    Proven { identity, not_after: SystemTime::now() + Duration::from_secs(60) }
 }
