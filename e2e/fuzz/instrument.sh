@@ -7,7 +7,7 @@ case " $* " in
 *" --crate-name build_script_"* | *" --crate-type proc-macro "*) exec "$rustc" "$@" ;;
 esac
 exec "$rustc" "$@" \
-    -Ccodegen-units=1 -Cpasses=sancov-module \
+    -Copt-level=1 -Cdebug-assertions -Ccodegen-units=1 -Cpasses=sancov-module \
     -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters \
     -Cllvm-args=-sanitizer-coverage-pc-table \

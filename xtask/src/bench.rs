@@ -3,23 +3,23 @@
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 
+use crate::binaries;
 use crate::command::{self, cargo};
-use crate::up;
 
-/// What is measured.
+/// The available benchmarks.
 #[derive(Clone, Copy, ValueEnum)]
-enum What {
-    /// From the rename of a manifest to the first request that sees it
+enum Benchmark {
+    /// Latency from a manifest change to the first request that sees it
     Route,
-    /// One change to the translation of many objects
+    /// Cost of translating one change in a large cluster
     Translate,
-    /// One change to many agents and many routes, over a real controller
+    /// Cost of pushing one change to many agents through a real controller
     Push,
-    /// A fleet that loses its controller, a cold start, and a proxy that comes back
+    /// Controller loss, cold start and proxy restart in a large fleet
     Fleet,
-    /// Memory, and CPU while little happens
+    /// Memory and idle CPU usage
     Footprint,
-    /// Controllers at a real API server: time to ready, memory, requests, and the way from a write to its acknowledgement
+    /// Startup time, memory, API requests and push lag against a real API server
     Cluster,
     /// Instructions, allocations and CPU time of a single change, stage by stage
     Counts,
@@ -29,32 +29,35 @@ enum What {
 
 #[derive(Args)]
 pub(crate) struct Options {
-    what: What,
-    /// More arguments for the bench
+    benchmark: Benchmark,
+    /// Arguments passed to the benchmark
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     args: Vec<String>,
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let name = match options.what {
-        What::Route => "route",
-        What::Translate => "translate",
-        What::Push => "push",
-        What::Fleet => "fleet",
-        What::Footprint => "footprint",
-        What::Cluster => "cluster",
-        What::Counts => "counts",
-        What::Policy => {
+    let name = match options.benchmark {
+        Benchmark::Route => "route",
+        Benchmark::Translate => "translate",
+        Benchmark::Push => "push",
+        Benchmark::Fleet => "fleet",
+        Benchmark::Footprint => "footprint",
+        Benchmark::Cluster => "cluster",
+        Benchmark::Counts => "counts",
+        Benchmark::Policy => {
             let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", "policy", "--"]);
             bench.args(&options.args);
             return command::succeed(bench);
         }
     };
-    if !matches!(options.what, What::Translate | What::Counts) {
+    if !matches!(options.benchmark, Benchmark::Translate | Benchmark::Counts) {
         // The bench starts the shipped binaries.
-        up::build_release()?;
+        binaries::build(true)?;
     }
-    let mut bench = cargo(["run", "--release", "-p", "e2e", "--bin", "bench", "--", name]);
-    bench.args(&options.args);
+    let mut bench = cargo(["run", "--release", "-p", "e2e", "--bin", "bench"]);
+    if matches!(options.benchmark, Benchmark::Counts) {
+        bench.args(["--features", "count-allocations"]);
+    }
+    bench.args(["--", name]).args(&options.args);
     command::succeed(bench)
 }

@@ -5,45 +5,37 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use clap::{Args, ValueEnum};
+use clap::Args;
 use serde::Deserialize;
 
-use crate::command::{self, cargo, program_at_root};
-use crate::{python, repository, up};
+use crate::command::{self, program_at_root};
+use crate::{binaries, python, repository};
 
 /// The cases and their runner.
 const FOLDER: &str = "e2e/cases";
-
-/// Which binaries the cases run against.
-#[derive(Clone, Copy, Default, PartialEq, ValueEnum)]
-pub(crate) enum Profile {
-    #[default]
-    Release,
-    Dev,
-}
 
 #[derive(Args, Default)]
 pub(crate) struct Options {
     /// Case numbers, such as 046; none means all
     ids: Vec<String>,
-    /// Build and use these binaries
-    #[arg(long, value_enum, default_value_t)]
-    profile: Profile,
+    /// Use optimized binaries instead of those that the tests use
+    #[arg(long)]
+    release: bool,
     /// Only the cases that must pass
     #[arg(long)]
     expected: bool,
     /// Cases at the same time
     #[arg(long, default_value_t = 2)]
     jobs: usize,
-    /// Keep manifests, state and output of each case, and say where
+    /// Keep the manifests, state and output of each case and print their location
     #[arg(long)]
     keep: bool,
 }
 
 impl Options {
-    /// What `ci` runs: the binaries that the tests have built already.
-    pub(crate) fn for_ci() -> Options {
-        Options { profile: Profile::Dev, jobs: 2, ..Options::default() }
+    /// Selects only the cases that must pass.
+    pub(crate) fn expected() -> Options {
+        Options { expected: true, jobs: 2, ..Options::default() }
     }
 }
 
@@ -69,40 +61,40 @@ struct CaseReport {
     passed: bool,
 }
 
-/// What the results mean against the list.
+/// The results, compared with `expected.toml`.
 #[derive(Debug, Default, PartialEq)]
-struct Verdict {
-    /// Must pass and do.
+struct Summary {
+    /// Expected passes.
     passed: Vec<String>,
-    /// Must pass and do not, or contradict each other: the run fails.
+    /// Unexpected failures and contradictions. These fail the run.
     broken: Vec<String>,
-    /// Not on the list and do not pass.
+    /// Expected failures.
     not_yet: Vec<String>,
-    /// Not on the list and pass: the list should grow.
+    /// Unexpected passes, which should be added to the list.
     new: Vec<String>,
 }
 
-fn judge(report: &Report, expected: &Expected) -> Verdict {
-    let mut verdict = Verdict::default();
+fn summarize(report: &Report, expected: &Expected) -> Summary {
+    let mut summary = Summary::default();
     for case in &report.cases {
         let list = match (expected.pass.contains(&case.id), case.passed) {
-            (true, true) => &mut verdict.passed,
-            (true, false) => &mut verdict.broken,
-            (false, false) => &mut verdict.not_yet,
-            (false, true) => &mut verdict.new,
+            (true, true) => &mut summary.passed,
+            (true, false) => &mut summary.broken,
+            (false, false) => &mut summary.not_yet,
+            (false, true) => &mut summary.new,
         };
         list.push(format!("{} {}", case.id, case.name));
     }
     // A case that is not on the list cannot break a run by contradicting another one either.
     for conflict in &report.mode_conflicts {
-        let said = format!("modes disagree: {conflict}");
+        let message = format!("modes disagree: {conflict}");
         if conflicting(conflict).all(|id| expected.pass.contains(id)) {
-            verdict.broken.push(said);
+            summary.broken.push(message);
         } else {
-            verdict.not_yet.push(said);
+            summary.not_yet.push(message);
         }
     }
-    verdict
+    summary
 }
 
 /// The numbers of the cases that a conflict names: `a in 001 request 2 …, but b in 002 …`.
@@ -110,18 +102,14 @@ fn conflicting(conflict: &str) -> impl Iterator<Item = &str> {
     conflict.split(" in ").skip(1).filter_map(|rest| rest.get(..3))
 }
 
-/// Root and iproute2, without which no network namespace can be made. In CI a missing iproute2 is installed.
+/// Checks for root, iproute2 and Python.
 fn prerequisites() -> Result<()> {
     let root = std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0);
     if !root {
         bail!("network namespaces need root");
     }
     if !command::works("ip", &["-V"]) {
-        if !repository::in_ci() || !command::works("apt-get", &["--version"]) {
-            bail!("iproute2 is not installed");
-        }
-        command::succeed(program_at_root("apt-get", ["update", "-q"]))?;
-        command::succeed(program_at_root("apt-get", ["install", "-qy", "--no-install-recommends", "iproute2"]))?;
+        bail!("iproute2 is not installed");
     }
     python::interpreter().map(|_| ())
 }
@@ -147,17 +135,6 @@ fn chosen(ids: &[String]) -> Result<Vec<String>> {
     Ok(names)
 }
 
-fn build(profile: Profile) -> Result<&'static str> {
-    match profile {
-        Profile::Dev => command::succeed(cargo(["build", "--workspace", "--bins"]))?,
-        Profile::Release => up::build_release()?,
-    }
-    Ok(match profile {
-        Profile::Dev => "debug",
-        Profile::Release => "release",
-    })
-}
-
 fn read_report(path: &Path) -> Result<Report> {
     let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
     serde_json::from_str(&text).with_context(|| format!("reading {}", path.display()))
@@ -180,12 +157,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         names.iter().for_each(|name| eprintln!("  not run: {name}"));
         return Ok(());
     }
-    let binaries = build(options.profile)?;
+    let product = binaries::build(options.release)?.join("scalwsctl");
     let requirements =
         std::fs::read_to_string(root.join(FOLDER).join("requirements.txt")).context("requirements.txt")?;
     let environment = python::environment("cases", &requirements)?;
     let json = repository::target().join("cases.json");
-    let product = repository::target().join(binaries).join("scalwsctl");
     let mut runner = program_at_root(environment.join("bin/python"), ["-B"]);
     runner.arg(root.join(FOLDER).join("run.py")).arg("--product").arg(&product).arg("--json").arg(&json);
     runner.arg("--jobs").arg(options.jobs.to_string());
@@ -197,19 +173,24 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         std::fs::remove_file(&json).with_context(|| format!("removing {}", json.display()))?;
     }
     eprintln!("$ {}", command::show(&runner));
-    // The runner's own exit code speaks of all cases; the list decides.
+    // The runner's exit code covers all cases, so it is ignored in favor of the report.
     runner.status().context("starting the runner of the cases")?;
-    let verdict = judge(&read_report(&json).context("the runner left no results")?, &expected);
-    print(&verdict);
-    if !verdict.broken.is_empty() {
-        bail!("{} of the cases that must pass did not", verdict.broken.len());
+    let summary = summarize(&read_report(&json).context("the runner left no results")?, &expected);
+    print(&summary);
+    if !summary.broken.is_empty() {
+        bail!("{} of the cases that must pass did not", summary.broken.len());
     }
     Ok(())
 }
 
-fn print(verdict: &Verdict) {
-    let Verdict { passed, broken, not_yet, new } = verdict;
-    eprintln!("\ncases: {} pass as they must, {} broken, {} not yet", passed.len(), broken.len(), not_yet.len());
+fn print(summary: &Summary) {
+    let Summary { passed, broken, not_yet, new } = summary;
+    eprintln!(
+        "\ncases: {} passed as expected, {} failed, {} not supported yet",
+        passed.len(),
+        broken.len(),
+        not_yet.len()
+    );
     broken.iter().for_each(|name| eprintln!("  BROKEN   {name}"));
     not_yet.iter().for_each(|name| eprintln!("  not yet  {name}"));
     new.iter().for_each(|name| eprintln!("  NEW      {name} passes: add it to {FOLDER}/expected.toml"));
@@ -217,28 +198,28 @@ fn print(verdict: &Verdict) {
 
 #[cfg(test)]
 mod tests {
-    use super::{CaseReport, Expected, Report, judge};
+    use super::{CaseReport, Expected, Report, summarize};
 
     #[test]
     fn only_a_case_on_the_list_can_break_a_run() {
         let case = |id: &str, passed| CaseReport { id: id.to_owned(), name: "x".to_owned(), passed };
         let cases = vec![case("001", true), case("002", false), case("003", true), case("004", false)];
         let expected = Expected { pass: ["001", "002"].map(str::to_owned).into() };
-        let verdict = judge(&Report { cases, mode_conflicts: Vec::new() }, &expected);
-        assert_eq!(verdict.passed, ["001 x"]);
-        assert_eq!(verdict.broken, ["002 x"]);
-        assert_eq!(verdict.new, ["003 x"]);
-        assert_eq!(verdict.not_yet, ["004 x"]);
+        let summary = summarize(&Report { cases, mode_conflicts: Vec::new() }, &expected);
+        assert_eq!(summary.passed, ["001 x"]);
+        assert_eq!(summary.broken, ["002 x"]);
+        assert_eq!(summary.new, ["003 x"]);
+        assert_eq!(summary.not_yet, ["004 x"]);
     }
 
     #[test]
     fn cases_on_the_list_that_contradict_each_other_break_a_run() {
         let conflict = "clean in 001 request 2, but compat in 002 request 1".to_owned();
         let report = Report { cases: Vec::new(), mode_conflicts: vec![conflict.clone()] };
-        let said = format!("modes disagree: {conflict}");
-        let both = judge(&report, &Expected { pass: ["001", "002"].map(str::to_owned).into() });
-        assert_eq!((both.broken, both.not_yet), (vec![said.clone()], vec![]));
-        let one = judge(&report, &Expected { pass: ["001"].map(str::to_owned).into() });
-        assert_eq!((one.broken, one.not_yet), (vec![], vec![said]));
+        let message = format!("modes disagree: {conflict}");
+        let both = summarize(&report, &Expected { pass: ["001", "002"].map(str::to_owned).into() });
+        assert_eq!((both.broken, both.not_yet), (vec![message.clone()], vec![]));
+        let one = summarize(&report, &Expected { pass: ["001"].map(str::to_owned).into() });
+        assert_eq!((one.broken, one.not_yet), (vec![], vec![message]));
     }
 }

@@ -1,7 +1,9 @@
-//! Running other programs: what is run is printed, and a failure names it.
+//! Runs external commands, echoing each and naming it on failure.
 
 use std::ffi::OsStr;
-use std::process::Command;
+use std::process::{Child, Command, ExitStatus};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
@@ -11,8 +13,8 @@ use crate::repository;
 pub(crate) fn cargo<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut cargo = program_at_root(program, args);
-    // What `cargo run` says of this package. The build script of ring depends on it, so that all above ring would be built anew
-    // whenever somebody changes between `cargo xtask` and `cargo`.
+    // `cargo run` sets these variables and ring's build script tracks them. If they were inherited, switching between
+    // `cargo xtask` and `cargo` would rebuild ring and all its dependents.
     for (name, _) in std::env::vars_os() {
         if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             cargo.env_remove(name);
@@ -60,7 +62,34 @@ pub(crate) fn output(mut command: Command) -> Result<String> {
     String::from_utf8(output.stdout).with_context(|| format!("output of {shown}"))
 }
 
-/// Whether a program can be started and says that all is well.
+/// Returns whether a command starts and exits with 0.
 pub(crate) fn works(program: impl AsRef<OsStr>, args: &[&str]) -> bool {
     Command::new(program).args(args).output().is_ok_and(|output| output.status.success())
+}
+
+/// Waits for `child` to exit. Returns `None` if it is still running after `timeout`.
+pub(crate) fn wait_timeout(child: &mut Child, timeout: Duration) -> Result<Option<ExitStatus>> {
+    let start = Instant::now();
+    loop {
+        let status = child.try_wait().context("failed to wait for a child process")?;
+        if status.is_some() || start.elapsed() >= timeout {
+            return Ok(status);
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// Calls `run` for every item, on `jobs` threads. Items start in order; results are unordered.
+pub(crate) fn parallel<T: Sync, R: Send>(jobs: usize, items: &[T], run: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    let (next, (sender, results)) = (AtomicUsize::new(0), std::sync::mpsc::channel());
+    std::thread::scope(|scope| {
+        for _ in 0..jobs.max(1) {
+            scope.spawn(|| {
+                while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let _ = sender.send(run(item));
+                }
+            });
+        }
+    });
+    results.try_iter().collect()
 }

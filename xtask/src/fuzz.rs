@@ -3,8 +3,6 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
-use std::thread;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
@@ -12,7 +10,7 @@ use clap::Args;
 use crate::command::{self, cargo};
 use crate::repository;
 
-/// One folder of first inputs for each target; the targets themselves are in e2e/fuzz/src.
+/// The seed inputs, in one directory per target.
 const SEEDS: &str = "e2e/fuzz/seeds";
 /// A single input that takes longer than this many seconds is a finding.
 const INPUT_SECONDS_MAX: u64 = 5;
@@ -21,7 +19,7 @@ const MEMORY_MIB_MAX: u64 = 1024;
 /// How many lines of the log are shown after a failure.
 const LOG_LINES: usize = 40;
 
-#[derive(Args, Default)]
+#[derive(Args)]
 pub(crate) struct Options {
     /// One target; none means all
     target: Option<String>,
@@ -33,10 +31,9 @@ pub(crate) struct Options {
     jobs: usize,
 }
 
-impl Options {
-    /// Short enough for every change.
-    pub(crate) fn for_ci() -> Options {
-        Options { target: None, seconds: 8, jobs: 2 }
+impl Default for Options {
+    fn default() -> Options {
+        Options { target: None, seconds: 60, jobs: 2 }
     }
 }
 
@@ -57,13 +54,13 @@ fn build() -> Result<PathBuf> {
     Ok(repository::target().join("debug/scalws-fuzz"))
 }
 
-/// Runs one target; gives what libFuzzer says at the end.
+/// Runs one target and returns libFuzzer's summary line.
 fn run_one(binary: &Path, name: &str, seconds: u64) -> Result<String> {
     let folder = repository::target().join("fuzz");
     let corpus = folder.join("corpus").join(name);
-    std::fs::create_dir_all(&corpus).with_context(|| format!("making {}", corpus.display()))?;
+    std::fs::create_dir_all(&corpus).with_context(|| format!("creating {}", corpus.display()))?;
     let log = folder.join(format!("{name}.log"));
-    let output = File::create(&log).with_context(|| format!("making {}", log.display()))?;
+    let output = File::create(&log).with_context(|| format!("creating {}", log.display()))?;
     let mut fuzzer = Command::new(binary);
     fuzzer.env("SCALWS_FUZZ_TARGET", name).current_dir(&folder);
     fuzzer.arg(format!("-max_total_time={seconds}")).arg(format!("-timeout={INPUT_SECONDS_MAX}"));
@@ -90,27 +87,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         names.retain(|name| name == wanted);
     }
     let binary = build()?;
-    let todo = Mutex::new(names.into_iter());
-    let failures = Mutex::new(Vec::new());
-    thread::scope(|scope| {
-        for _ in 0..options.jobs.max(1) {
-            scope.spawn(|| {
-                // A statement of its own, so that the lock is held only while the next name is taken.
-                loop {
-                    let next = todo.lock().ok().and_then(|mut names| names.next());
-                    let Some(name) = next else { break };
-                    match run_one(&binary, &name, options.seconds) {
-                        Ok(summary) => eprintln!("fuzz {name}: {summary}"),
-                        Err(error) => {
-                            eprintln!("fuzz {name}: FAILED\n{error:#}");
-                            failures.lock().unwrap_or_else(|e| e.into_inner()).push(name);
-                        }
-                    }
-                }
-            });
+    let failures = command::parallel(options.jobs, &names, |name| {
+        let result = run_one(&binary, name, options.seconds);
+        match &result {
+            Ok(summary) => eprintln!("fuzz {name}: {summary}"),
+            Err(error) => eprintln!("fuzz {name}: FAILED\n{error:#}"),
         }
+        result.is_err().then(|| name.clone())
     });
-    let failures = failures.into_inner().unwrap_or_else(|e| e.into_inner());
+    let failures: Vec<_> = failures.into_iter().flatten().collect();
     if !failures.is_empty() {
         bail!("fuzz targets failed: {}", failures.join(", "));
     }

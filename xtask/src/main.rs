@@ -1,6 +1,7 @@
-//! The one door to everything a developer does: `cargo xtask <verb>`.
+//! Development tasks, run as `cargo xtask <command>`.
 
 mod bench;
+mod binaries;
 mod cases;
 mod ci;
 mod cluster;
@@ -9,9 +10,11 @@ mod deny;
 mod docs;
 mod fuzz;
 mod log_events;
+mod mutants;
 mod nightly;
 mod python;
 mod repository;
+mod steps;
 mod test;
 mod tidy;
 mod up;
@@ -23,7 +26,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::command::cargo;
 
-/// Everything a developer does in this repository. Without a verb: this list.
+/// Development tasks for this repository
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask", disable_help_subcommand = true)]
 struct Cli {
@@ -31,22 +34,21 @@ struct Cli {
     verb: Option<Verb>,
 }
 
-// The first line of each comment is the line that the list of verbs shows.
 #[derive(Subcommand)]
 enum Verb {
-    /// Build in release mode and serve a folder of manifests, examples/shop if none is named
+    /// Build and serve a directory of manifests (default: examples/shop)
     Up(up::Options),
-    /// Run every test of the workspace and say how long they took
+    /// Run the default test tier, or the cluster tier with --cluster
     Test(test::Options),
-    /// Run the cases of e2e/cases against the product, in network namespaces of their own
+    /// Run the black-box cases in e2e/cases, each in its own network namespace
     Cases(cases::Options),
-    /// A real Kubernetes on this machine: build, up, down, enter
+    /// Build, start, stop or enter a real Kubernetes cluster on this machine
     Cluster(cluster::Options),
-    /// Check layers, file headers and sizes, names, links, generated pages
+    /// Check crate layers, module cycles, file headers and sizes, terms, links and planted bugs
     Tidy,
-    /// Check licences, banned crates and sources of dependencies
+    /// Check the licenses and sources of dependencies, and banned crates
     Deny,
-    /// Format every crate; with --check only look
+    /// Format every crate
     Fmt {
         /// Change nothing, fail if something is not formatted
         #[arg(long)]
@@ -54,15 +56,19 @@ enum Verb {
     },
     /// Run clippy over everything, warnings are errors
     Clippy,
-    /// Write the generated pages of docs/ again
-    Docs,
-    /// Feed coverage-guided random input to decoders and router for a bounded time
+    /// Regenerate the generated reference pages
+    Docs {
+        /// Change nothing, and fail if the CLI reference, the log reference or the CRD is out of date
+        #[arg(long)]
+        check: bool,
+    },
+    /// Fuzz the decoders and the router
     Fuzz(fuzz::Options),
-    /// Measure: route (manifest to request) or translate (one change among many objects)
+    /// Run a benchmark on a release build
     Bench(bench::Options),
-    /// Run for long: survive (every fault under traffic), soak (all at once) or nginx (answers compared with it)
+    /// Run the long checks: all seeds, full model check, soak, planted bugs, counts and fuzzing
     Nightly(nightly::Options),
-    /// All that must pass before a change lands: fmt, clippy, tidy, deny, cluster, test, cases, fuzz
+    /// Run everything that must pass before a change lands
     Ci(ci::Options),
 }
 
@@ -76,7 +82,7 @@ fn run(verb: Verb) -> Result<()> {
         Verb::Deny => deny::run(),
         Verb::Fmt { check } => fmt(check),
         Verb::Clippy => clippy(),
-        Verb::Docs => docs::run(),
+        Verb::Docs { check } => docs::run(check),
         Verb::Fuzz(options) => fuzz::run(&options),
         Verb::Bench(options) => bench::run(&options),
         Verb::Nightly(options) => nightly::run(&options),

@@ -41,5 +41,5 @@ pub(crate) fn environment(name: &str, requirements: &str) -> Result<PathBuf> {
 
 fn make_environment(mut python: Command, folder: &Path) -> Result<()> {
     python.args(["-m", "venv", "--clear"]).arg(folder);
-    command::succeed(python).context("making a Python environment (on Debian it needs the package python3-venv)")
+    command::succeed(python).context("creating a Python environment (on Debian it needs the package python3-venv)")
 }

@@ -1,4 +1,4 @@
-//! Where the repository is and which files belong to it.
+//! Locates the repository, its files and the build directories.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,6 +13,12 @@ pub(crate) fn root() -> &'static Path {
 /// The folder that builds go to.
 pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
+}
+
+/// Returns the directory for downloads and builds that all clones share, as the XDG Base Directory Specification has it.
+pub(crate) fn cache() -> PathBuf {
+    let configured = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    configured.or_else(|| Some(std::env::home_dir()?.join(".cache"))).unwrap_or_else(target).join("scalws")
 }
 
 /// Whether this is a CI run, in which nothing may be skipped.

@@ -1,4 +1,4 @@
-//! `cargo xtask up`: release binaries, then `scalwsctl up` in place of this process.
+//! `cargo xtask up`: builds the binaries and replaces this process with `scalwsctl up`.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -7,21 +7,23 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use clap::Args;
 
-use crate::command::{self, cargo};
-use crate::repository;
+use crate::{binaries, command, repository};
 
-/// What `up` serves when no folder is named, relative to the root of the repository.
+/// The directory that `up` serves by default, relative to the repository root.
 const DEFAULT_DIR: &str = "examples/shop";
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// A folder of manifests (examples/shop if none is named), then flags of `scalwsctl up`. --echo is given unless
-    /// --no-echo is
+    /// Use optimized binaries instead of those that the tests use
+    #[arg(long)]
+    release: bool,
+    /// A directory of manifests (default: examples/shop), then flags for `scalwsctl up`. --echo is implied unless
+    /// --no-echo is set
     #[arg(value_name = "DIR] [FLAGS", trailing_var_arg = true, allow_hyphen_values = true)]
     args: Vec<String>,
 }
 
-/// The arguments of `scalwsctl up`: the user's, with a folder and `--echo` where they are not there.
+/// Returns the arguments of `scalwsctl up`, adding the default directory and `--echo`.
 fn arguments(user: &[String], default_dir: &str) -> Vec<String> {
     let (dir, flags) = match user.split_first() {
         Some((first, rest)) if !first.starts_with('-') => (first.as_str(), rest),
@@ -31,21 +33,15 @@ fn arguments(user: &[String], default_dir: &str) -> Vec<String> {
     if !flags.iter().any(|flag| flag == "--echo" || flag == "--no-echo") {
         out.push("--echo".to_owned());
     }
-    out.extend(flags.iter().filter(|flag| *flag != "--no-echo").cloned());
+    out.extend(flags.iter().filter(|flag| *flag != "--no-echo" && *flag != "--release").cloned());
     out
 }
 
-/// The binaries that serve.
-pub(crate) fn build_release() -> Result<()> {
-    let mut build = cargo(["build", "--release"]);
-    build.args(["-p", "controller", "-p", "agent", "-p", "scalwsd", "-p", "scalwsctl"]);
-    command::succeed(build)
-}
-
 pub(crate) fn run(options: &Options) -> Result<()> {
-    build_release()?;
-    let binary = repository::target().join("release/scalwsctl");
-    // Paths are those of the person who types, who may be in a sub-folder.
+    // Everything after the directory is collected into `args`, also our own flag.
+    let release = options.release || options.args.iter().any(|arg| arg == "--release");
+    let binary = binaries::build(release)?.join("scalwsctl");
+    // Paths are relative to the user's working directory, which may not be the root.
     let shop = repository::root().join(DEFAULT_DIR);
     let default_dir = if Path::new(DEFAULT_DIR).is_dir() { DEFAULT_DIR.into() } else { shop.to_string_lossy() };
     let mut up = Command::new(&binary);
@@ -71,7 +67,7 @@ mod tests {
     #[test]
     fn flags_go_through_and_echo_is_given_once() {
         check("my/dir --http 80 --https=443", "up my/dir --echo --http 80 --https=443");
-        check("my/dir --echo", "up my/dir --echo");
+        check("my/dir --echo --release", "up my/dir --echo");
     }
 
     #[test]

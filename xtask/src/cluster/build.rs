@@ -1,7 +1,6 @@
-//! Builds the programs of a cluster into `target/cluster/<key>/bin`; what is there already is kept.
+//! Builds the cluster's Go binaries into the user's cache directory, where every clone finds them.
 
 use std::collections::BTreeSet;
-use std::io::{IsTerminal, Write};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus};
@@ -9,27 +8,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use super::key::Ingredients;
+use super::key::BuildInputs;
 use super::machine::Go;
 use super::programs::{ENVIRONMENT, FOLDER, Mode, Program};
 use crate::command;
 use crate::repository;
 
-/// How often it is looked whether a build has ended.
-const LOOK: Duration = Duration::from_millis(100);
-/// How often a build that goes on says so: on a terminal, whose line is written over, and in a log.
-const SAY: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
-/// What `current` is called in the folder of all builds.
+/// The symbolic link in `target/cluster` that points to the build this clone uses.
 const CURRENT: &str = "current";
 
-/// Fetches the modules that a mode needs, unless its programs are there.
-///
-/// # Errors
-/// When a module is not to be had.
+/// Downloads the Go modules for `mode`, unless its binaries are cached.
 pub(super) fn fetch(go: &Go, mode: Mode) -> Result<()> {
     let sources = repository::root().join(FOLDER);
-    let key = Ingredients::read(&sources, &go.version)?.key();
-    let bin = repository::target().join("cluster").join(key).join("bin");
+    let key = BuildInputs::read(&sources, &go.version)?.key();
+    let bin = repository::cache().join("cluster").join(key).join("bin");
     if mode.programs().iter().all(|program| bin.join(program.path).is_file()) {
         return Ok(());
     }
@@ -44,13 +36,12 @@ pub(super) fn fetch(go: &Go, mode: Mode) -> Result<()> {
     Ok(())
 }
 
-/// Builds what a mode needs, and gives the folder of the programs.
+/// Builds the missing binaries for `mode` and returns their directory.
 pub(super) fn run(go: &Go, mode: Mode) -> Result<PathBuf> {
     let sources = repository::root().join(FOLDER);
-    let ingredients = Ingredients::read(&sources, &go.version)?;
-    let builds = repository::target().join("cluster");
-    let key = ingredients.key();
-    let bin = builds.join(&key).join("bin");
+    let inputs = BuildInputs::read(&sources, &go.version)?;
+    let directory = repository::cache().join("cluster").join(inputs.key());
+    let bin = directory.join("bin");
     let programs = mode.programs();
     let began = Instant::now();
     let mut built = 0;
@@ -58,77 +49,58 @@ pub(super) fn run(go: &Go, mode: Mode) -> Result<PathBuf> {
         let to = bin.join(program.path);
         if !to.is_file() {
             let name = format!("[{}/{}] {}", index + 1, programs.len(), program.path);
-            build(go, &ingredients, program, &to, &name)?;
+            build(go, &inputs, program, &to, &name)?;
             built += 1;
         }
     }
-    point(&builds, &key)?;
+    link_current(&repository::target().join("cluster"), &directory)?;
     let kept = programs.len() - built;
     eprintln!("cluster: {built} built, {kept} kept in {}, {:.1} s", bin.display(), began.elapsed().as_secs_f64());
     Ok(bin)
 }
 
-/// Builds one program beside its place and then moves it there, so that what is there is whole.
-fn build(go: &Go, ingredients: &Ingredients, program: &Program, to: &Path, name: &str) -> Result<()> {
+/// Builds one binary under a temporary name, so that the cache never holds a partial file.
+fn build(go: &Go, inputs: &BuildInputs, program: &Program, to: &Path, name: &str) -> Result<()> {
     let folder = to.parent().context("a program is in a folder")?;
-    std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+    std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
     let partial = folder.with_file_name(format!(".{}-{}", program.path.replace('/', "-"), std::process::id()));
     let mut command = Command::new(&go.program);
     command.current_dir(repository::root().join(FOLDER).join(program.module)).envs(ENVIRONMENT);
-    command.args(&ingredients.arguments).arg("-o").arg(&partial).arg(program.package);
-    let (began, cpu) = (Instant::now(), children_seconds());
+    command.args(&inputs.arguments).arg("-o").arg(&partial).arg(program.package);
+    let began = Instant::now();
     let child = command.spawn().with_context(|| format!("starting go for {}", program.path))?;
     let status = wait(child, name)?;
     if !status.success() {
         let _ = std::fs::remove_file(&partial);
-        bail!("{name} cannot be built ({status}); what go said is above");
+        bail!("failed to build {name} ({status}); see the output above");
     }
     std::fs::rename(&partial, to).with_context(|| format!("moving {} to {}", partial.display(), to.display()))?;
-    let used = cpu.zip(children_seconds()).map(|(before, after)| format!(" ({:.0} s of CPU)", after - before));
     let size = std::fs::metadata(to).map_or(0, |data| data.len() >> 20);
-    eprintln!("{name}: {:.0} s{}, {size} MiB", began.elapsed().as_secs_f64(), used.unwrap_or_default());
+    eprintln!("{name}: {:.0} s, {size} MiB", began.elapsed().as_secs_f64());
     Ok(())
 }
 
-/// Waits for a build and says from time to time that it goes on.
+/// Waits for a build, printing progress.
 fn wait(mut child: Child, name: &str) -> Result<ExitStatus> {
-    let terminal = std::io::stderr().is_terminal();
-    let every = if terminal { SAY[0] } else { SAY[1] };
-    let began = Instant::now();
-    let mut said = Duration::ZERO;
-    eprintln!("{name}: building");
+    let start = Instant::now();
     loop {
-        if let Some(status) = child.try_wait().with_context(|| format!("waiting for {name}"))? {
+        eprintln!("{name}: building ({} s)", start.elapsed().as_secs());
+        if let Some(status) = command::wait_timeout(&mut child, Duration::from_secs(30))? {
             return Ok(status);
         }
-        let elapsed = began.elapsed();
-        if elapsed >= said + every {
-            said = elapsed;
-            let end = if terminal { "\r" } else { "\n" };
-            let _ = write!(std::io::stderr(), "{name}: {} s{end}", elapsed.as_secs());
-        }
-        std::thread::sleep(LOOK);
     }
 }
 
-/// Seconds of CPU of all children that have ended, and of theirs, from the 16th and 17th field of proc(5)'s `stat`, which count
-/// hundredths. None where there is no such file.
-fn children_seconds() -> Option<f64> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let ticks: u64 =
-        stat.rsplit_once(')')?.1.split_whitespace().skip(13).take(2).map_while(|n| n.parse::<u64>().ok()).sum();
-    Some(ticks as f64 / 100.0)
-}
-
-/// Lets `current` name the build with this key, by a rename, so that it names one at any moment.
-fn point(builds: &Path, key: &str) -> Result<()> {
+/// Atomically points `current` at `build`.
+fn link_current(builds: &Path, build: &Path) -> Result<()> {
+    std::fs::create_dir_all(builds)?;
     let current = builds.join(CURRENT);
-    if std::fs::read_link(&current).is_ok_and(|there| there == Path::new(key)) {
+    if std::fs::read_link(&current).is_ok_and(|there| there == build) {
         return Ok(());
     }
     let next = builds.join(format!(".{CURRENT}-{}", std::process::id()));
     let _ = std::fs::remove_file(&next);
-    symlink(key, &next)
+    symlink(build, &next)
         .and_then(|()| std::fs::rename(&next, &current))
         .with_context(|| format!("linking {}", current.display()))
 }
@@ -137,25 +109,17 @@ fn point(builds: &Path, key: &str) -> Result<()> {
 mod tests {
     use std::path::Path;
 
-    use super::{children_seconds, point};
+    use super::link_current;
 
     #[test]
     fn current_names_the_last_build() {
         let builds = std::env::temp_dir().join(format!("scalws-xtask-current-{}", std::process::id()));
         std::fs::create_dir_all(&builds).unwrap();
         for key in ["one", "two", "two"] {
-            point(&builds, key).unwrap();
+            link_current(&builds, Path::new(key)).unwrap();
             assert_eq!(std::fs::read_link(builds.join("current")).unwrap(), Path::new(key));
         }
         assert_eq!(std::fs::read_dir(&builds).unwrap().count(), 1, "nothing else is left there");
         std::fs::remove_dir_all(&builds).unwrap();
-    }
-
-    #[test]
-    fn the_seconds_of_children_are_counted() {
-        let before = children_seconds().unwrap();
-        let busy = "i=0; while [ $i -lt 100000 ]; do i=$((i + 1)); done";
-        assert!(std::process::Command::new("sh").args(["-c", busy]).status().unwrap().success());
-        assert!(children_seconds().unwrap() > before);
     }
 }

@@ -1,4 +1,4 @@
-//! What the programs of a cluster are made of, as one short key: the same key means the same programs.
+//! Computes the cache key of the cluster's binaries from their build inputs.
 
 use std::path::{Path, PathBuf};
 
@@ -6,12 +6,12 @@ use anyhow::{Context, Result};
 
 use super::programs::{ALL, ENVIRONMENT, HELM, arguments, kubernetes};
 
-/// How many digits of the digest the key has.
+/// The length of the key in hexadecimal digits.
 const DIGITS: usize = 16;
 
-/// What is hashed: the files that decide what is built, the arguments, and the compiler.
-pub(super) struct Ingredients {
-    /// What `go env GOVERSION` says.
+/// The inputs of the build: sources, arguments and compiler version.
+pub(super) struct BuildInputs {
+    /// The output of `go env GOVERSION`.
     go: String,
     /// The arguments of each build.
     pub(super) arguments: Vec<String>,
@@ -19,9 +19,9 @@ pub(super) struct Ingredients {
     files: Vec<(PathBuf, Vec<u8>)>,
 }
 
-impl Ingredients {
-    /// Those of a folder with go.mod.
-    pub(super) fn read(folder: &Path, go: &str) -> Result<Ingredients> {
+impl BuildInputs {
+    /// Reads the inputs from the directory that holds go.mod.
+    pub(super) fn read(folder: &Path, go: &str) -> Result<BuildInputs> {
         let names = ["go.mod", "go.sum", "tools.go"];
         let mut paths: Vec<PathBuf> = names.map(PathBuf::from).to_vec();
         paths.extend(names.map(|name| Path::new(HELM).join(name)));
@@ -35,10 +35,10 @@ impl Ingredients {
         let files = paths.into_iter().map(read).collect::<Result<Vec<_>>>()?;
         let go_mod = files.first().map(|(_, bytes)| String::from_utf8_lossy(bytes)).unwrap_or_default();
         let version = kubernetes(&go_mod).context("go.mod does not require k8s.io/kubernetes")?;
-        Ok(Ingredients { go: go.to_owned(), arguments: arguments(version), files })
+        Ok(BuildInputs { go: go.to_owned(), arguments: arguments(version), files })
     }
 
-    /// The key.
+    /// Returns the cache key.
     pub(super) fn key(&self) -> String {
         let mut hasher = blake3::Hasher::new();
         let mut part = |bytes: &[u8]| {
@@ -59,14 +59,14 @@ impl Ingredients {
 
 #[cfg(test)]
 mod tests {
-    use super::{DIGITS, Ingredients};
+    use super::{BuildInputs, DIGITS};
 
-    fn real(go: &str) -> Ingredients {
-        Ingredients::read(&crate::repository::root().join(super::super::programs::FOLDER), go).unwrap()
+    fn real(go: &str) -> BuildInputs {
+        BuildInputs::read(&crate::repository::root().join(super::super::programs::FOLDER), go).unwrap()
     }
 
     #[test]
-    fn the_same_ingredients_have_the_same_key() {
+    fn the_same_inputs_have_the_same_key() {
         assert_eq!(real("go1.26.8").key(), real("go1.26.8").key());
         assert_eq!(real("go1.26.8").key().len(), DIGITS);
     }

@@ -1,4 +1,4 @@
-//! What a cluster needs of this machine: root, Go and Debian packages; what is missing is named, with the way to get it.
+//! Checks the prerequisites of a cluster: root, Go and Debian packages.
 
 use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt;
@@ -11,32 +11,32 @@ use super::programs::{FOLDER, Mode};
 use crate::command::{self, program_at_root};
 use crate::repository;
 
-/// A compiler for Go.
+/// A Go toolchain.
 pub(super) struct Go {
-    /// How it is started.
+    /// The `go` executable.
     pub(super) program: OsString,
     /// Its version, such as go1.26.8.
     pub(super) version: String,
 }
 
-/// Where Go's own archive is unpacked to by its instructions, which do not change the search path of every shell.
+/// The default install location, which is often missing from `PATH`.
 const USUAL_GO: &str = "/usr/local/go/bin/go";
 
-/// The compiler. One from 1.21 on that is older than go.mod wants fetches the newer one by itself, unless it may not.
+/// Finds a toolchain that satisfies go.mod. Go 1.21 and later download a newer one if they are allowed to.
 pub(super) fn go() -> Result<Go> {
     let folder = repository::root().join(FOLDER);
     let go_mod = std::fs::read_to_string(folder.join("go.mod")).with_context(|| format!("reading {FOLDER}/go.mod"))?;
     let wanted = go_mod.lines().find_map(|line| line.strip_prefix("go ")).context("go.mod names no version of Go")?;
-    let way_out = format!("get Go {wanted} or newer from https://go.dev/dl, which unpacks to /usr/local/go");
+    let fix = format!("get Go {wanted} or newer from https://go.dev/dl, which unpacks to /usr/local/go");
     let mut programs = ["go", USUAL_GO].into_iter();
     let Some(program) = programs.find(|program| command::works(program, &["version"])) else {
-        bail!("Go is not installed; {way_out}");
+        bail!("Go is not installed; {fix}");
     };
     let mut ask = Command::new(program);
     ask.current_dir(&folder).args(["env", "GOVERSION"]);
-    let version = command::output(ask).with_context(|| way_out.clone())?.trim().to_owned();
+    let version = command::output(ask).with_context(|| fix.clone())?.trim().to_owned();
     if release(&version) < release(wanted) {
-        bail!("{version} is too old; {way_out}");
+        bail!("{version} is too old; {fix}");
     }
     Ok(Go { program: program.into(), version })
 }
@@ -48,12 +48,12 @@ fn release(version: &str) -> (u32, u32) {
     (number(), number())
 }
 
-/// Whether this process may make namespaces.
+/// Returns whether this process runs as root.
 pub(super) fn is_root() -> bool {
     std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
 }
 
-/// An error unless this is root.
+/// Fails unless this process runs as root.
 pub(super) fn require_root() -> Result<()> {
     if !is_root() {
         bail!(
@@ -64,10 +64,10 @@ pub(super) fn require_root() -> Result<()> {
 }
 
 /// A program or file, and the Debian package that has it.
-type Need = (&'static str, &'static str);
+type Requirement = (&'static str, &'static str);
 
-/// What the control plane needs beside the programs that are built.
-const CONTROL_PLANE: [Need; 6] = [
+/// System requirements of the control plane.
+const CONTROL_PLANE: [Requirement; 6] = [
     ("curl", "curl"),
     ("ip", "iproute2"),
     ("nsenter", "util-linux"),
@@ -76,8 +76,8 @@ const CONTROL_PLANE: [Need; 6] = [
     ("unshare", "util-linux"),
 ];
 
-/// What a node needs too.
-const NODES: [Need; 7] = [
+/// Additional system requirements of a node.
+const NODES: [Requirement; 7] = [
     ("/usr/lib/cni/bridge", "containernetworking-plugins"),
     ("conntrack", "conntrack"),
     ("containerd", "containerd"),
@@ -87,38 +87,38 @@ const NODES: [Need; 7] = [
     ("runc", "runc"),
 ];
 
-/// Those whose program or file is not there.
-fn missing(mode: Mode, is_there: impl Fn(&str) -> bool) -> Vec<Need> {
-    let nodes: &[Need] = if mode == Mode::Nodes { &NODES } else { &[] };
-    CONTROL_PLANE.iter().chain(nodes).filter(|(what, _)| !is_there(what)).copied().collect()
+/// Returns the requirements that are not installed.
+fn missing(mode: Mode, is_installed: impl Fn(&str) -> bool) -> Vec<Requirement> {
+    let nodes: &[Requirement] = if mode == Mode::Nodes { &NODES } else { &[] };
+    CONTROL_PLANE.iter().chain(nodes).filter(|(what, _)| !is_installed(what)).copied().collect()
 }
 
-/// The packages that have them, each once.
-fn packages(missing: &[Need]) -> Vec<&'static str> {
+/// Returns the packages to install, without duplicates.
+fn packages(missing: &[Requirement]) -> Vec<&'static str> {
     let mut packages: Vec<_> = missing.iter().map(|(_, package)| *package).collect();
     packages.sort_unstable();
     packages.dedup();
     packages
 }
 
-/// Whether a program is on the search path or in a folder of root's, or a file exists.
-fn is_there(what: &str) -> bool {
+/// Looks for an absolute path, or for a command in `PATH` and the sbin directories.
+fn is_installed(what: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut folders = std::env::split_paths(&path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
     if what.starts_with('/') { Path::new(what).exists() } else { folders.any(|folder| folder.join(what).is_file()) }
 }
 
-/// Installs what is missing if that is wanted and possible; an error that names it otherwise.
+/// Installs missing packages if `install` is set and that is possible. Otherwise fails with their names.
 pub(super) fn require_packages(mode: Mode, install: bool) -> Result<()> {
-    let missing = missing(mode, is_there);
+    let missing = missing(mode, is_installed);
     if missing.is_empty() {
         return Ok(());
     }
     let packages = packages(&missing);
     if !install || !is_root() || !command::works("apt-get", &["--version"]) {
         let names: Vec<_> = missing.iter().map(|(what, _)| *what).collect();
-        let way_out = format!("on Debian `apt-get install {}` brings what is missing", packages.join(" "));
-        bail!("not installed: {}; {way_out}", names.join(", "));
+        let fix = format!("on Debian `apt-get install {}` brings what is missing", packages.join(" "));
+        bail!("not installed: {}; {fix}", names.join(", "));
     }
     eprintln!("installing {}", packages.join(" "));
     command::succeed(program_at_root("apt-get", ["update", "-qq"]))?;
@@ -129,7 +129,7 @@ pub(super) fn require_packages(mode: Mode, install: bool) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::{is_there, missing, packages, release};
+    use super::{is_installed, missing, packages, release};
     use crate::cluster::programs::Mode;
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_program_is_looked_for_on_the_search_path_and_a_file_where_it_is() {
-        assert!(is_there("sh") && is_there("/bin/sh"));
-        assert!(!is_there("no-such-program-anywhere") && !is_there("/no/such/file"));
+        assert!(is_installed("sh") && is_installed("/bin/sh"));
+        assert!(!is_installed("no-such-program-anywhere") && !is_installed("/no/such/file"));
     }
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask cluster`: a real Kubernetes on this machine, for tests and people: built from pinned modules, up in seconds.
+//! `cargo xtask cluster`: runs a real Kubernetes cluster on this machine, built from pinned Go modules.
 
 mod build;
 mod key;
@@ -12,12 +12,10 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 
 use self::programs::Mode;
-use crate::command::{self, cargo};
-use crate::repository;
+use crate::{binaries, repository};
 
-/// What holds for every verb, at the end of its help.
-const CODES: &str =
-    "Exit codes: 0 done, 1 failed or something is missing (which, and how to get it, is said), 2 wrong arguments.";
+/// The end of every subcommand's help.
+const CODES: &str = "Exit codes: 0 done, 1 failed or a prerequisite is missing, 2 invalid arguments.";
 
 /// The settings of `cluster`.
 #[derive(Args)]
@@ -26,47 +24,40 @@ pub(crate) struct Options {
     verb: Verb,
 }
 
-impl Options {
-    /// What tests need, whether it can be had or not.
-    pub(crate) fn for_tests() -> Options {
-        Options { verb: Verb::BuildForTests }
-    }
-}
-
 #[derive(Subcommand)]
 enum Verb {
-    /// Build the programs, once for as long as what they are made of is the same
+    /// Build the Kubernetes binaries, unless they are cached
     #[command(after_help = format!("Examples:
-  cargo xtask cluster build --control-plane   the API alone: enough for all tests but those of containers
-  cargo xtask cluster build                   what a node needs too
+  cargo xtask cluster build --control-plane   enough for the tests that run no containers
+  cargo xtask cluster build                   also the node components and Helm
 
-They go to target/cluster/<key>/bin, to which target/cluster/current points. Needs Go; as root, Debian packages that are \
+Binaries are cached in ~/.cache/scalws/cluster/<key>, to which target/cluster/current points. Needs Go; as root, Debian packages that are \
 missing are installed.
 
 {CODES}"))]
     Build(BuildOptions),
-    /// Start a cluster and wait until it is ready; one that runs already is left alone
+    /// Start a cluster, unless it is running, and wait until it is ready
     #[command(after_help = format!("Examples:
   cargo xtask cluster up                 one node: kubelet, containers, DNS
   cargo xtask cluster up --nodes 3       three nodes
-  cargo xtask cluster up --nodes 0       the API alone, as tests have it: no node and no controllers
+  cargo xtask cluster up --nodes 0       only etcd and the API server
   KEEP=1 cargo xtask cluster up          with the objects of the last run
 
-Builds first what has not been built. Further settings are variables, see e2e/cluster/config.sh. Needs root.
+Builds missing binaries first. For more settings, see e2e/cluster/config.sh. Needs root.
 
 {CODES}"))]
     Up(UpOptions),
-    /// Build our programs and give every node their images, as if they came from a registry
+    /// Build the ScalWS images and load them into every node
     #[command(after_help = format!("Examples:
   cargo xtask cluster images
   cargo xtask cluster enter -- helm install scalws-crds charts/scalws-crds --namespace scalws-system --create-namespace
   cargo xtask cluster enter -- helm install scalws charts/scalws --namespace scalws-system
 
-The programs are those of the tests, and the tag is the one that the chart asks for.
+The images hold the debug binaries and are tagged with the chart's appVersion.
 
 {CODES}"))]
     Images(State),
-    /// End a cluster; none running is fine
+    /// Stop the cluster if it is running
     #[command(after_help = format!("Examples:
   cargo xtask cluster down
   cargo xtask cluster down --state /tmp/other
@@ -82,9 +73,6 @@ The programs are those of the tests, and the tag is the one that the chart asks 
 
 Exit codes: that of the command; 1 if it cannot be started, 2 wrong arguments.")]
     Enter(EnterOptions),
-    /// Build what tests need, or say why not
-    #[command(hide = true)]
-    BuildForTests,
 }
 
 #[derive(Args, Default)]
@@ -94,15 +82,14 @@ struct BuildOptions {
     control_plane: bool,
 }
 
-/// Which of several clusters.
+/// Selects a cluster by its state directory.
 #[derive(Args)]
 struct State {
-    /// The folder of its keys, data and logs [default: target/cluster/state]
+    /// Directory for the cluster's keys, data and logs [default: target/cluster/state]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
 }
 
-/// The folder of a cluster when none is named.
 fn default_state() -> PathBuf {
     repository::target().join("cluster/state")
 }
@@ -115,7 +102,7 @@ impl State {
 
 #[derive(Args)]
 struct UpOptions {
-    /// How many nodes; 0: kube-apiserver and etcd alone
+    /// Number of nodes; 0 starts only kube-apiserver and etcd
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=9))]
     nodes: u8,
     #[command(flatten)]
@@ -126,10 +113,10 @@ struct UpOptions {
 struct EnterOptions {
     #[command(flatten)]
     state: State,
-    /// On which node
+    /// The node to enter
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=9))]
     node: u8,
-    /// Only its network; files and processes stay those of this machine
+    /// Enter only the network namespace
     #[arg(long)]
     net_only: bool,
     /// The command and its arguments
@@ -143,40 +130,38 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Verb::Build(BuildOptions { control_plane: false }) => build_for(Mode::Nodes),
         Verb::Up(UpOptions { nodes, state }) => {
             machine::require_root()?;
-            // Before minutes of building.
+            // Fail before the long build.
             scripts::refuse_other(&state.folder(), *nodes)?;
             build_for(if *nodes == 0 { Mode::ControlPlane } else { Mode::Nodes })?;
             scripts::up(&state.folder(), *nodes)
         }
         Verb::Images(state) => {
             machine::require_root()?;
-            // Before minutes of building.
+            // Fail before the long build.
             scripts::require_running(&state.folder())?;
-            command::succeed(cargo(["build", "--workspace", "--bins"]))?;
+            binaries::build(false)?;
             scripts::images(&state.folder())
         }
         Verb::Down(state) => scripts::down(&state.folder()),
         Verb::Enter(EnterOptions { state, node, net_only, command }) => {
             scripts::enter(&state.folder(), *node, *net_only, command)
         }
-        Verb::BuildForTests => build_for_tests(),
     }
 }
 
-/// Packages if they are missing and can be installed, then the programs.
+/// Installs missing packages, then builds the binaries.
 fn build_for(mode: Mode) -> Result<()> {
     let go = machine::go()?;
     machine::require_packages(mode, machine::is_root())?;
     build::run(&go, mode).map(drop)
 }
 
-/// What the tests need. Where this machine cannot have it, that is said, and those tests name themselves as not run; a program that
-/// does not compile is an error.
+/// Builds as much of a cluster as this machine can run. Tests that need more report themselves as not run.
 pub(crate) fn build_for_tests() -> Result<()> {
     let ready = |mode| -> Result<_> {
         machine::require_root()?;
         let go = machine::go()?;
-        // At a desk nobody asked for packages.
+        // Packages are installed implicitly only in CI.
         machine::require_packages(mode, repository::in_ci())?;
         build::fetch(&go, mode)?;
         Ok(go)

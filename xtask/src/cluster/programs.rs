@@ -1,9 +1,9 @@
-//! The programs of a cluster: which there are, where they come from and how they are built.
+//! Lists the cluster's binaries, their Go packages and their build flags.
 
 /// The modules that the programs are built from, relative to the root of the repository.
 pub(super) const FOLDER: &str = "e2e/cluster";
 
-/// How much of a cluster.
+/// The kind of cluster to build.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Mode {
     /// The API alone: objects, RBAC, tokens, leases.
@@ -12,12 +12,12 @@ pub(super) enum Mode {
     Nodes,
 }
 
-/// One program.
+/// A binary built from a Go package.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Program {
-    /// Its path below the folder of programs. What goes into an image is alone in a folder, which becomes the image's root.
+    /// The output path below `bin`. An image's binary has its own directory, which becomes the image root.
     pub(super) path: &'static str,
-    /// Its package of Go.
+    /// The Go package.
     pub(super) package: &'static str,
     /// The folder of its go.mod below [`FOLDER`]; empty for that of the cluster.
     pub(super) module: &'static str,
@@ -30,7 +30,7 @@ const fn program(path: &'static str, package: &'static str) -> Program {
 /// Helm needs other versions of the same modules.
 pub(super) const HELM: &str = "helm";
 
-/// All, those of the control plane first.
+/// All binaries, starting with the control plane.
 pub(super) const ALL: [Program; 11] = [
     program("etcd", "go.etcd.io/etcd/server/v3"),
     program("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
@@ -49,7 +49,7 @@ pub(super) const ALL: [Program; 11] = [
 const CONTROL_PLANE: usize = 3;
 
 impl Mode {
-    /// What it needs, in the order of building.
+    /// Returns the required binaries in build order.
     pub(super) fn programs(self) -> &'static [Program] {
         match self {
             Mode::ControlPlane => &ALL[..CONTROL_PLANE],
@@ -58,14 +58,13 @@ impl Mode {
     }
 }
 
-/// The environment that they are built in. Static programs run in images that hold nothing else. The compiler may use more memory
-/// than it would by itself, which saves time.
+/// The build environment. Static binaries run in empty images, and a high `GOGC` speeds up the compiler.
 pub(super) const ENVIRONMENT: [(&str, &str); 3] = [("CGO_ENABLED", "0"), ("GOGC", "400"), ("GOWORK", "off")];
 
-/// The arguments of `go` that come before the package, but for `-o`. `kubernetes` is the version that go.mod names, such as v1.37.2:
-/// the servers say it of themselves, and without it they would be v0.0.0.
+/// Returns the arguments of `go`, except output and package. `kubernetes` is the version that the servers report, such
+/// as v1.37.2.
 ///
-/// No debugging information: the compiler would write it only for the linker to drop it.
+/// Debug information and inlining are disabled to shorten the build.
 pub(super) fn arguments(kubernetes: &str) -> Vec<String> {
     let mut numbers = kubernetes.trim_start_matches('v').split('.');
     let (major, minor) = (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default());
@@ -81,7 +80,7 @@ pub(super) fn arguments(kubernetes: &str) -> Vec<String> {
     for package in ["k8s.io/component-base/version", "k8s.io/client-go/pkg/version"] {
         values.iter().for_each(|(name, value)| linker += &format!(" -X {package}.{name}={value}"));
     }
-    let fixed = ["build", "-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false", "-ldflags"];
+    let fixed = ["build", "-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false -l", "-ldflags"];
     fixed.into_iter().map(str::to_owned).chain([linker]).collect()
 }
 

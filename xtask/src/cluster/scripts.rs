@@ -1,4 +1,4 @@
-//! The scripts of `e2e/cluster`, started with what they read from the environment.
+//! Runs the scripts in `e2e/cluster` with the environment they expect.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -10,14 +10,13 @@ use super::machine;
 use super::programs::FOLDER;
 use crate::{command, repository};
 
-/// A script, with the folder of programs that it looks in.
 fn script(name: &str) -> Command {
     let mut command = Command::new(repository::root().join(FOLDER).join(name));
     command.env("BIN", repository::target().join("cluster/current/bin"));
     command
 }
 
-/// An error if a cluster with another number of nodes runs there.
+/// Fails if a cluster with a different number of nodes is running in `state`.
 pub(super) fn refuse_other(state: &Path, nodes: u8) -> Result<()> {
     let read = |name: &str| std::fs::read_to_string(state.join(name)).map(|text| text.trim().to_owned());
     let (Ok(pid), Ok(there)) = (read("pid"), read("nodes")) else { return Ok(()) };
@@ -37,7 +36,7 @@ pub(super) fn up(state: &Path, nodes: u8) -> Result<()> {
     Ok(())
 }
 
-/// An error if no cluster runs there.
+/// Fails if no cluster is running in `state`.
 pub(super) fn require_running(state: &Path) -> Result<()> {
     if !state.join("pid").is_file() {
         bail!("no cluster runs in {}; `cargo xtask cluster up` starts one", state.display());
@@ -45,7 +44,7 @@ pub(super) fn require_running(state: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Gives the nodes the images of what was built for tests, with the tag of the version that the charts are of, and one of something to serve.
+/// Loads the debug binaries into the nodes as images tagged with the chart's `appVersion`, plus a demo backend.
 pub(super) fn images(state: &Path) -> Result<()> {
     let chart = std::fs::read_to_string(repository::root().join("charts/scalws/Chart.yaml"))?;
     let tag = chart.lines().find_map(|line| line.strip_prefix("appVersion: ")).context("Chart.yaml: no appVersion")?;
@@ -58,7 +57,7 @@ pub(super) fn images(state: &Path) -> Result<()> {
     command::succeed(hello)
 }
 
-/// Ends it.
+/// Stops the cluster.
 pub(super) fn down(state: &Path) -> Result<()> {
     if !state.join("pid").exists() {
         eprintln!("no cluster runs in {}", state.display());
@@ -70,7 +69,7 @@ pub(super) fn down(state: &Path) -> Result<()> {
     command::succeed(down)
 }
 
-/// Runs a command inside it in place of this process, a shell if it is empty.
+/// Replaces this process with a command inside the cluster, or with a shell if `words` is empty.
 pub(super) fn enter(state: &Path, node: u8, net_only: bool, words: &[String]) -> Result<()> {
     machine::require_root()?;
     let file = if node == 1 { "pid".to_owned() } else { format!("pid-{node}") };

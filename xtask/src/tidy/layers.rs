@@ -1,7 +1,7 @@
-//! Which crate may use which: `[workspace.metadata.layers]` against what the manifests and the lock file say.
+//! Checks the dependencies between crates against `[workspace.metadata.layers]`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use serde::Deserialize;
@@ -10,11 +10,11 @@ use super::Problem;
 use crate::command::{self, cargo};
 use crate::repository;
 
-/// Our crates and the two tables of the root manifest that say what they may use.
+/// The workspace's crates and its dependency rules.
 pub(super) struct Workspace {
     /// By name.
     pub(super) crates: BTreeMap<String, Member>,
-    /// For each crate, those of ours that it may use; `*` means all.
+    /// The workspace crates that each crate may depend on; `*` means all.
     pub(super) layers: BTreeMap<String, Vec<String>>,
     /// For each crate, crates that may not be anywhere in its tree.
     never: BTreeMap<String, Vec<String>>,
@@ -25,7 +25,7 @@ pub(super) struct Workspace {
 pub(super) struct Member {
     /// Its folder, relative to the root.
     pub(super) folder: PathBuf,
-    /// Those of ours that it depends on, tests included.
+    /// The workspace crates that it depends on, excluding dev-dependencies.
     pub(super) uses: BTreeSet<String>,
 }
 
@@ -48,6 +48,8 @@ struct Dependency {
     name: String,
     /// Only of dependencies in this repository.
     path: Option<PathBuf>,
+    /// `dev`, `build`, or `None` for a normal dependency.
+    kind: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -57,14 +59,17 @@ struct Tables {
 }
 
 impl Workspace {
-    /// Asks cargo.
+    /// Reads `cargo metadata`.
     pub(super) fn load() -> Result<Workspace> {
         let text = command::output(cargo(["metadata", "--no-deps", "--format-version", "1"]))?;
         let metadata: Metadata = serde_json::from_str(&text).context("reading the output of cargo metadata")?;
         let crates = metadata.packages.into_iter().map(|package| {
             let folder = package.manifest_path.parent().map(PathBuf::from).unwrap_or_default();
             let folder = folder.strip_prefix(repository::root()).map(PathBuf::from).unwrap_or(folder);
-            let ours = package.dependencies.into_iter().filter(|dependency| dependency.path.is_some());
+            let ours = package
+                .dependencies
+                .into_iter()
+                .filter(|dependency| dependency.path.is_some() && dependency.kind.as_deref() != Some("dev"));
             (package.name, Member { folder, uses: ours.map(|dependency| dependency.name).collect() })
         });
         let Tables { layers, never } = metadata.metadata;
@@ -76,7 +81,7 @@ pub(super) fn check(workspace: &Workspace) -> Result<Vec<Problem>> {
     let mut problems = edges(workspace);
     for (name, forbidden) in &workspace.never {
         let tree = command::output(cargo(["tree", "-p", name, "-e", "normal", "--prefix", "none", "--format", "{p}"]))?;
-        problems.extend(intruders(name, forbidden, &tree));
+        problems.extend(forbidden_crates(name, forbidden, &tree));
     }
     Ok(problems)
 }
@@ -89,17 +94,20 @@ fn problem(rule: String) -> Problem {
 fn edges(workspace: &Workspace) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (name, member) in &workspace.crates {
-        if member.folder != Path::new(name) {
+        if !member.folder.ends_with(name) {
             problems.push(problem(format!("the folder of crate {name} must be called {name}")));
         }
         let Some(allowed) = workspace.layers.get(name) else {
             problems.push(problem(format!("crate {name} is missing in [workspace.metadata.layers]")));
             continue;
         };
+        for unused in allowed.iter().filter(|edge| *edge != "*" && !member.uses.contains(*edge)) {
+            problems.push(problem(format!("{name} does not use {unused}; remove it from [workspace.metadata.layers]")));
+        }
         for used in &member.uses {
             if !allowed.contains(used) && !allowed.iter().any(|any| any == "*") {
-                let way_out = "a new edge is a decision: give the reason in docs/decisions and add it to the table";
-                problems.push(problem(format!("{name} uses {used} against [workspace.metadata.layers]; {way_out}")));
+                let fix = "a new edge is a decision: give the reason in docs/decisions and add it to the table";
+                problems.push(problem(format!("{name} uses {used} against [workspace.metadata.layers]; {fix}")));
             }
         }
     }
@@ -111,7 +119,7 @@ fn edges(workspace: &Workspace) -> Vec<Problem> {
 }
 
 /// Crates of a `cargo tree` that may not be in it.
-fn intruders(name: &str, forbidden: &[String], tree: &str) -> Vec<Problem> {
+fn forbidden_crates(name: &str, forbidden: &[String], tree: &str) -> Vec<Problem> {
     let found: BTreeSet<&str> = tree.lines().filter_map(|line| line.split_whitespace().next()).collect();
     let bad = forbidden.iter().filter(|krate| found.contains(krate.as_str()));
     bad.map(|krate| problem(format!("{krate} is in the tree of {name}; `cargo tree -p {name} -i {krate}` says why")))
@@ -120,7 +128,7 @@ fn intruders(name: &str, forbidden: &[String], tree: &str) -> Vec<Problem> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Member, Workspace, edges, intruders};
+    use super::{Member, Workspace, edges, forbidden_crates};
 
     fn workspace(edges: &[(&str, &[&str])], layers: &[(&str, &[&str])]) -> Workspace {
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
@@ -141,9 +149,10 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_that_is_not_in_the_table_is_found() {
+    fn undeclared_and_unused_edges_are_found() {
         let found = edges(&workspace(&[("a", &["b"]), ("b", &[])], &[("a", &[]), ("b", &["a"])]));
-        assert_eq!(found.len(), 1, "{found:?}");
+        assert_eq!(found.len(), 2, "{found:?}");
+        assert!(found[1].rule.starts_with("b does not use a"), "{found:?}");
         assert!(found[0].rule.starts_with("a uses b"), "{found:?}");
     }
 
@@ -155,7 +164,7 @@ mod tests {
     #[test]
     fn a_forbidden_crate_deep_in_a_tree_is_found() {
         let tree = "translate v0.0.0 (/x)\nserde v1.0.0\ntokio v1.54.1\ntokio v1.54.1 (*)\n";
-        let found = intruders("translate", &["tokio".to_owned(), "hyper".to_owned()], tree);
+        let found = forbidden_crates("translate", &["tokio".to_owned(), "hyper".to_owned()], tree);
         assert_eq!(found.len(), 1, "{found:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Links of Markdown pages: a link to a file must lead to one.
+//! Checks that relative links in Markdown pages point to existing files.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -21,7 +21,7 @@ pub(super) fn check(page: &Text, exists: &dyn Fn(&Path) -> bool) -> Vec<Problem>
             let path = target.split(['#', '?']).next().unwrap_or_default();
             let elsewhere = path.is_empty() || path.contains("://") || path.starts_with("mailto:");
             if !elsewhere && !normal(&folder.join(path)).is_some_and(|path| exists(&path)) {
-                problems.push(Problem::new(&page.path, index + 1, format!("the link to {path:?} leads nowhere")));
+                problems.push(Problem::new(&page.path, index + 1, format!("the link to {path:?} is broken")));
             }
         }
     }

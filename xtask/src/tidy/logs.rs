@@ -1,4 +1,4 @@
-//! The message of a log event is a fixed text: it can be searched for, and no tenant has a say in it.
+//! Checks that log messages are fixed strings, which are searchable and contain no tenant text.
 
 use super::{Problem, Text};
 use crate::log_events::{self, Event};
@@ -16,7 +16,7 @@ fn broken_rule(event: &Event) -> Option<&'static str> {
         return Some("a log message is a fixed text; give values as fields: `warn!(%error, \"it failed\")`");
     }
     let hides = event.fields.iter().any(|field| field == "message");
-    hides.then_some("a field `message` takes the place of the log message; call it `why`")
+    hides.then_some("a field `message` replaces the log message; rename it")
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ use super::{Problem, Text};
 /// Tables of dependencies in a manifest.
 const SECTIONS: [&str; 3] = ["dependencies", "dev-dependencies", "build-dependencies"];
 
-/// Features that make a program worse on purpose, so that tests can see it. Only a crate of tests may ask for them.
-const WORSE: [&str; 3] = ["faults", "mutants", "poison"];
+/// Features that inject faults. Only test crates may enable them.
+const TEST_HOOKS: [&str; 3] = ["faults", "poison", "skew"];
 /// The crate of tests.
 const TESTS: &str = "e2e";
 
@@ -20,9 +20,9 @@ pub(super) fn check(workspace: &Workspace, texts: &[Text]) -> Vec<Problem> {
     for file in texts {
         let is_manifest = file.path.ends_with("Cargo.toml");
         if is_manifest || file.path == Path::new(".cargo/config.toml") {
-            // Whether it reads at all is somebody else's question.
+            // Syntax errors are reported below or by cargo.
             let table: Table = file.text.parse().unwrap_or_default();
-            if ends_at_panics(&table) {
+            if aborts_on_panic(&table) {
                 problems.push(Problem::new(&file.path, 0, UNWINDING));
             }
         }
@@ -38,21 +38,21 @@ pub(super) fn check(workspace: &Workspace, texts: &[Text]) -> Vec<Problem> {
     problems
 }
 
-/// Why no profile may end the process at a panic.
-const UNWINDING: &str = "a panic must unwind: the controller survives a fault of its own by that, and a request of \
-                         scalwsd takes no other with it (docs/decisions/0013 and 0025)";
+/// Why `panic = "abort"` is forbidden.
+const UNWINDING: &str =
+    "panics must unwind, because the controller and scalwsd recover from them (docs/decisions/0013 and 0025)";
 
-/// Whether a profile says `panic = "abort"`, or flags for the compiler do.
-fn ends_at_panics(table: &Table) -> bool {
+/// Returns whether a profile or compiler flag sets `panic = "abort"`.
+fn aborts_on_panic(table: &Table) -> bool {
     table.iter().any(|(name, value)| match value {
-        Value::Table(inner) => ends_at_panics(inner),
+        Value::Table(inner) => aborts_on_panic(inner),
         Value::String(text) => (name == "panic" && text != "unwind") || text.contains("panic=abort"),
         Value::Array(all) => all.iter().filter_map(Value::as_str).any(|text| text.contains("panic=abort")),
         _ => false,
     })
 }
 
-/// `is_ours` tells our crates, whose features may be chosen by those that use them.
+/// `is_ours` identifies workspace crates, whose features their dependents may choose.
 fn check_one(path: &Path, manifest: &Table, is_ours: &dyn Fn(&str) -> bool) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut problem = |rule: String| problems.push(Problem::new(path, 0, rule));
@@ -67,8 +67,11 @@ fn check_one(path: &Path, manifest: &Table, is_ours: &dyn Fn(&str) -> bool) -> V
             if !inherits(Some(value)) {
                 problem(format!("{section}.{name}: its version belongs into the root manifest (`workspace = true`)"));
             }
-            if section != "dev-dependencies" && !path.starts_with(TESTS) && texts(value.get("features")).any(is_worse) {
-                problem(format!("{section}.{name}: a feature for tests, which no program may have ({WORSE:?})"));
+            if section != "dev-dependencies"
+                && !path.starts_with(TESTS)
+                && texts(value.get("features")).any(is_test_hook)
+            {
+                problem(format!("{section}.{name}: a feature for tests, which no program may have ({TEST_HOOKS:?})"));
             }
             let chooses = ["features", "default-features"].iter().any(|key| value.get(key).is_some());
             if chooses && !is_ours(name) {
@@ -77,8 +80,8 @@ fn check_one(path: &Path, manifest: &Table, is_ours: &dyn Fn(&str) -> bool) -> V
         }
     }
     for (name, value) in manifest.get("features").and_then(Value::as_table).into_iter().flatten() {
-        if texts(Some(value)).any(is_worse) {
-            problem(format!("features.{name}: brings a feature for tests along ({WORSE:?})"));
+        if !is_test_hook(name) && texts(Some(value)).any(is_test_hook) {
+            problem(format!("features.{name}: brings a feature for tests along ({TEST_HOOKS:?})"));
         }
     }
     problems
@@ -90,15 +93,15 @@ fn texts(value: Option<&Value>) -> impl Iterator<Item = &str> {
 }
 
 /// Whether this is a feature for tests, of this crate or of another one.
-fn is_worse(feature: &str) -> bool {
-    feature.rsplit('/').next().is_some_and(|name| WORSE.contains(&name))
+fn is_test_hook(feature: &str) -> bool {
+    feature.rsplit('/').next().is_some_and(|name| TEST_HOOKS.contains(&name))
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
-    use super::{check_one, ends_at_panics};
+    use super::{aborts_on_panic, check_one};
 
     #[test]
     fn a_profile_or_flag_that_ends_the_process_at_a_panic_is_found() {
@@ -111,7 +114,7 @@ mod tests {
             ("[profile.release]\npanic = \"unwind\"\ndebug = 1\n", false),
             ("[dependencies]\npanic = { workspace = true }\n", false),
         ] {
-            assert_eq!(ends_at_panics(&text.parse().unwrap()), found, "{text}");
+            assert_eq!(aborts_on_panic(&text.parse().unwrap()), found, "{text}");
         }
     }
 
@@ -132,13 +135,13 @@ mod tests {
         let chooses = |section: &str, feature: &str| {
             format!("lints.workspace = true\n[{section}]\nours = {{ workspace = true, features = [\"{feature}\"] }}\n")
         };
-        assert_eq!(count(&chooses("dependencies", "mutants")), 1);
+        assert_eq!(count(&chooses("dependencies", "skew")), 1);
         assert_eq!(count(&chooses("build-dependencies", "poison")), 1);
-        assert_eq!(count(&chooses("dev-dependencies", "mutants")), 0);
+        assert_eq!(count(&chooses("dev-dependencies", "skew")), 0);
         assert_eq!(count("lints.workspace = true\n[features]\ndefault = [\"faults\"]\n"), 1);
-        assert_eq!(count("lints.workspace = true\n[features]\nfast = [\"journal/mutants\"]\n"), 1);
-        assert_eq!(count("lints.workspace = true\n[features]\nmutants = []\n"), 0);
-        let e2e = chooses("dependencies", "mutants").parse().unwrap();
+        assert_eq!(count("lints.workspace = true\n[features]\nfast = [\"push/skew\"]\n"), 1);
+        assert_eq!(count("lints.workspace = true\n[features]\nskew = []\n"), 0);
+        let e2e = chooses("dependencies", "skew").parse().unwrap();
         assert!(check_one(Path::new("e2e/Cargo.toml"), &e2e, &|name| name == "ours").is_empty());
     }
 

@@ -1,4 +1,4 @@
-//! The table of parts in ARCHITECTURE.md: every crate is in it, with what the layer map says it may use.
+//! Checks the crate table in ARCHITECTURE.md against `[workspace.metadata.layers]`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,7 +16,7 @@ pub(super) fn check(workspace: &Workspace, texts: &[Text]) -> Vec<Problem> {
     }
 }
 
-/// A row of the table: where it stands and what its third column says.
+/// A row of the table: its line number and the dependencies in its third column.
 struct Row {
     line: usize,
     uses: Vec<String>,
@@ -34,7 +34,7 @@ fn rows(page: &str) -> BTreeMap<String, Row> {
             "all" => vec!["*".to_owned()],
             list => list.split(',').map(|name| name.trim().to_owned()).collect(),
         };
-        out.insert(name.to_owned(), Row { line: index + 1, uses });
+        out.insert(name.rsplit('/').next().unwrap_or(name).to_owned(), Row { line: index + 1, uses });
     }
     out
 }

@@ -1,4 +1,4 @@
-//! Rules for Rust files: header line, size, module names, and honest tests.
+//! Checks Rust files for a header, size, module name, and sleeping or ignored tests.
 
 use super::{Problem, Text};
 
@@ -20,7 +20,7 @@ pub(super) fn check(file: &Text) -> Vec<Problem> {
     let folder = file.path.parent().and_then(|p| p.file_name()).and_then(|s| s.to_str()).unwrap_or_default();
     for name in [stem, folder] {
         if NAMELESS.contains(&name) {
-            problem(0, format!("{name:?} names nothing; call the module after what it holds"));
+            problem(0, format!("{name:?} is too generic; name the module for what it contains"));
         }
     }
     let tests_from = tests_from(file);
@@ -35,12 +35,12 @@ pub(super) fn check(file: &Text) -> Vec<Problem> {
             continue;
         }
         if line.trim_start().starts_with(&["#[", "ignore"].concat()) {
-            problem(number, "a test is not ignored; mend it or take it away".to_owned());
+            problem(number, "tests must not be ignored; fix or delete it".to_owned());
         }
         let sleeps = ["thread::", "time::"].iter().any(|path| line.contains(&format!("{path}sleep(")));
         if sleeps && index >= tests_from && !excused && !line.contains(SLEEP_REASON) {
-            let way_out = format!("wait for a stated condition with a limit, or give a reason with `{SLEEP_REASON} …`");
-            problem(number, format!("a test does not sleep; {way_out}"));
+            let fix = format!("wait for a stated condition with a limit, or give a reason with `{SLEEP_REASON} …`");
+            problem(number, format!("tests must not sleep; {fix}"));
         }
         excused = false;
     }

@@ -1,13 +1,36 @@
-//! Words that no file may have: paths of a machine, and marks of unfinished work.
+//! Rejects machine-specific paths, markers of unfinished work and nonstandard terms.
 
 use std::path::Path;
 
 use super::{Problem, Text, is_foreign};
 use crate::repository;
 
-/// Marks of work that was left unfinished. Cut in two so that this file does not hold them.
+/// Markers of unfinished work, split so that this file does not match.
 const UNFINISHED: [[&str; 2]; 6] =
     [["TO", "DO"], ["FIX", "ME"], ["XX", "X"], ["HA", "CK"], ["todo", "!("], ["unimplemented", "!("]];
+
+/// Nonstandard terms, in lower case, and their replacements. See `docs/glossary.md`.
+const BANNED: [(&str, &str); 17] = [
+    ("anew", "again"),
+    ("condemned", "quarantined"),
+    ("dice", "RNG"),
+    ("enrol", "enroll"),
+    ("enrolment", "enrollment"),
+    ("goes on", "continues"),
+    ("guest", "non-owner Ingress"),
+    ("in force", "active"),
+    ("mend", "fix"),
+    ("mended", "fixed"),
+    ("redeem", "authenticate"),
+    ("referent", "referenced object"),
+    ("roster", "expected pods"),
+    ("shrink guard", "mass-deletion guard"),
+    ("stranger", "unauthenticated client"),
+    ("verdict", "ACK, NACK or result"),
+    ("withheld", "disabled"),
+];
+/// Historical records and test inputs, which keep their wording.
+const KEEP_WORDING: [&str; 5] = ["docs/decisions", "docs/runs", "e2e/cases", "e2e/fuzz/seeds", file!()];
 
 pub(super) fn check(file: &Text) -> Vec<Problem> {
     if is_foreign(&file.path) {
@@ -15,17 +38,26 @@ pub(super) fn check(file: &Text) -> Vec<Problem> {
     }
     let home = std::env::home_dir();
     let folders = [repository::root().parent(), home.as_deref()];
-    find(file, &folders.into_iter().flatten().filter(|folder| is_telling(folder)).collect::<Vec<_>>())
+    find(file, &folders.into_iter().flatten().filter(|folder| is_machine_specific(folder)).collect::<Vec<_>>())
 }
 
-/// Whether a folder's path would tell something about a machine. `/` and `/src` would not.
-fn is_telling(folder: &Path) -> bool {
+/// Returns whether a path is specific to one machine, unlike `/` or `/src`.
+fn is_machine_specific(folder: &Path) -> bool {
     let usual = ["/", "/src", "/tmp", "/usr/src", "/home", "/build", "/app"];
     folder.is_absolute() && !usual.iter().any(|path| folder == Path::new(path))
 }
 
 fn find(file: &Text, folders: &[&Path]) -> Vec<Problem> {
     let mut problems = Vec::new();
+    let lowercase = file.text.to_lowercase().replace('_', " ");
+    if !KEEP_WORDING.iter().any(|path| file.path.starts_with(path)) {
+        for (term, replacement) in BANNED.iter().filter(|(term, _)| lowercase.contains(term)) {
+            let uses_term = |line: &&str| has_word(line, term) || has_word(line, &format!("{term}s"));
+            for (_, number) in lowercase.lines().zip(1..).filter(|(line, _)| uses_term(line)) {
+                problems.push(Problem::new(&file.path, number, format!("replace {term:?} with {replacement:?}")));
+            }
+        }
+    }
     for (index, line) in file.text.lines().enumerate() {
         let mut problem = |rule: String| problems.push(Problem::new(&file.path, index + 1, rule));
         for parts in &UNFINISHED {
@@ -43,7 +75,7 @@ fn find(file: &Text, folders: &[&Path]) -> Vec<Problem> {
     problems
 }
 
-/// Whether a word stands in a line with no letter, digit or `_` at either side.
+/// Returns whether `line` contains `word` as a whole word.
 fn has_word(line: &str, word: &str) -> bool {
     let joins = |c: char| c.is_alphanumeric() || c == '_';
     line.match_indices(word).any(|(start, found)| {
@@ -58,7 +90,7 @@ mod tests {
     use std::path::Path;
 
     use super::super::Text;
-    use super::{find, is_telling};
+    use super::{find, is_machine_specific};
 
     fn lines(text: &str) -> Vec<usize> {
         let file = Text { path: "a.md".into(), text: text.to_owned() };
@@ -73,9 +105,14 @@ mod tests {
     }
 
     #[test]
+    fn banned_terms_are_found_in_prose_and_identifiers() {
+        assert_eq!(lines("Verdicts\nrecommend, enroll\nfn begin_anew()\n"), [3, 1]);
+    }
+
+    #[test]
     fn paths_of_the_machine_are_found() {
         assert_eq!(lines("cd /place/of/someone/scalws\n"), [1]);
-        assert!(!is_telling(Path::new("/")));
-        assert!(is_telling(Path::new("/home/someone")));
+        assert!(!is_machine_specific(Path::new("/")));
+        assert!(is_machine_specific(Path::new("/home/someone")));
     }
 }
