@@ -1,22 +1,22 @@
-//! Writing a small file so that a reader sees the old one or the new one, never a part.
+//! Replaces files atomically, so that readers never see a partial write.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Replaces a file by rename. With `durable`, the file and its folder are on the disk when this returns.
+/// Replaces a file by rename. With `durable`, also syncs the file and its directory.
 ///
 /// # Errors
-/// When the folder cannot be written; the old file is then still there.
+/// Fails if the directory is not writable, leaving the old file in place.
 pub(crate) fn replace(path: &Path, bytes: &[u8], durable: bool) -> io::Result<()> {
     replace_with(path, durable, |file| file.write_all(bytes))
 }
 
-/// As [`replace`], with what is written while it is made.
+/// Like [`replace`], but streams the contents from `write`.
 ///
 /// # Errors
-/// When the folder cannot be written, or `write` gives up; the old file is then still there.
+/// Also fails if `write` does.
 pub(crate) fn replace_with(
     path: &Path,
     durable: bool,

@@ -1,4 +1,4 @@
-//! The files of the status page. They hold nothing of the cluster: the page asks the status API as anybody else does.
+//! Serves the static files of the status page, which loads its data from the status API.
 
 use http::StatusCode;
 use http::header::{self, HeaderValue};
@@ -6,11 +6,11 @@ use http::header::{self, HeaderValue};
 use super::{Answer, text};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-/// Nothing from elsewhere, nothing inline, and no string may become markup (Trusted Types): tenants write much of what is shown.
+/// Tenants control much of the displayed text: forbid external and inline content, and require Trusted Types.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// The file at a path, if the page has one.
+/// Returns the routes of the page's files.
 pub(super) fn file(path: &str) -> Option<Answer> {
     let (kind, body) = match path {
         "/" => ("text/html; charset=utf-8", include_str!("page/index.html")),
@@ -25,7 +25,7 @@ pub(super) fn file(path: &str) -> Option<Answer> {
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // The same forwarded port leads to another release tomorrow.
+        // The same forwarded port may later reach another release.
         (header::CACHE_CONTROL, "no-cache"),
     ] {
         answer.headers_mut().insert(name, HeaderValue::from_static(value));

@@ -1,37 +1,37 @@
-//! Who may ask for what, by the listener that a request came to. Nobody is asked who they are.
+//! Restricts requests by the listener they arrive on; all listeners are unauthenticated.
 
 use std::net::IpAddr;
 
 use http::uri::Authority;
 use http::{Method, header};
 
-/// What a listener lets its peers ask for.
+/// What the clients of a listener may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reach {
-    /// All there is: the unix socket is its owner's.
+    /// Everything. Only its owner can open the Unix socket.
     Owner,
-    /// All there is, for who is on this machine or may forward a port to it; nothing for the pages that their browser shows.
+    /// Everything, for local and port-forwarded clients, but not for third-party web pages in their browser.
     Loopback,
-    /// The status, to read, for every user of the machine that `scalwsctl up` runs on.
+    /// Read the status, for every user of the machine that runs `scalwsctl up`.
     SharedLoopback,
-    /// The status, to read.
+    /// Read the status.
     Network,
-    /// Health and metrics.
+    /// Read health and metrics.
     Probes,
 }
 
 impl Reach {
-    /// Why a request for more than health and metrics is not answered.
+    /// Returns why a request is denied. Not applied to health and metrics.
     pub(super) fn refuses(self, head: &http::request::Parts) -> Option<&'static str> {
         let reads = head.method == Method::GET;
-        // The configuration of a host tells whom it lets in.
+        // A host's configuration reveals its access rules.
         let is_private = ["/debug/", super::HOSTS].iter().any(|below| head.uri.path().starts_with(below));
         match self {
-            // A foreign name that resolves to loopback would let its pages read (DNS rebinding).
+            // Prevents DNS rebinding.
             Reach::Loopback | Reach::SharedLoopback if !is_for_loopback(head) => {
                 Some("the Host has to be localhost or a loopback address")
             }
-            // Browsers send it with whatever is not a GET or HEAD (Fetch Standard, "Origin header").
+            // Browsers send `Origin` with every method except GET and HEAD (Fetch Standard, "Origin header").
             Reach::Loopback if !reads && head.headers.contains_key(header::ORIGIN) => Some("web pages may only read"),
             Reach::Network | Reach::SharedLoopback if !reads || is_private => {
                 Some("at this address only the status can be read; use the socket, or loopback in a pod")

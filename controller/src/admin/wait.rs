@@ -1,4 +1,4 @@
-//! `POST /v1/wait`: until every agent has given its verdict on everything that the source holds now.
+//! Implements `POST /v1/wait`, which returns once every agent has ACKed or NACKed the source's current state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,23 +14,23 @@ use crate::hub::Hub;
 use crate::pipeline::{Scan, Target, WorkerHandle};
 use crate::report::{Agent, Refusal, Report, TROUBLES};
 
-/// The longest wait, in milliseconds.
+/// The maximum timeout in milliseconds.
 const LONGEST_MS: u64 = 3_600_000;
-/// Looking at the agents takes at most one part in so many of the time: each verdict of thousands is a reason to look again.
+/// Checks take at most 1/N of the time, because each of thousands of ACKs triggers one.
 const SHARE: u32 = 20;
 
-/// Why waiting here leads to nothing.
+/// Why this replica cannot complete a wait.
 #[derive(Clone, Debug)]
 pub(super) enum Unanswered {
-    /// The world is held, and why.
+    /// The mass-deletion guard paused updates for this reason.
     Held(String),
-    /// Another replica hears the agents.
+    /// The agents are connected to another replica.
     NotLeading,
-    /// The process is ending.
+    /// The process is shutting down.
     Stopping,
 }
 
-/// Waits. Nothing is polled: the report is looked at when it has changed.
+/// Rescans the source, then rechecks the agents on every report change until they are done or the timeout expires.
 pub(super) async fn wait(
     hub: &Arc<Hub>,
     worker: &WorkerHandle,
@@ -43,7 +43,7 @@ pub(super) async fn wait(
         () = async { while hub.read(Report::leads) && changed.changed().await.is_ok() {} } => return Err(Unanswered::NotLeading),
         scan = tokio::time::timeout_at(deadline, worker.rescan()) => scan,
     };
-    // Of every fleet, whatever is asked about: one that an object has just left may still serve it.
+    // Wait for all fleets regardless of filters: a fleet that an object just left may still serve it.
     let targets = match scan {
         Ok(Ok(Scan::Published(targets))) => targets,
         Ok(Ok(Scan::Held(why))) => return Err(Unanswered::Held(why)),
@@ -74,7 +74,7 @@ pub(super) async fn wait(
     }
 }
 
-/// Does what takes as long as the world is large where no session waits for it.
+/// Runs a scan of all objects on the blocking pool, so that it cannot delay sessions.
 async fn aside<T: Send + 'static>(
     hub: &Arc<Hub>,
     request: &WaitRequest,
@@ -89,11 +89,11 @@ fn is_asked(request: &WaitRequest, object: &ObjectId) -> bool {
         && (request.kinds.is_empty() || request.kinds.iter().any(|kind| kind == object.kind()))
 }
 
-/// The fleets that are to serve the objects that are asked about.
+/// Returns the fleets that should serve the selected objects.
 fn serving(hub: &Hub, request: &WaitRequest) -> BTreeSet<FleetName> {
     let declared = Arc::clone(&hub.declared().borrow());
     let fleets = hub.objects(|report, object| {
-        // A ProxyFleet that no class names is to serve nothing.
+        // A ProxyFleet that no class references serves nothing.
         let is_wanted =
             |fleet: &&FleetName| object.kind() != "ProxyFleet" || declared.get(fleet).is_some_and(|it| it.consented);
         report
@@ -107,7 +107,7 @@ fn serving(hub: &Hub, request: &WaitRequest) -> BTreeSet<FleetName> {
     fleets.flatten().collect()
 }
 
-/// Who lacks something of the targets.
+/// Lists the agents that have not reached their fleet's target.
 fn of_agents(
     report: &Report,
     targets: &[Target],
@@ -147,7 +147,7 @@ fn of_agents(
     WaitAnswer { live: answer.lagging.is_empty(), ..answer }
 }
 
-/// Adds the objects that no waiting makes live.
+/// Adds the objects that waiting cannot make live.
 fn with_objects(mut answer: WaitAnswer, hub: &Hub, request: &WaitRequest) -> WaitAnswer {
     let verdicts = hub.read(Report::has_verdicts);
     let looks = hub.objects(|report, object| {
@@ -163,7 +163,7 @@ fn with_objects(mut answer: WaitAnswer, hub: &Hub, request: &WaitRequest) -> Wai
         }
     });
     looks.for_each(drop);
-    // Both may concern what is asked about.
+    // Either may affect the selected objects.
     let others: Vec<_> = hub.read(|report| report.unreadable_files().chain(refusing(report)).collect());
     answer.objects += others.len();
     answer.unserved += others.len();
@@ -172,7 +172,8 @@ fn with_objects(mut answer: WaitAnswer, hub: &Hub, request: &WaitRequest) -> Wai
     answer
 }
 
-/// The fleets in which an agent stays at an earlier generation: it serves what was deleted since, of which no object can tell.
+/// Returns the fleets in which an agent rejected a generation. It may still serve deleted objects, which have no
+/// status.
 fn refusing(report: &Report) -> impl Iterator<Item = ObjectStatus> {
     report.fleets().iter().filter_map(|(fleet_name, fleet)| {
         let mut connected = fleet.agents.iter().filter(|(_, agent)| agent.connected);
@@ -183,9 +184,9 @@ fn refusing(report: &Report) -> impl Iterator<Item = ObjectStatus> {
     })
 }
 
-/// What an agent that is in touch lacks of a target, while `published` is what its fleet should have.
+/// Returns why a responsive agent has not reached `target`. `published` is the fleet's current version.
 fn lacks(agent: &Agent, target: &Target, published: Version) -> Option<String> {
-    // What killed a proxy is taken out at once, so what was refused for it is followed by what need not be.
+    // After a crash the resource is quarantined in a newer generation, so keep waiting for that one.
     let is_mended = |refusal: &Refusal| refusal.code == CRASHED && refusal.version < published;
     let refused_for_good = agent
         .refused

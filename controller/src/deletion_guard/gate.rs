@@ -1,8 +1,9 @@
-//! The publish gate: nothing before the first list, and no list may empty the world by mistake. Pure.
+//! Pauses suspicious deletions of one kind, or of a whole manifest directory.
 //!
-//! A list that shows more than half of at least 10 objects gone is held until an equal list 10 s later; one that shows
-//! none at all, until somebody confirms it or `--allow-empty` was given. Removals that were seen to happen pass. Of an API server
-//! that is known to be the one of before, no objects of a kind that had fewer than 10 are like any other shrunken list.
+//! - Deletions seen as watch events always pass.
+//! - A list that drops more than half of at least 10 objects is paused until an identical list arrives 10 s later.
+//! - An empty list is paused until confirmed, unless `--allow-empty` is set. If the kind had fewer than 10 objects and
+//!   the cluster is verified to be the same, an identical list is enough.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -10,53 +11,53 @@ use translate::{Change, ObjectId};
 
 use crate::pipeline::subject;
 
-/// An equal list this much later releases what is held, in milliseconds.
+/// The delay after which an identical list releases paused deletions, in milliseconds.
 pub const EQUAL_LIST_AFTER_MS: u64 = 10_000;
-/// Worlds with fewer objects may shrink by any list, but not to nothing.
+/// Below this many objects, only an empty list is paused.
 pub const GUARDED_FROM: usize = 10;
 
-/// What the gate knows from before the first list.
+/// What the first list is compared with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Before {
-    /// How many objects were in force when the controller last ran over the same agents; 0 if it never did.
+    /// The number of active objects before the controller restarted, or 0.
     pub objects: usize,
 }
 
-/// Removals, or a whole first world, that are held back.
+/// A paused set of deletions, or a paused initial list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Held {
     since_ms: u64,
     /// The list was empty.
     empty: bool,
-    /// An equal list releases it; otherwise only a confirmation does.
+    /// An identical list releases it; otherwise only a confirmation does.
     heals: bool,
-    /// An equal list came in its time, and only what gave it has to be known still.
+    /// The identical list has arrived; only the cluster's identity is still unverified.
     shown: bool,
-    /// The folder itself was not there.
+    /// The directory or the kind does not exist.
     missing: bool,
-    /// How many objects were in force.
+    /// The number of active objects before the list.
     of: usize,
 }
 
-/// The gate.
+/// The guard for one part of the source. It does no I/O and reads no clock.
 #[derive(Debug)]
 pub struct Gate {
-    /// The kind of objects; empty for a whole folder.
+    /// The kind, or "" for a directory.
     part: &'static str,
     allow_empty: bool,
     before: Before,
     open: bool,
-    /// The objects that passed.
+    /// The active objects.
     known: HashSet<ObjectId>,
     held: Option<Held>,
-    /// Objects that a list showed to be gone and that are still in force.
+    /// Active objects that were missing from a list.
     removals: BTreeSet<ObjectId>,
-    /// Before the gate is open: the first world.
+    /// The initial objects, buffered until the guard opens.
     first: BTreeMap<ObjectId, Change>,
 }
 
 impl Gate {
-    /// A closed gate.
+    /// Creates a guard that passes nothing before the first list.
     pub fn new(before: Before, allow_empty: bool) -> Gate {
         Gate {
             part: "",
@@ -70,22 +71,22 @@ impl Gate {
         }
     }
 
-    /// The same for one kind of objects; empty for a whole folder.
+    /// Sets the guarded kind; "" means a directory.
     pub fn of_part(self, part: &'static str) -> Gate {
         Gate { part, ..self }
     }
 
-    /// Whether the first world has passed.
+    /// Returns whether the initial list has passed.
     pub fn is_open(&self) -> bool {
         self.open
     }
 
-    /// How many objects are in force.
+    /// Returns the number of active objects.
     pub fn objects(&self) -> usize {
         self.known.len()
     }
 
-    /// Why the world, or a part of it, is held; nothing when it is not.
+    /// Returns why updates are paused, if they are.
     pub fn held(&self) -> Option<String> {
         let held = self.held.as_ref()?;
         let there = if self.open { self.known.len() - self.removals.len() } else { self.first.len() };
@@ -104,27 +105,27 @@ impl Gate {
         })
     }
 
-    /// When the source should be listed again, in milliseconds; an equal list then releases what is held.
+    /// Returns when to list again to verify paused deletions, in milliseconds.
     pub fn list_again_at(&self) -> Option<u64> {
         self.held.as_ref().filter(|held| held.heals).map(|held| held.since_ms + EQUAL_LIST_AFTER_MS)
     }
 
-    /// Since when a list without objects is held that may be believed: what it needs for that has to be newer.
+    /// Returns since when an empty list has been awaiting verification. Evidence for it must be newer.
     pub fn empty_since(&self) -> Option<u64> {
         self.held.as_ref().filter(|held| held.empty && held.heals).map(|held| held.since_ms)
     }
 
-    /// Whether nothing is missing any more but that what gave the list is known to be what it was.
+    /// Returns whether only the cluster's identity remains to be verified.
     pub fn is_shown(&self) -> bool {
         self.held.as_ref().is_some_and(|held| held.shown)
     }
 
-    /// Whether something is held that only a confirmation releases, or that is not sure to be what it seems.
+    /// Returns whether anything other than a small kind's empty list is paused.
     pub fn is_doubted(&self) -> bool {
         self.held.as_ref().is_some_and(|held| !(held.empty && held.heals))
     }
 
-    /// Changes that were seen to happen. Gives what may go on.
+    /// Handles watch events and returns the changes to apply.
     pub fn observed(&mut self, changes: Vec<Change>) -> Vec<Change> {
         if !self.open {
             self.gather(changes);
@@ -135,8 +136,8 @@ impl Gate {
         passed
     }
 
-    /// What a list showed to be different. `objects` is how many the source has now. `known` says that what gave the list is known to
-    /// be what it was when removals of this part began to be held. Gives what may go on.
+    /// Handles the differences found by a list of `objects` objects and returns the changes to apply. `known` means
+    /// that the cluster's identity was verified after the pause started.
     pub fn listed(
         &mut self,
         now_ms: u64,
@@ -162,20 +163,20 @@ impl Gate {
             && held_before == self.removals;
         let since_ms = self.held.as_ref().filter(|_| same).map_or(now_ms, |held| held.since_ms);
         let equal_later = same && now_ms >= since_ms + EQUAL_LIST_AFTER_MS;
-        // What is held once waits for its equal list even when a part of it came back.
+        // Paused deletions need an identical list even if some of the objects came back.
         let released = equal_later && heals && (!empty || known);
         let hold = (empty || shrinks || self.held.is_some()) && !released;
         if !hold {
             return self.release(passed);
         }
-        // A list that could not be believed in its time gets another one, unless what gave it is known before that.
+        // Schedule another list in case the cluster's identity stays unverified.
         let shown = equal_later && heals;
         let since_ms = if shown { now_ms } else { since_ms };
         self.held = Some(Held { since_ms, empty, heals, shown, missing, of });
         passed
     }
 
-    /// Somebody says that the world is meant as it is. Gives what was held.
+    /// Approves the paused changes and returns them.
     pub fn confirm(&mut self) -> Vec<Change> {
         if self.held.is_none() {
             return Vec::new();
@@ -187,7 +188,7 @@ impl Gate {
     }
 
     fn first_list(&mut self, now_ms: u64, changes: Vec<Change>, objects: usize, missing: bool) -> Vec<Change> {
-        // Only what is held is compared with what was there when it was.
+        // The copy is needed only while paused.
         let before = self.held.as_ref().map(|_| self.first.keys().cloned().collect::<BTreeSet<_>>());
         self.gather(changes);
         let same_objects = before.is_some_and(|before| before.iter().eq(self.first.keys()));
@@ -226,7 +227,7 @@ impl Gate {
         }
     }
 
-    /// Lets changes pass; removals that a list showed are kept back in `removals`.
+    /// Returns the changes to apply, diverting deletions found by a list to `removals`.
     fn pass(&mut self, changes: Vec<Change>, by_list: bool) -> Vec<Change> {
         let mut passed = Vec::with_capacity(changes.len());
         for change in changes {
@@ -296,7 +297,7 @@ mod tests {
         numbers.map(delete).collect()
     }
 
-    /// An open gate with so many objects in force.
+    /// Returns an open guard with `count` active objects.
     fn open(count: usize) -> Gate {
         let mut gate = Gate::new(Before::default(), false);
         assert_eq!(gate.listed(0, puts(count), count, false, false).len(), count);
@@ -373,7 +374,7 @@ mod tests {
         let mut gate = open(20);
         gate.listed(0, deletes(0..15), 5, false, false);
         assert_eq!(gate.observed(vec![put(17), put(20)]).len(), 2);
-        // Half came back: the rest still waits for its equal list.
+        // Ten objects came back; the rest still need an identical list.
         assert_eq!(gate.listed(5_000, puts(10), 16, false, false).len(), 10);
         assert!(gate.held().is_some());
         assert_eq!(gate.observed((10..15).map(put).collect()).len(), 5);

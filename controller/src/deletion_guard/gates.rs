@@ -1,7 +1,6 @@
-//! The publish gates: one for each part of the source, and nothing passes before all of them are open. Pure.
+//! Combines the guards of all kinds and passes nothing until each has accepted its first list.
 //!
-//! The gates vouch for each other: a kind that an API server has no objects of any more is believed when the same server still has
-//! the Namespaces that it had, and nothing else of it is in doubt.
+//! An empty kind is accepted only if the cluster's identity is unchanged and no other kind is suspect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,30 +10,29 @@ use super::gate::{Before, Gate};
 use crate::pipeline::subject;
 use crate::source::Listing;
 
-/// The kind that tells one cluster from another: every cluster has the Namespace [`MARK`] from its beginning to its end.
+/// A cluster is identified by the UID of the Namespace [`CLUSTER_ID_NAME`], which lives as long as the cluster.
 const MARKED: &str = "Namespace";
-/// Its name.
 const MARK: &str = "kube-system";
 
-/// All gates.
+/// The mass-deletion guard for a whole source. It does no I/O and reads no clock.
 #[derive(Debug)]
 pub struct Gates {
     gates: BTreeMap<&'static str, Gate>,
     open: bool,
-    /// What passed while others were still closed: what is there, and what is not any more.
+    /// Objects buffered until all kinds are open.
     first: BTreeMap<ObjectId, Change>,
-    /// Parts that were asked for an equal list.
+    /// Parts with an outstanding verification list.
     asked: BTreeSet<&'static str>,
-    /// The uid of the mark, once it was seen.
+    /// The UID of `kube-system`, once seen.
     mark: Option<Box<str>>,
-    /// The mark changed or went: this is another cluster, and nobody has said that it is meant.
+    /// `kube-system` was replaced or deleted, and no operator has confirmed that.
     another: bool,
-    /// When Namespaces were listed last.
+    /// When Namespaces were last listed.
     marked_ms: u64,
 }
 
 impl Gates {
-    /// A closed gate for each part. `before` says how much of a part was in force when the controller last ran.
+    /// Creates a closed guard for each part. `before` returns a part's size before the controller restarted.
     pub fn new(parts: &[&'static str], before: impl Fn(&str) -> Before, allow_empty: bool) -> Gates {
         let gates = parts.iter().map(|part| (*part, Gate::new(before(part), allow_empty).of_part(part)));
         Gates {
@@ -48,29 +46,29 @@ impl Gates {
         }
     }
 
-    /// Whether the first world has passed.
+    /// Returns whether the initial cluster state has passed.
     pub fn is_open(&self) -> bool {
         self.open
     }
 
-    /// How many objects of each part are in force.
+    /// Returns the number of active objects in each part.
     pub fn objects(&self) -> BTreeMap<String, usize> {
         self.gates.iter().map(|(part, gate)| ((*part).to_owned(), gate.objects())).collect()
     }
 
-    /// Why the world, or a part of it, is held; nothing when it is not.
+    /// Returns why updates are paused, if they are.
     pub fn held(&self) -> Option<String> {
         let held: Vec<String> = self.gates.values().filter_map(Gate::held).collect();
         (!held.is_empty()).then(|| held.join("; "))
     }
 
-    /// When [`Gates::due`] has something to say, in milliseconds.
+    /// Returns when to call [`DeletionGuard::due`] next, in milliseconds.
     pub fn list_again_at(&self) -> Option<u64> {
         let waiting = self.gates.iter().filter(|(part, _)| !self.asked.contains(*part));
         waiting.filter_map(|(_, gate)| gate.list_again_at()).min()
     }
 
-    /// The parts that have to be listed again now, because an equal list releases what is held. Each is said once.
+    /// Returns the parts to list again to verify paused deletions. Each is returned once.
     pub fn due(&mut self, now_ms: u64) -> Vec<&'static str> {
         let due = self.gates.iter().filter(|(_, gate)| gate.list_again_at().is_some_and(|at| at <= now_ms));
         let due: Vec<_> = due.map(|(part, _)| *part).filter(|part| !self.asked.contains(part)).collect();
@@ -82,13 +80,12 @@ impl Gates {
         due
     }
 
-    /// Whether this is the cluster that it was as far as is known, and nothing but this part of it is in doubt.
+    /// Returns whether the cluster's identity is unchanged and no other part is suspect.
     fn is_sure_of(&self, part: &str) -> bool {
         let doubted = self.gates.iter().any(|(other, gate)| *other != part && gate.is_doubted());
         self.mark.is_some() && !self.another && !doubted
     }
 
-    /// Looks for the mark in what is told of Namespaces.
     fn look_for_mark(&mut self, part: &str, changes: &[Change]) {
         for change in changes.iter().filter(|_| part == MARKED) {
             match change {
@@ -102,14 +99,14 @@ impl Gates {
         }
     }
 
-    /// Changes of a part that were seen to happen. Gives what may go on.
+    /// Handles a part's watch events and returns the changes to apply.
     pub fn observed(&mut self, part: &str, changes: Vec<Change>) -> Vec<Change> {
         self.look_for_mark(part, &changes);
         let passed = self.gates.get_mut(part).map(|gate| gate.observed(changes)).unwrap_or_default();
         self.through(passed)
     }
 
-    /// What a list of a part showed to be different. Gives what may go on.
+    /// Handles a part's list and returns the changes to apply.
     pub fn listed(&mut self, now_ms: u64, part: &str, listing: Listing) -> Vec<Change> {
         self.asked.remove(part);
         let Listing { changes, objects, missing } = listing;
@@ -120,7 +117,7 @@ impl Gates {
         let mut passed = gate.map(|gate| gate.listed(now_ms, changes, objects, missing, known)).unwrap_or_default();
         if part == MARKED {
             self.marked_ms = now_ms;
-            // Those that were waiting for this.
+            // Release the kinds that were waiting for the cluster's identity.
             let shown = self.gates.iter().filter(|(_, gate)| gate.is_shown()).map(|(part, _)| *part);
             let sure: Vec<_> = shown.filter(|part| self.is_sure_of(part)).collect();
             for part in sure {
@@ -130,14 +127,14 @@ impl Gates {
         self.through(passed)
     }
 
-    /// Somebody says that the world is meant as it is. Gives what was held.
+    /// Approves all paused changes and returns them.
     pub fn confirm(&mut self) -> Vec<Change> {
         self.another = false;
         let passed = self.gates.values_mut().flat_map(Gate::confirm).collect();
         self.through(passed)
     }
 
-    /// Keeps what passed one gate until all are open.
+    /// Buffers changes until all kinds are open.
     fn through(&mut self, passed: Vec<Change>) -> Vec<Change> {
         if self.open {
             return passed;
@@ -225,7 +222,7 @@ mod tests {
         Change::Put(Arc::new(Object::from_value(value).unwrap()))
     }
 
-    /// A cluster with so many Secrets, of which the last list shows none.
+    /// Returns a guard that had `secrets` Secrets and then received an empty list of them.
     fn without_secrets(secrets: usize) -> Gates {
         let mut gates = Gates::new(&["Secret", "ConfigMap", "Namespace"], |_| Before::default(), false);
         let all: Vec<_> = (0..secrets).map(|name| put("Secret", name)).collect();
@@ -262,7 +259,7 @@ mod tests {
     fn an_empty_kind_of_another_cluster_waits_for_a_confirmation() {
         for first in [true, false] {
             let mut gates = without_secrets(9);
-            // An API server over a store that was lost: it makes its own Namespaces anew.
+            // An API server that lost its etcd data recreates its system Namespaces.
             let anew = list(vec![namespace("kube-system", "v1"), delete(&namespace("shop", "u2"))], 1);
             if first {
                 gates.listed(1_500, "Namespace", anew);

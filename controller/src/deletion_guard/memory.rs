@@ -1,6 +1,6 @@
-//! What the controller remembers of its last run, in `STATEDIR/status/last.json`: how much was in force.
+//! Persists object counts in `STATEDIR/status/last.json`, so that the guard works across controller restarts.
 //!
-//! It counts only for the same run of the supervisor: with that, agents and what they serve are gone too.
+//! The counts apply only to the same run of `scalwsctl up`, because the proxies exit with it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::gate::Before;
 use crate::atomic_file::replace;
 
-/// The remembered figures and where they are kept.
+/// The file that stores the object counts.
 #[derive(Clone, Debug)]
 pub struct Memory {
     path: PathBuf,
@@ -20,23 +20,23 @@ pub struct Memory {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Record {
-    /// The run of the supervisor: its runtime folder.
+    /// The runtime directory, which identifies the run.
     run: String,
-    /// How many objects were in force.
+    /// The total number of active objects.
     objects: usize,
-    /// How many of each kind. Earlier releases did not write it.
+    /// The number per kind.
     #[serde(default)]
     kinds: BTreeMap<String, usize>,
 }
 
 impl Memory {
-    /// Of a state directory, for one run of the supervisor.
+    /// Locates the file in the `state` directory, for the run with runtime directory `run`.
     pub fn new(state: &Path, run: &Path) -> Memory {
         Memory { path: state.join("status").join("last.json"), run: run.to_string_lossy().into_owned() }
     }
 
-    /// What was in force of a kind, or of everything when the kind is empty; nothing if this is another run of the supervisor.
-    /// A file that cannot be read counts as nothing remembered, and is said.
+    /// Reads the file and returns a lookup by kind ("" for the total). Counts are 0 if the file is unreadable or from
+    /// another run.
     pub fn recall(&self) -> impl Fn(&str) -> Before + use<> {
         let record = self.read();
         move |kind| {
@@ -63,10 +63,10 @@ impl Memory {
         record.ok().filter(|record| record.run == self.run)
     }
 
-    /// Remembers how many objects of each kind are in force.
+    /// Saves the number of active objects of each kind.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn note(&self, kinds: &BTreeMap<String, usize>) -> io::Result<()> {
         let record = Record { run: self.run.clone(), objects: kinds.values().sum(), kinds: kinds.clone() };
         replace(&self.path, &serde_json::to_vec(&record).map_err(io::Error::other)?, false)

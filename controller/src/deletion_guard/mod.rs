@@ -1,4 +1,4 @@
-//! The store: what is in force, and what may come in. The one writer of the world is the pipeline's thread.
+//! Keeps an incomplete list or a missing directory from deleting most of the configuration.
 
 mod gate;
 mod gates;

@@ -1,14 +1,14 @@
-//! What a controller of a later release might send, for tests of agents and proxies that do not know it.
+//! Imitates a newer controller release for version skew tests.
 
 use proxy_api::Key;
 use push::fleet::{FleetChange, Item};
 
-/// In the name of an object whose fragments get a field that this release does not know.
+/// Objects with this in their name get an unknown field in their fragments.
 const FIELD: &str = "newer-field";
-/// In the name of an object that comes with a resource of a kind that this release does not know.
+/// Objects with this in their name get an extra resource of an unknown kind.
 const KIND: &str = "newer-kind";
 
-/// The change as a later release would make it, if this process is to be one.
+/// Rewrites a change as a newer release might send it, if the test hook is active.
 pub(super) fn newer(mut change: FleetChange) -> FleetChange {
     if !push::skew::is_newer() {
         return change;

@@ -1,4 +1,4 @@
-//! What is known of each agent: desired, sent and applied are three different things.
+//! Tracks each agent's connection and the version it has applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,84 +12,84 @@ use translate::FleetName;
 use super::marks::Marks;
 use super::{ProxyPod, Report};
 
-/// What an agent refused as a whole.
+/// An agent's NACK of a whole generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The generation.
+    /// The rejected epoch and generation.
     pub version: Version,
-    /// A stable word for programs.
+    /// A stable, machine-readable reason.
     pub code: String,
-    /// A sentence for people.
+    /// A human-readable explanation.
     pub message: String,
-    /// It may be accepted later.
+    /// Whether a retry may succeed.
     pub transient: bool,
 }
 
-/// One agent.
+/// The last known state of an agent. Times are microseconds since the controller started.
 #[derive(Clone, Debug, Default)]
 pub struct Agent {
-    /// Whether it is served on a stream now.
+    /// Whether the agent has a stream that receives pushes.
     pub connected: bool,
-    /// Whether it has a stream, served or parked.
+    /// Whether the agent has a stream, even a parked one.
     pub(crate) has_stream: bool,
-    /// Its pod, while that runs and is not ending.
+    /// The agent's pod, while it is running and not terminating.
     pub pod: Option<ProxyPod>,
-    /// It was sent away for its protocol.
+    /// Whether the agent was turned away for an unsupported protocol version.
     pub outdated: bool,
-    /// Its `scalwsd` does not serve what was applied.
+    /// Whether `scalwsd` fails to serve the applied configuration.
     pub proxy_down: bool,
-    /// How often it is sent a heartbeat, in microseconds.
+    /// The heartbeat interval.
     pub(crate) heartbeat_us: Option<u64>,
-    /// Tells its sessions apart.
+    /// The ID of the current session.
     pub session: u64,
-    /// The UID of its pod.
+    /// The pod UID.
     pub uid: String,
-    /// The version of its `scalwsd`.
+    /// The `scalwsd` release.
     pub scalwsd_version: String,
-    /// What it applied last.
+    /// The last acknowledged version.
     pub applied: Option<Version>,
-    /// The root of that.
+    /// The root digest of that version.
     pub root: Option<Digest>,
-    /// The member version up to which it has every set.
+    /// The last acknowledged member version.
     pub member_version: u64,
-    /// What is loaded there and not live, by `kind/name`.
+    /// Resources that the proxy loaded but cannot serve, by `kind/name`.
     pub not_live: BTreeMap<String, NotLive>,
-    /// That list is so long that the agent may have cut it.
+    /// Whether the agent may have truncated `not_live`.
     pub(crate) lists_too_much: bool,
-    /// What it refused as a whole, until it applies something later.
+    /// The last NACK, until the agent applies that version or a later one.
     pub refused: Option<Refusal>,
-    /// Member sets that it refused, with the reason.
+    /// Rejected member sets, with the reason.
     pub refused_sets: BTreeMap<String, String>,
-    /// When something last came from it, in microseconds since the controller began.
+    /// When the last message arrived.
     pub last_seen_us: u64,
-    /// When it said Hello, on the same clock.
+    /// When the Hello arrived.
     pub came_us: u64,
-    /// From the publication of a generation, or from its Hello if that came later, to its verdict, for the last one, in microseconds.
+    /// The time to the last ACK, from the publication or the Hello, whichever was later.
     pub lag_us: Option<u64>,
-    /// When it applied the first and the last generations of this stream and epoch.
+    /// When the first and the most recent generations of this stream and epoch were applied.
     pub(crate) history: Marks<16>,
-    /// When something last changed in what it cannot serve.
+    /// When `not_live` last changed or the proxy was last down.
     pub(crate) mended_us: u64,
-    /// Since when it owed a verdict at the last review.
+    /// Since when a configuration ACK has been outstanding, as of the last health check.
     pub(crate) owes_generation_us: Option<u64>,
-    /// Since when it owed an acknowledgement of members then.
+    /// Since when a member ACK has been outstanding, as of the last health check.
     pub(crate) owes_members_us: Option<u64>,
-    /// Its state then, and roughly how many seconds it was behind.
+    /// The state and the rounded lag in seconds at the last health check.
     pub(crate) reviewed: (AgentState, u64),
 }
 
 impl Agent {
-    /// What it applied, while it is connected.
+    /// Returns the agent's key in [`AppliedCounts`], or `None` while it is disconnected.
     fn stands(&self) -> Option<Option<Version>> {
         self.connected.then_some(self.applied)
     }
 
-    /// Whether a listener is wanted and not open for a reason that may go away.
+    /// Returns a listener that failed to open for a transient reason, such as a port in use.
     pub fn closed_listener(&self) -> Option<&NotLive> {
         self.dead_listeners().find(|entry| codes::is_environment(&entry.code))
     }
 
-    /// The listeners that are wanted and not open.
+    /// Returns the configured listeners that are not open.
     pub(crate) fn dead_listeners(&self) -> impl Iterator<Item = &NotLive> {
         const KIND: &str = "listener/";
         self.not_live
@@ -99,79 +99,79 @@ impl Agent {
     }
 }
 
-/// How many agents without a stream are remembered of each fleet, at least. Pods that replace others have new names, so most never come back.
+/// Disconnected agents kept per fleet after pruning. Replacement pods have new names, so most never return.
 const ABSENT: usize = 1_000;
 
-/// How many connected agents applied each version last; without one: nothing yet. The lowest is found without looking at
-/// every agent, which each verdict of thousands asks for.
+/// The number of connected agents at each applied version (`None`: nothing applied). Every ACK needs the minimum, and
+/// this avoids a scan of all agents.
 pub(crate) type Standing = BTreeMap<Option<Version>, usize>;
 
-/// Something that an agent said, or that happened to its stream.
+/// A message from an agent, or a change of its stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AgentNews {
-    /// It said Hello.
+    /// The agent sent its Hello.
     Hello {
-        /// Tells its sessions apart.
+        /// The session ID.
         session: u64,
-        /// The UID of its pod.
+        /// The pod UID.
         uid: String,
-        /// The version of its `scalwsd`.
+        /// The `scalwsd` release.
         scalwsd_version: String,
     },
-    /// It is sent heartbeats from now on, and has to answer them.
+    /// The agent must acknowledge heartbeats from now on.
     Heartbeats {
-        /// How often, in milliseconds.
+        /// The interval in milliseconds.
         every_ms: u64,
     },
-    /// It answered one.
+    /// The agent acknowledged a heartbeat.
     Heard {
-        /// Its `scalwsd` does not serve what was applied.
+        /// Whether `scalwsd` fails to serve the applied configuration.
         proxy_down: bool,
     },
-    /// It speaks no version of the protocol that we do.
+    /// The agent supports none of the controller's protocol versions.
     Outdated,
-    /// Of the member sets that it refused it still lacks these, sorted.
+    /// The rejected member sets that the agent still lacks, sorted.
     MembersStillRefused(Vec<Arc<str>>),
-    /// It is served from now on.
+    /// The agent was admitted and receives pushes.
     Welcomed {
-        /// Tells its sessions apart.
+        /// The session ID.
         session: u64,
     },
-    /// Its stream ended.
+    /// The stream closed.
     Gone {
-        /// Tells its sessions apart.
+        /// The session ID.
         session: u64,
-        /// Why.
+        /// The reason, for the log.
         why: String,
-        /// It did not answer any more.
+        /// Whether heartbeats timed out.
         silent: bool,
     },
-    /// It runs this.
+    /// The agent acknowledged a generation.
     Applied {
-        /// The version.
+        /// The applied epoch and generation.
         version: Version,
-        /// Its root.
+        /// The root digest.
         root: Digest,
-        /// What is not live.
+        /// Resources that the proxy cannot serve.
         not_live: Vec<NotLive>,
     },
-    /// It could use nothing of a generation.
+    /// The agent rejected a whole generation.
     Refused(Refusal),
-    /// It has every member set as of this version.
+    /// The agent acknowledged all member sets up to a version.
     Members {
         /// The member version.
         member_version: u64,
     },
-    /// It could not use a member set.
+    /// The agent rejected a member set.
     MembersRefused {
-        /// The set.
+        /// The name of the set.
         set: String,
-        /// Why.
+        /// The reason.
         message: String,
     },
 }
 
-/// Moves an agent from where it stood to where it stands.
+/// Moves an agent from its `previous` entry in `applied_counts` to its current one.
 fn restand(standing: &mut Standing, stood: Option<Option<Version>>, agent: &Agent) {
     let stands = agent.stands();
     if stands == stood {
@@ -190,7 +190,7 @@ fn restand(standing: &mut Standing, stood: Option<Option<Version>>, agent: &Agen
     }
 }
 
-/// Forgets the absent agents that were seen longest ago: half of them, once there are twice too many.
+/// Drops the older half of the disconnected agents once there are twice [`KEPT_DISCONNECTED`].
 fn forget_some(agents: &mut BTreeMap<String, Agent>, standing: &Standing) {
     if agents.len() - standing.values().sum::<usize>() < 2 * ABSENT {
         return;
@@ -202,7 +202,7 @@ fn forget_some(agents: &mut BTreeMap<String, Agent>, standing: &Standing) {
 }
 
 impl Report {
-    /// Takes in news of an agent.
+    /// Records an agent event. Events for unknown fleets are ignored.
     pub fn news(&mut self, name: &FleetName, agent_name: &str, now_us: u64, news: AgentNews) {
         let Some(super::FleetReport { agents, standing, generations, has_expected_pods, .. }) =
             self.fleets.get_mut(name)
@@ -213,13 +213,13 @@ impl Report {
             agents.entry(agent_name.to_owned()).or_default();
         }
         let Some(agent) = agents.get_mut(agent_name) else { return };
-        // Thousands of heartbeats that say nothing new wake nobody.
+        // An unchanged heartbeat must not wake subscribers.
         self.revision += u64::from(news != AgentNews::Heard { proxy_down: agent.proxy_down });
         let stood = agent.stands();
         agent.last_seen_us = now_us;
         match news {
             AgentNews::Hello { session, uid, scalwsd_version } => {
-                // What it has is what it says from now on: its volume may be a new one.
+                // Reset the applied state: the agent may have a new volume.
                 let Agent { pod, reviewed, .. } = std::mem::take(agent);
                 let (last_seen_us, came_us, has_stream) = (now_us, now_us, true);
                 *agent = Agent {
@@ -267,7 +267,7 @@ impl Report {
             }
             AgentNews::Applied { version, root, not_live } => {
                 if agent.applied.is_none_or(|old| old < version) {
-                    // What was published before it came, a new pod for one, is no older for it than itself.
+                    // Time before the agent connected does not count as lag.
                     let lag =
                         generations.reached(version.generation).map(|at| now_us.saturating_sub(at.max(agent.came_us)));
                     agent.lag_us = lag.or(agent.lag_us);
@@ -320,7 +320,7 @@ impl Report {
         }
     }
 
-    /// Says which resources stopped or started to be live at an agent.
+    /// Logs the resources that became live or not live on an agent.
     fn log_not_live(&self, name: &FleetName, agent_name: &str, old: &BTreeMap<String, NotLive>) {
         let Some(agent) = self.fleets.get(name).and_then(|fleet| fleet.agents.get(agent_name)) else { return };
         for (resource, entry) in &agent.not_live {
@@ -403,7 +403,7 @@ mod tests {
             ("b", AgentNews::Welcomed { session: 2 }),
             ("a", applied(2)),
             ("a", AgentNews::Members { member_version: 1 }),
-            // A second stream takes over, and the end of the first one comes late.
+            // A second stream takes over before the first one is reported closed.
             ("a", hello(3)),
             ("a", AgentNews::Welcomed { session: 3 }),
             ("a", gone(1)),

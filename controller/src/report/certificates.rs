@@ -1,4 +1,4 @@
-//! When the certificates in use end. Their dates meet a clock here and nowhere on the way to a proxy.
+//! Tracks the expiry of served certificates, which affects status but never the pushed configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use super::Report;
 /// A certificate in a fleet.
 type Key = (FleetName, ResourceId);
 
-/// In seconds since 1970.
+/// A certificate's validity period in Unix seconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Dates {
     not_before: i64,
@@ -20,7 +20,7 @@ pub(crate) struct Dates {
 }
 
 impl Dates {
-    /// Of a certificate resource.
+    /// Parses the validity of a certificate resource's leaf.
     pub(crate) fn of(resource: &Resource) -> Option<Dates> {
         let loaded = config::load(resource.id.clone(), &resource.bytes).ok()?;
         let State::Live(Body::Certificate(body)) = loaded.state else { return None };
@@ -28,7 +28,7 @@ impl Dates {
     }
 }
 
-/// The certificates that a delta takes away (none) or brings.
+/// Returns the certificates that a delta puts (`Some`) or removes (`None`).
 pub(crate) fn changed(delta: &Delta) -> Vec<(Key, Option<Resource>)> {
     let mut changed = Vec::new();
     for (fleet, delta) in &delta.fleets {
@@ -39,13 +39,13 @@ pub(crate) fn changed(delta: &Delta) -> Vec<(Key, Option<Resource>)> {
     changed
 }
 
-/// See the module.
+/// The validity periods of all served certificates.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Certificates {
     dates: BTreeMap<Key, Dates>,
-    /// By `not_after`, so that passing time costs only what it ends.
+    /// Indexed by `not_after`, so that a clock tick visits only the certificates that just expired.
     ends: BTreeMap<i64, BTreeSet<Key>>,
-    /// The calendar when it was last looked at.
+    /// The wall clock at the last tick, in Unix seconds.
     now_s: i64,
 }
 
@@ -75,7 +75,7 @@ impl Certificates {
 }
 
 impl Report {
-    /// Notes the dates of certificates that were published, and which are gone.
+    /// Records published (`Some`) and removed (`None`) certificates.
     pub(crate) fn set_certificates(&mut self, changed: Vec<(Key, Option<Dates>)>, now_s: i64) {
         self.set_calendar(now_s);
         for (key, dates) in changed {
@@ -87,7 +87,7 @@ impl Report {
         }
     }
 
-    /// Notes the time in seconds since 1970. It may have been set back.
+    /// Sets the wall clock in Unix seconds. It may move backward.
     pub(crate) fn set_calendar(&mut self, now_s: i64) {
         let before = std::mem::replace(&mut self.certificates.now_s, now_s);
         let passed = self.certificates.ends.range(before.min(now_s)..before.max(now_s));
@@ -97,35 +97,36 @@ impl Report {
         }
     }
 
-    /// The certificates that an object is served with.
+    /// Returns the certificates that an object is served with.
     pub(crate) fn certificates_of(&self, object: &ObjectId) -> impl Iterator<Item = CertificateStatus> {
         let resources = self.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
         resources.filter(|(_, id)| id.kind == Kind::Certificate).filter_map(|key| {
             let dates = *self.certificates.dates.get(key)?;
-            // The date that means "no end" (RFC 5280 section 4.1.2.5) is a day beyond what a Timestamp holds.
+            // The "no expiration" date (RFC 5280 section 4.1.2.5) is one day beyond `Timestamp::MAX`.
             let not_after = format!("{:.0}", Timestamp::from_second(dates.not_after).unwrap_or(Timestamp::MAX));
             Some(CertificateStatus { not_after, secret: key.1.name.to_string(), state: self.certificates.state(dates) })
         })
     }
 
-    /// Its hosts that wait for a certificate.
+    /// Returns the object's hosts whose TLS Secret does not exist.
     pub(crate) fn issuance_candidates_of(&self, object: &ObjectId) -> Vec<IssuanceCandidate> {
         let hosts = self.drafts.get(object).into_iter().flat_map(|draft| &draft.uncertified);
         hosts.map(|(host, secret)| IssuanceCandidate { host: host.to_string(), secret: secret.to_string() }).collect()
     }
 
-    /// The objects that are served with an expired certificate.
+    /// Returns the objects that are served with an expired certificate.
     pub(crate) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
         let expired = self.certificates.ends.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
         expired.flat_map(|(fleet, id)| self.users(fleet, id))
     }
 
-    /// How many certificates are in a state.
+    /// Counts the certificates in a state.
     pub(crate) fn count_certificates(&self, state: Expiry) -> usize {
         self.certificates.dates.values().filter(|dates| self.certificates.state(**dates) == state).count()
     }
 
-    /// The `count` certificates that expired last and the `count` that end next, so that forgotten ones hide none that matters.
+    /// Returns up to `count` certificates on each side of now, so that long-expired ones cannot crowd out the next to
+    /// expire.
     pub(crate) fn nearest_ends(&self, count: usize) -> Vec<(Key, i64)> {
         fn each((end, keys): (&i64, &BTreeSet<Key>)) -> impl Iterator<Item = (Key, i64)> {
             keys.iter().map(|key| (key.clone(), *end))

@@ -1,4 +1,4 @@
-//! The report in the words of the status API: fleets, objects, backends and files.
+//! Converts the report to the types of the status API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -13,13 +13,13 @@ use translate::{BackendRef, FleetName, Members, NamespacedName, ObjectId, Severi
 use super::{Agent, Desired, FleetReport, Report};
 use manifests::FileFinding;
 
-/// So many objects in trouble are told in one answer, and so many refusals of one agent.
+/// The maximum number of failing objects in a response, and of rejections per agent.
 pub(crate) const TROUBLES: usize = 100;
-/// So many objects are named that need a resource which is not live.
+/// The maximum number of objects listed for a rejected resource.
 const USERS: usize = 10;
 
 impl Report {
-    /// The status document without its objects and backends, which are told in parts.
+    /// Returns the status document without objects and backends, which are read in chunks.
     pub fn document(&self, now_us: u64) -> Document {
         let files = self.files.iter().map(|(path, findings)| FileStatus {
             path: path.clone(),
@@ -33,7 +33,7 @@ impl Report {
         }
     }
 
-    /// Fleets, agents and files in trouble; and the first objects with a warning, which are still to be looked at.
+    /// Returns the overview, and the objects with warnings whose status the caller must add to it.
     pub fn overview(&self, now_us: u64) -> (Overview, Vec<ObjectId>) {
         let mut others: BTreeSet<ObjectId> = self.faults.iter().chain(self.files_about.keys()).cloned().collect();
         for (name, fleet) in &self.fleets {
@@ -61,7 +61,7 @@ impl Report {
         (overview, first)
     }
 
-    /// Every fleet with its agents. A follower hears none, so it lists none.
+    /// Returns every fleet with its agents. A follower lists no agents.
     pub fn fleet_statuses(&self, now_us: u64) -> Vec<FleetStatus> {
         let fleets = self.fleets.iter().map(|(fleet_name, fleet)| {
             let agents = fleet.agents.iter().filter(|_| self.leads()).map(|(name, agent)| AgentStatus {
@@ -112,10 +112,10 @@ impl Report {
         whole.chain(resources).chain(sets).take(TROUBLES).collect()
     }
 
-    /// The next `count` objects with a status after this one, in order.
+    /// Returns up to `count` objects that have a status and sort after `after`.
     pub fn objects_after(&self, after: Option<&ObjectId>, count: usize) -> Vec<ObjectId> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        // Kind by kind, so that the Services and Secrets between them are not walked over.
+        // One range per kind skips the Services and Secrets in between.
         let listed = super::LISTED_KINDS.into_iter().flat_map(|kind| {
             let first = ObjectId::new(kind, NamespacedName::default());
             let from = Bound::Excluded(after.map_or(&first, |after| after.max(&first)).clone());
@@ -125,7 +125,7 @@ impl Report {
         let drafts = self.drafts.range::<ObjectId, _>(range).map(|(object, _)| object);
         let files = self.files_about.range::<ObjectId, _>(range).map(|(object, _)| object);
         let faults = self.faults.range::<ObjectId, _>(range);
-        // The first of all are among the first of each.
+        // The first `count` of the union are among the first `count` of each set.
         let mut next: BTreeSet<&ObjectId> = drafts.take(count).collect();
         next.extend(listed);
         next.extend(files.take(count));
@@ -133,25 +133,25 @@ impl Report {
         next.into_iter().take(count).cloned().collect()
     }
 
-    /// Every file with a finding, as an object.
+    /// Returns a pseudo-object for each file with a finding.
     pub fn file_objects(&self) -> Vec<ObjectStatus> {
         self.files.iter().map(|(path, findings)| file_object(path, findings)).collect()
     }
 
-    /// Those of them with a finding that no object tells.
+    /// Returns the files with a finding that cannot be attributed to an object.
     pub(crate) fn unreadable_files(&self) -> impl Iterator<Item = ObjectStatus> {
         let files = self.files.iter().filter(|(_, findings)| findings.iter().any(|finding| finding.object.is_none()));
         files.map(|(path, findings)| file_object(path, findings))
     }
 
-    /// The next `count` Service ports after this one, in order.
+    /// Returns up to `count` Service ports that sort after `after`.
     pub fn backends_after(&self, after: Option<&BackendRef>, count: usize) -> Vec<(BackendRef, BackendStatus)> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let next = self.backends.range::<BackendRef, _>(range).take(count);
         next.map(|(backend, members)| (backend.clone(), backend_status(backend, members))).collect()
     }
 
-    /// What is to be said of an object.
+    /// Returns the status of an object.
     pub fn object_status(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> ObjectStatus {
         if self.is_foreign(object) {
             return ObjectStatus {
@@ -185,7 +185,7 @@ impl Report {
         }
     }
 
-    /// How much of an object is in the configuration, without its resources that killed a proxy.
+    /// Returns how much of an object is in the configuration, excluding quarantined resources.
     pub(crate) fn served(&self, object: &ObjectId) -> Served {
         let Some(draft) = self.drafts.get(object) else {
             return if self.in_force.contains_key(object) { Served::NotOurs } else { Served::Refused };
@@ -195,7 +195,7 @@ impl Report {
         };
         let is_hurt = draft.resources.iter().any(is_dead);
         let mut routes = draft.resources.iter().filter(|(_, id)| id.kind == config::Kind::Fragment);
-        // Its routes are there, and no client that checks certificates gets to them.
+        // The routes exist, but clients that verify certificates cannot reach them.
         let lacks_certificate = draft.findings.iter().any(|finding| {
             let unusable = [reasons::SECRET_MISSING, reasons::CERTIFICATE_INVALID, reasons::CERTIFICATE_MISMATCH];
             finding.severity == Severity::Warning && unusable.contains(&finding.reason)
@@ -223,7 +223,7 @@ fn file_finding(finding: &FileFinding) -> FileFindingStatus {
     }
 }
 
-/// A file as an object, so that whoever looks at objects only sees it too.
+/// Presents a file as an object, so that clients that read only `objects` see its findings.
 fn file_object(path: &str, findings: &[FileFinding]) -> ObjectStatus {
     let events = findings.iter().map(|finding| Event {
         kind: EventType::Warning,

@@ -1,4 +1,4 @@
-//! The events of an object: its findings, those of its files, and the verdicts of agents, each said once.
+//! Derives an object's Events from its findings, its manifest files and the agents' rejections.
 
 use proxy_api::admin::codes;
 use status::{CertificateStatus, Event, EventType, Expiry};
@@ -6,25 +6,25 @@ use translate::{FleetName, ObjectId, Served, Severity};
 
 use super::Report;
 
-/// Every proxy serves a generation. Only written: the status API has the figures of the moment.
+/// Every proxy serves the generation. Not in the status API, which has current counts instead.
 pub(crate) const LIVE: &str = "Live";
-/// Some do, and the others are late. Only written too.
+/// Only some proxies serve the generation. Not in the status API either.
 pub(crate) const PARTLY_LIVE: &str = "PartlyLive";
 /// The Service of a ProxyFleet has no address to give to Ingresses.
 const NO_ADDRESS: &str = "NoAddress";
 /// A proxy cannot serve a resource of the object.
 const NOT_LIVE: &str = "NotLive";
-/// A resource of the object killed a proxy.
+/// A resource of the object crashed a proxy.
 const QUARANTINED: &str = "Quarantined";
-/// The object is served with a certificate whose time is over.
+/// The object is served with an expired certificate.
 const EXPIRED: &str = "CertificateExpired";
-/// The controller itself failed on the object.
+/// Translation panicked on the object.
 const FAULT: &str = "TranslationFault";
-/// Nothing of the object is served (`Rejected` of the cases' contract).
+/// No part of the object is served.
 const REJECTED: &str = translate::reasons::REJECTED;
 
 impl Report {
-    /// All events of an object, each once.
+    /// Returns the current Events of an object, without duplicates.
     pub fn events(&self, object: &ObjectId) -> Vec<Event> {
         let mut events = Vec::new();
         let draft = self.drafts.get(object);
@@ -64,7 +64,7 @@ impl Report {
         events
     }
 
-    /// What is wrong with the manifests of an object. Without a version in force nothing of it is served.
+    /// Returns Events for errors in the object's manifests. The object is rejected if no earlier version is active.
     fn file_events(&self, object: &ObjectId) -> Vec<Event> {
         let in_force = self.in_force.contains_key(object);
         let files = self.files_about.get(object).into_iter().flatten();
@@ -84,12 +84,13 @@ impl Report {
             .collect()
     }
 
-    /// Verdicts of agents against resources of an object. Faults of the environment blame no object.
+    /// Returns Events for the object's resources that proxies cannot serve, excluding failures of the proxy's
+    /// environment.
     pub(crate) fn not_live(&self, object: &ObjectId) -> Vec<Event> {
         let mut events = Vec::new();
         let Some(draft) = self.drafts.get(object) else { return events };
         if draft.served == Served::Refused {
-            // Its claims are all there is, and the reason is said already.
+            // Only its claims were pushed, and a finding already gives the reason.
             return events;
         }
         let warning = |reason: &str, message| Event { kind: EventType::Warning, reason: reason.to_owned(), message };

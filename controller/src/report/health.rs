@@ -1,22 +1,22 @@
-//! How each agent is at a moment: one judgement, which status, metrics, `why` and the page all repeat.
+//! Computes the agent state shown by the status API, the metrics and the status page.
 
 use push::grpc::server::Lane;
 use status::AgentState;
 
 use super::{Agent, FleetReport, Report};
 
-/// How long an answer may take, to a publication or to a heartbeat, before the agent is named; in microseconds.
+/// How long an agent may take to acknowledge a publication or a heartbeat and still be current.
 pub(crate) const GRACE_US: u64 = 1_000_000;
-/// How long an agent is missed that no pod stands for, in microseconds: nothing says whether it is to come back.
+/// How long a disconnected agent without a known pod stays in the report.
 const MISSED_US: u64 = 3_600_000_000;
 
 impl Agent {
-    /// Whether anybody should wait for it. Without a stream and without a pod that is ready, no Service leads to it.
+    /// Returns whether a wait includes this agent. Without a stream or a ready pod, no Service routes to it.
     pub fn is_awaited(&self) -> bool {
         self.connected || self.pod.as_ref().is_some_and(|pod| pod.ready)
     }
 
-    /// Why nothing that it said can be relied on now.
+    /// Returns why the agent's last reported state cannot be relied on, if so.
     pub fn out_of_touch(&self, now_us: u64) -> Option<&'static str> {
         if self.outdated {
             Some("it speaks no version of the protocol that the controller does; upgrade the older of the two")
@@ -35,12 +35,12 @@ impl Agent {
 }
 
 impl FleetReport {
-    /// The generation of the present epoch that an agent applied; 0 if none.
+    /// Returns the generation that the agent applied in the current epoch, or 0.
     pub(crate) fn applied_by(&self, agent: &Agent) -> u64 {
         agent.applied.filter(|version| version.epoch == self.version.epoch).map_or(0, |version| version.generation)
     }
 
-    /// When the oldest publication of a lane was made that an agent has not acknowledged, or when the agent came if that was later.
+    /// Returns the time of the agent's oldest unacknowledged publication in a lane, or of its Hello if later.
     fn owed_since_us(&self, agent: &Agent, lane: Lane) -> Option<u64> {
         let since = match lane {
             Lane::Configuration => {
@@ -52,13 +52,13 @@ impl FleetReport {
         since.map(|since| since.max(agent.came_us))
     }
 
-    /// The age of the oldest publication that an agent has not acknowledged, in microseconds.
+    /// Returns the age of the agent's oldest unacknowledged publication.
     pub(crate) fn behind_us(&self, agent: &Agent, now_us: u64) -> Option<u64> {
         let owed = [Lane::Configuration, Lane::Members].into_iter().filter_map(|lane| self.owed_since_us(agent, lane));
         owed.min().map(|since| now_us.saturating_sub(since))
     }
 
-    /// The age of the oldest publication of a lane that is still waited for, in microseconds; 0 when none is.
+    /// Returns the age in microseconds of a lane's oldest unacknowledged publication, or 0.
     pub fn oldest_unacknowledged_us(&self, lane: Lane, now_us: u64) -> u64 {
         let awaited = self.agents.values().filter(|agent| agent.is_awaited());
         awaited
@@ -67,7 +67,7 @@ impl FleetReport {
             .map_or(0, |since| now_us.saturating_sub(since))
     }
 
-    /// How an agent is.
+    /// Returns the state of an agent.
     pub fn state_of(&self, agent: &Agent, now_us: u64) -> AgentState {
         if agent.outdated {
             AgentState::Outdated
@@ -84,7 +84,8 @@ impl FleetReport {
         }
     }
 
-    /// Why an agent is not current; empty when it is. No time is in it: the same trouble gives the same text.
+    /// Returns why an agent is not current, or "". The text contains no times, so it does not cause repeated status
+    /// writes.
     pub(crate) fn trouble_of(&self, agent: &Agent, now_us: u64) -> String {
         if let Some(why) = agent.out_of_touch(now_us) {
             return why.to_owned();
@@ -104,7 +105,7 @@ impl FleetReport {
 }
 
 impl Report {
-    /// Takes in that time has passed: agents fall silent and fall behind without a word.
+    /// Reevaluates all agents. Must be called periodically, because timeouts and lag produce no event.
     pub fn review(&mut self, now_us: u64) {
         self.reviewed_us = now_us;
         if !self.leads() {
@@ -113,7 +114,7 @@ impl Report {
         for (fleet_name, fleet) in &mut self.fleets {
             let mut agents = std::mem::take(&mut fleet.agents);
             agents.retain(|name, agent| {
-                // The fleet remembers only so many publications; who stays behind remembers its own.
+                // The fleet's history is bounded, so a lagging agent keeps its own timestamp.
                 agent.owes_generation_us = fleet.owed_since_us(agent, Lane::Configuration);
                 agent.owes_members_us = fleet.owed_since_us(agent, Lane::Members);
                 let state = fleet.state_of(agent, now_us);
@@ -134,7 +135,7 @@ impl Report {
     }
 }
 
-/// An age in whole seconds, rounded down to a power of two: what is stuck for a day changes a status 17 times.
+/// Returns an age in seconds, rounded down to a power of two, so that a day of lag changes a status only 17 times.
 pub(crate) fn rounded_seconds(age_us: u64) -> u64 {
     (age_us / 1_000_000).checked_ilog2().map_or(0, |power| 1 << power)
 }
@@ -169,7 +170,7 @@ mod tests {
         AgentNews::Applied { version: Version::new(1, generation), root: ROOT, not_live: Vec::new() }
     }
 
-    /// With the agent `a`, which has generation 1.
+    /// Returns a report in which agent `a` has applied generation 1.
     fn current() -> Report {
         let mut report = Report::default();
         report.begin_fleet(&fleet(), Version::new(1, 0));

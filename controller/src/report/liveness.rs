@@ -1,7 +1,7 @@
-//! Whether an agent has an object live, and why not. Every doubt is a no.
+//! Decides whether an object is live on an agent; an unknown state is reported as not live.
 //!
-//! It has when it is in touch, its proxy serves, it applied the generation that brought the object's present meaning or a later
-//! one, it has the present endpoints of the object's Services, and lists neither a resource of it nor a listener as not live.
+//! The agent must be responsive, its proxy must be up, and it must have applied the object's current generation and
+//! endpoints. It must report neither a resource of the object nor a listener as not live.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use translate::{BackendRef, Draft, FleetName, ObjectId};
 
 use super::{Agent, FleetReport, Report};
 
-/// So many agents are named in the status of an object.
+/// The maximum number of agents named in an object's status.
 pub(crate) const NAMED: usize = 20;
 
 /// Since when the desired state holds what it holds.
@@ -23,7 +23,7 @@ pub trait Desired {
     fn member_version_of(&self, fleet: &FleetName, set: &str) -> Option<u64>;
 }
 
-/// What an agent of one fleet must have of an object.
+/// What an agent of one fleet must have applied for an object to be live.
 struct Needs<'a> {
     name: &'a FleetName,
     fleet: &'a FleetReport,
@@ -31,11 +31,11 @@ struct Needs<'a> {
     generation: u64,
     sets: Vec<String>,
     member_version: u64,
-    /// Why no agent serves it, whatever it has.
+    /// Why the object cannot be live on any agent.
     disabled: Option<&'static str>,
 }
 
-/// A verdict of a proxy as a sentence.
+/// Formats a proxy's reason for not serving a resource.
 pub(crate) fn not_live(entry: &NotLive) -> String {
     format!("{} is not live: {} ({})", entry.resource, entry.message, entry.code)
 }
@@ -46,7 +46,7 @@ fn pools(draft: &Draft) -> impl Iterator<Item = PoolName> {
 }
 
 impl Needs<'_> {
-    /// What an agent has said against the object: waiting does not mend it.
+    /// Returns the agent's rejection that affects the object. Waiting does not resolve it.
     fn refusal(&self, agent: &Agent) -> Option<String> {
         if let Some(refusal) = agent.refused.as_ref().filter(|_| self.fleet.applied_by(agent) < self.generation) {
             return Some(format!(
@@ -57,7 +57,7 @@ impl Needs<'_> {
         if let Some((set, message)) = self.sets.iter().find_map(|set| agent.refused_sets.get_key_value(set)) {
             return Some(format!("it refused the endpoints of {set}: {message}"));
         }
-        // Mostly nothing is listed, and then no name need be written out.
+        // Avoids formatting resource names in the common case.
         if agent.not_live.is_empty() {
             return None;
         }
@@ -66,7 +66,7 @@ impl Needs<'_> {
         own.or_else(|| agent.dead_listeners().next()).map(not_live).or_else(unlisted)
     }
 
-    /// What is said of an agent that lacks this, or nothing.
+    /// Builds the status entry for an agent; the object is live unless a reason is given.
     fn at(&self, name: &str, agent: &Agent, lack: Option<String>, now_us: u64) -> AtAgent {
         let since_us = agent.history.reached(self.generation).filter(|_| lack.is_none());
         AtAgent {
@@ -80,7 +80,7 @@ impl Needs<'_> {
         }
     }
 
-    /// Why an agent does not have the object live.
+    /// Returns why the object is not live on an agent.
     fn lack(&self, agent: &Agent, now_us: u64) -> Option<String> {
         let applied = self.fleet.applied_by(agent);
         if let Some(why) = self.disabled.or_else(|| agent.out_of_touch(now_us)) {
@@ -96,7 +96,7 @@ impl Needs<'_> {
 }
 
 impl Report {
-    /// What the agents of each fleet of an object must have.
+    /// Returns the object's requirements in each of its fleets.
     fn needs<'a>(&'a self, object: &'a ObjectId, desired: &'a dyn Desired) -> impl Iterator<Item = Needs<'a>> {
         let drafts = self.drafts.get(object).into_iter();
         drafts.flat_map(|draft| draft.fleets.iter().map(move |name| (draft, name))).filter_map(move |(draft, name)| {
@@ -122,7 +122,7 @@ impl Report {
         })
     }
 
-    /// How many agents have an object live. A follower does not know.
+    /// Counts the agents on which an object is live. Returns `None` on a follower.
     pub(crate) fn liveness(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> Option<Liveness> {
         if !self.leads() || !self.drafts.contains_key(object) {
             return None;
@@ -141,7 +141,7 @@ impl Report {
         Some(liveness)
     }
 
-    /// Whether each agent of a fleet has these member sets live, and these resources, the newest of which came with `generation`.
+    /// Returns whether `resources` (last changed in `generation`) and `sets` are live on each agent of a fleet.
     pub(crate) fn agents_with(
         &self,
         name: &FleetName,
@@ -156,7 +156,7 @@ impl Report {
         let resources = resources.iter().collect();
         let needs = Needs { name, fleet, resources, generation, sets, member_version, disabled: None };
         let agents = fleet.agents.iter().map(|(name, agent)| {
-            // One that is behind may have all of them, and besides a route that was taken away.
+            // A lagging agent may have all these resources and still serve a deleted route.
             let is_behind = matches!(fleet.state_of(agent, now_us), AgentState::Lagging | AgentState::Refused);
             let lack = needs.lack(agent, now_us).or_else(|| is_behind.then(|| fleet.trouble_of(agent, now_us)));
             needs.at(name, agent, lack, now_us)
@@ -164,17 +164,17 @@ impl Report {
         agents.collect()
     }
 
-    /// Whether all of the newest version of an object is in the configuration.
+    /// Returns whether the latest version of an object is completely in the configuration.
     pub(crate) fn is_whole(&self, object: &ObjectId) -> bool {
         self.served(object) == Served::Full && !self.is_superseded(object)
     }
 
-    /// Whether the source has another version of an object than the one in force.
+    /// Returns whether the source has a version of the object that could not be activated.
     fn is_superseded(&self, object: &ObjectId) -> bool {
         self.faults.contains(object) || self.files_about.contains_key(object)
     }
 
-    /// Whether no waiting makes an object live everywhere. `verdicts` is [`Report::has_verdicts`].
+    /// Returns whether waiting cannot make an object live everywhere. `any_rejections` is [`Report::has_rejections`].
     pub(crate) fn is_unserved(&self, object: &ObjectId, desired: &dyn Desired, verdicts: bool) -> bool {
         let is_refused = |needs: Needs<'_>| {
             needs.fleet.agents.values().any(|agent| agent.connected && needs.refusal(agent).is_some())
@@ -182,13 +182,13 @@ impl Report {
         !self.is_whole(object) || verdicts && self.needs(object, desired).any(is_refused)
     }
 
-    /// Whether any agent has said anything against anything. Mostly none has, and then none need be asked about each object.
+    /// Returns whether any agent rejected anything. If not, callers can skip per-object checks.
     pub(crate) fn has_verdicts(&self) -> bool {
         let mut agents = self.fleets.values().flat_map(|fleet| fleet.agents.values());
         agents.any(|agent| agent.refused.is_some() || !agent.refused_sets.is_empty() || !agent.not_live.is_empty())
     }
 
-    /// What cannot be read, and may hold a newer version of an object or of its backends.
+    /// Names an unreadable manifest that may hold a newer version of the object or its backends.
     fn unreadable_beside(&self, object: &ObjectId) -> Option<String> {
         let is_backend = |other: &&ObjectId| {
             matches!(other.kind(), "Service" | "EndpointSlice") && other.key().namespace == object.key().namespace
@@ -197,7 +197,7 @@ impl Report {
         backend.or_else(|| Some(self.unreadable_files().next()?.reference)).map(|what| format!("{what} cannot be read"))
     }
 
-    /// Where an object is live, and why not; none if it has no status. `unfollowed` is what is wrong with the watches.
+    /// Returns where an object is live and why not, or `None` if it has no status.
     pub fn why(
         &self,
         object: &ObjectId,

@@ -1,13 +1,13 @@
-//! When a number that only grows reached its values: generations and member versions, on the controller's clock.
+//! Records when a generation or member version was reached.
 
 use std::collections::VecDeque;
 
-/// At most `N` values, ascending, each with its time in microseconds.
+/// At most `N` ascending versions, each with its time in microseconds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Marks<const N: usize>(VecDeque<(u64, u64)>);
 
 impl<const N: usize> Marks<N> {
-    /// Notes a value, unless it was reached before. The oldest mark is never dropped; of the others the newest stay.
+    /// Records a version unless it was already reached. When full, evicts the second-oldest entry.
     pub(crate) fn note(&mut self, value: u64, at_us: u64) {
         if self.0.back().is_some_and(|(last, _)| *last >= value) {
             return;
@@ -18,7 +18,7 @@ impl<const N: usize> Marks<N> {
         self.0.push_back((value, at_us));
     }
 
-    /// When a value was reached at the latest; none if it was not.
+    /// Returns an upper bound on when `value` was reached, or `None` if it was not.
     pub(crate) fn reached(&self, value: u64) -> Option<u64> {
         self.0.get(self.0.partition_point(|(marked, _)| *marked < value)).map(|(_, at_us)| *at_us)
     }

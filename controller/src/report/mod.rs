@@ -1,6 +1,7 @@
-//! What is known of objects and agents, and what is said of it: statuses, events, log lines.
+//! Combines translation findings with the agents' ACKs and NACKs to report what is live.
 //!
-//! Findings come from the translation, verdicts from the agents. `health` judges agents by them, `liveness` objects.
+//! [`Report`] is the state, [`SharedReport`] its lock and [`StatusView`] the read-only handle. `rejections` records why
+//! a push was rejected, `health` rates agents and `liveness` rates objects.
 
 mod agents;
 pub(crate) mod certificates;
@@ -33,43 +34,41 @@ pub use stream::Stream;
 use crate::ca::Told;
 use manifests::{FileFinding, display_path};
 
-/// Kinds that are always in the status document, whether they are ours or not.
+/// Kinds that the status document lists even if they belong to another controller.
 const LISTED_KINDS: [&str; 7] = ["Ingress", "Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
 
-/// What a fleet has published.
+/// The published state of a fleet and the progress of its agents.
 #[derive(Clone, Debug, Default)]
 pub struct FleetReport {
-    /// The present epoch and generation.
+    /// The current epoch and generation.
     pub version: push::Version,
-    /// The root of the present configuration, in short form for people.
+    /// The abbreviated root digest of the current configuration.
     pub root: String,
-    /// The member version.
+    /// The current member version.
     pub member_version: u64,
-    /// Its agents, by name.
+    /// The agents by name.
     pub agents: BTreeMap<String, Agent>,
-    /// Where the connected ones of them stand.
     standing: agents::Standing,
-    /// Resources that killed a proxy and are claims only, by `kind/name`.
+    /// Resources that crashed a proxy, by `kind/name`, with their source objects.
     pub quarantined: BTreeMap<String, BTreeSet<ObjectRef>>,
-    /// Of those, whose proxy they stopped.
+    /// The agent whose proxy each quarantined resource crashed.
     pub stopped: BTreeMap<String, String>,
-    /// For each generation that not every agent has: the objects that it changed.
+    /// The objects changed by each generation that some agent has not applied yet.
     waiting: BTreeMap<u64, Waiting>,
     /// When the generations of this epoch were published.
     generations: Marks<{ objects::GENERATIONS }>,
-    /// When the member versions were.
+    /// When the member versions were published.
     member_versions: Marks<{ objects::GENERATIONS }>,
-    /// The generation with which an object came to mean something else. Its resources do not always tell: it may have lost one, or won
-    /// a path because another object went.
+    /// The generation in which each object's draft last changed. Its resources may not show this: it can lose one, or
+    /// win a path because another object was deleted.
     redrafted: HashMap<ObjectId, u64>,
-    /// Whether it is known which pods it has.
+    /// Whether the fleet's pods are known.
     has_expected_pods: bool,
 }
 
 impl FleetReport {
-    /// Whether a resource killed a proxy and is claims only.
     fn is_quarantined(&self, id: &ResourceId) -> bool {
-        // Mostly none is, and then its name need not be written out.
+        // Avoids formatting the name in the common case.
         !self.quarantined.is_empty() && self.quarantined.contains_key(&id.to_string())
     }
 }
@@ -80,57 +79,54 @@ struct Waiting {
     objects: BTreeSet<ObjectId>,
 }
 
-/// Everything that is known.
+/// The status of all objects, fleets and agents. It does no I/O except logging, and takes time as an argument.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     drafts: BTreeMap<ObjectId, Arc<Draft>>,
-    /// Objects whose draft has a warning, or is refused.
+    /// Objects that have a warning or are not fully served.
     warned: BTreeSet<ObjectId>,
-    /// Objects in force, of all kinds, with the `metadata.generation` that their drafts speak of.
+    /// All active objects, with the `metadata.generation` that their drafts describe.
     in_force: BTreeMap<ObjectId, i64>,
     /// Generations of objects whose translation is not published yet.
     coming: Vec<(ObjectId, i64)>,
     objects_by_kind: BTreeMap<String, usize>,
-    /// Objects whose last change the translation could not take.
+    /// Objects whose last change made the translation panic.
     faults: BTreeSet<ObjectId>,
     backends: BTreeMap<BackendRef, Members>,
     certificates: certificates::Certificates,
-    /// Findings of files, by the path relative to the folder.
+    /// File findings by path, relative to the manifest directory.
     files: BTreeMap<String, Vec<FileFinding>>,
     /// Files with a finding about an object.
     files_about: BTreeMap<ObjectId, BTreeSet<String>>,
-    /// For each resource, the objects that need it. Only looked up.
+    /// The objects that use each resource. Never iterated, so order does not matter.
     users: HashMap<(FleetName, ResourceId), Set<ObjectId>>,
     fleets: BTreeMap<FleetName, FleetReport>,
-    /// Every ProxyFleet in force.
     proxy_fleets: BTreeSet<ObjectId>,
-    /// What this controller is; none without an election.
+    /// This replica's role, or `None` without leader election.
     role: Option<Role>,
-    /// The time of the last [`Report::review`].
+    /// The time of the last [`Report::check_health`].
     reviewed_us: u64,
-    /// Whether proxies of each namespace are told whom to trust.
     trust: Told,
-    /// What is needed to write statuses.
+    /// The status writer's view of the API server.
     subjects: subjects::Subjects,
     held: Option<String>,
-    /// The stream that ended last did so because its agent did not answer.
+    /// Whether the last stream to close did so because heartbeats timed out.
     lost_in_silence: bool,
-    /// Raised by everything above.
     revision: u64,
 }
 
 impl Report {
-    /// How often something changed.
+    /// Returns a counter that increases whenever the status changes.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Whether this controller leads: only then it hears the agents.
+    /// Returns whether this replica is the leader. Only the leader receives ACKs.
     pub fn leads(&self) -> bool {
         self.role.as_ref().is_none_or(|role| *role == Role::Leading)
     }
 
-    /// Notes what this controller is. No agent owed it an answer before it led.
+    /// Sets this replica's role. Time spent as a follower does not count as agent lag.
     pub fn set_role(&mut self, role: Role, now_us: u64) {
         if !self.leads() {
             self.fleets
@@ -142,49 +138,49 @@ impl Report {
         self.revision += 1;
     }
 
-    /// Whether an object asks to be served by us, or may do so and cannot be read.
+    /// Returns whether an object belongs to this controller, or might but is unreadable.
     pub fn is_ours(&self, object: &ObjectId) -> bool {
         self.drafts.contains_key(object) && !self.is_foreign(object)
             || self.faults.contains(object)
             || self.files_about.contains_key(object)
     }
 
-    /// The fleets that an object is for.
+    /// Returns the fleets that serve an object.
     pub fn fleets_of(&self, object: &ObjectId) -> &[FleetName] {
         self.drafts.get(object).map_or(&[], |draft| &draft.fleets)
     }
 
-    /// Why the world is held, if it is.
+    /// Returns why the mass-deletion guard has paused updates, if it has.
     pub fn held(&self) -> Option<&str> {
         self.held.as_deref()
     }
 
-    /// The fleets.
+    /// Returns the fleets by name.
     pub fn fleets(&self) -> &BTreeMap<FleetName, FleetReport> {
         &self.fleets
     }
 
-    /// Whether any agent has a stream.
+    /// Returns whether any agent is connected.
     pub fn is_anyone_connected(&self) -> bool {
         self.fleets.values().any(|fleet| !fleet.standing.is_empty())
     }
 
-    /// Whether any agent is known, connected or not. Those of a fleet that ended are not.
+    /// Returns whether any existing fleet has an agent, connected or not.
     pub fn knows_an_agent(&self) -> bool {
         self.fleets.values().any(|fleet| !fleet.agents.is_empty())
     }
 
-    /// Whether nobody has a stream, and the last to have one did not end it: as when the network to all of them is cut.
+    /// Returns whether no agent is connected and the last one timed out, which suggests a network partition.
     pub fn is_cut_off(&self) -> bool {
         self.lost_in_silence && !self.is_anyone_connected()
     }
 
-    /// How many objects of each kind are in force.
+    /// Returns the number of active objects of each kind.
     pub fn objects_by_kind(&self) -> &BTreeMap<String, usize> {
         &self.objects_by_kind
     }
 
-    /// How many findings there are now, by reason.
+    /// Counts the current findings by reason.
     pub fn findings_by_reason(&self) -> BTreeMap<&'static str, usize> {
         let of_objects = self.drafts.values().flat_map(|draft| draft.findings.iter().map(|f| f.reason));
         let of_files = self.files.values().flatten().map(|f| f.reason);
@@ -195,7 +191,7 @@ impl Report {
         counts
     }
 
-    /// Notes why the world is held, or that it is not any more.
+    /// Records why updates are paused, or that they resumed.
     pub fn set_held(&mut self, held: Option<String>) {
         if self.held == held {
             return;
@@ -208,7 +204,7 @@ impl Report {
         self.revision += 1;
     }
 
-    /// Notes what came into force, and of which objects the translation could not take the change.
+    /// Records applied changes, and the objects whose change made the translation panic.
     pub fn changed(&mut self, changes: &[Change], faults: &[ObjectId]) {
         for change in changes {
             let Some(id) = crate::pipeline::subject(change) else { continue };
@@ -236,7 +232,8 @@ impl Report {
         self.faults.extend(faults.iter().cloned());
     }
 
-    /// Notes what the translation says now. Gives the objects that had another draft before, for [`Report::redrafted`].
+    /// Records a translation result. Returns the objects whose draft was replaced or removed, for
+    /// [`Report::redrafted`].
     pub fn translated(&mut self, delta: &Delta) -> Vec<ObjectId> {
         for (object, generation) in std::mem::take(&mut self.coming) {
             self.in_force.entry(object).and_modify(|known| *known = generation);
@@ -257,7 +254,7 @@ impl Report {
                 self.warned.remove(reference);
             }
             redrafted.extend(old.is_some().then(|| reference.clone()));
-            // Every replica translates the same; one of them says it.
+            // All replicas get the same result, so only the leader logs it.
             if is_few && self.leads() {
                 objects::log_draft(reference, old.as_deref(), draft.as_deref());
             }
@@ -278,7 +275,7 @@ impl Report {
         redrafted
     }
 
-    /// Notes that these objects mean something else from the generation on that was published last.
+    /// Records that the drafts of these objects changed with the latest generation.
     pub fn redrafted(&mut self, objects: Vec<ObjectId>) {
         for object in objects {
             let draft = self.drafts.get(&object);
@@ -311,7 +308,7 @@ impl Report {
         }
     }
 
-    /// Notes what is wrong with files now.
+    /// Replaces the findings of the given files.
     pub fn files(&mut self, findings: Vec<(std::path::PathBuf, Vec<FileFinding>)>) {
         for (path, findings) in findings {
             let path = display_path(&path);
@@ -347,28 +344,28 @@ impl Report {
         }
     }
 
-    /// A fleet from now on.
+    /// Adds a fleet without agents.
     pub fn begin_fleet(&mut self, name: &FleetName, version: push::Version) {
         self.revision += 1;
         self.fleets.insert(name.clone(), FleetReport { version, ..FleetReport::default() });
     }
 
-    /// No fleet from now on. What its agents say after that is about nothing.
+    /// Removes a fleet. Later events from its agents are ignored.
     pub fn end_fleet(&mut self, name: &FleetName) {
         self.revision += 1;
         self.fleets.remove(name);
         self.certificates.end_fleet(name);
-        // They are told to go, so that nobody is there any more is no sign of a cut network.
+        // Its agents are disconnected on purpose, which must not look like a network partition.
         self.lost_in_silence = false;
     }
 
-    /// What is in a fleet, if it is one.
+    /// Returns a fleet for modification and increments the revision.
     pub fn fleet_mut(&mut self, name: &FleetName) -> Option<&mut FleetReport> {
         self.revision += 1;
         self.fleets.get_mut(name)
     }
 
-    /// Notes a publication. `objects` are those that it changed.
+    /// Records a publication that changed `objects`.
     pub fn published(
         &mut self,
         name: &FleetName,
@@ -379,7 +376,7 @@ impl Report {
         let Some(fleet) = self.fleet_mut(name) else { return };
         let grew = published.version > fleet.version;
         if published.version.epoch != fleet.version.epoch {
-            // Generations begin anew.
+            // Generations restart in each epoch.
             fleet.waiting.clear();
             fleet.redrafted.clear();
             fleet.generations = Marks::default();
@@ -397,7 +394,7 @@ impl Report {
         }
     }
 
-    /// The objects that need a resource (`kind/name`) of a fleet.
+    /// Returns the objects that use a resource, given as `kind/name`.
     pub fn users_of<'a>(&'a self, fleet: &FleetName, resource: &str) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
         let id = resource.split_once('/').and_then(|(kind, name)| {
             let kind: Kind = kind.parse().ok()?;
@@ -410,7 +407,7 @@ impl Report {
         self.users.get(&(fleet.clone(), resource.clone())).into_iter().flat_map(Set::keys)
     }
 
-    /// Objects that a change of these resources changes.
+    /// Returns the objects that use any of these resources.
     pub fn objects_of<'a>(
         &self,
         fleet: &FleetName,

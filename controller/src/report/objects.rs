@@ -1,4 +1,4 @@
-//! Log lines for transitions of objects: what a draft says now, and when a change is live everywhere.
+//! Logs when an object is accepted or rejected, and when its change is live on all agents.
 
 use std::collections::BTreeSet;
 
@@ -6,17 +6,17 @@ use translate::{Draft, FleetName, ObjectId, Served, Severity};
 
 use super::{FleetReport, Report};
 
-/// Changes of more objects than this at once are told as a number.
+/// Larger batches of objects are logged as a count.
 pub(crate) const TALK: usize = 20;
-/// So many generations are remembered per fleet to say when their objects are live.
+/// The number of generations kept in a fleet's history.
 pub(crate) const GENERATIONS: usize = 1024;
 
-/// Whether its owner has something to mend.
+/// Returns whether the object's owner has something to fix.
 pub(crate) fn has_warning(draft: &Draft) -> bool {
     draft.served != Served::Full || draft.findings.iter().any(|finding| finding.severity == Severity::Warning)
 }
 
-/// Says that an object's draft changed, when what its owner would see did.
+/// Logs a draft if its warnings or its served state changed.
 pub(crate) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
     let said = |draft: Option<&Draft>| {
         draft.map(|d| {
@@ -42,8 +42,8 @@ pub(crate) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&
 }
 
 impl FleetReport {
-    /// Takes out the generations that every connected agent has, with the objects they changed and when they were
-    /// published.
+    /// Removes the generations that all connected agents applied. Returns the newest, the oldest publication time and
+    /// the changed objects.
     fn landed(&mut self) -> Option<(u64, u64, BTreeSet<ObjectId>)> {
         let epoch = self.version.epoch;
         let (lowest, _) = self.standing.first_key_value()?;
@@ -59,7 +59,7 @@ impl FleetReport {
 }
 
 impl Report {
-    /// Says which objects are live everywhere now.
+    /// Logs the objects whose change has now reached all connected agents.
     pub(crate) fn log_landed(&mut self, name: &FleetName, now_us: u64) {
         let Some(fleet) = self.fleets.get_mut(name) else { return };
         let Some((generation, since, objects)) = fleet.landed() else { return };
@@ -69,7 +69,7 @@ impl Report {
             tracing::info!(fleet = %name, objects = objects.len(), generation, agents, after_us, "live");
             return;
         }
-        // Of one that is refused only the claims have landed, and that was said.
+        // A rejected object has only claims, and its rejection is already logged.
         for object in objects
             .into_iter()
             .filter(|object| self.drafts.get(object).is_some_and(|draft| draft.served != Served::Refused))

@@ -1,4 +1,4 @@
-//! What `ProxyFleet.status` says: how many agents have what, and by name who is stuck.
+//! Builds `ProxyFleet.status`: agent counts, conditions and the names of stuck agents.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,11 @@ use super::health::rounded_seconds;
 use super::{Agent, FleetReport, Report};
 use crate::ca::Told;
 
-/// So many agents that are not current are named.
+/// The maximum length of `status.stuckAgents`.
 const NAMED: usize = 20;
 
 impl Report {
-    /// Notes whether proxies of each namespace are told whom to trust.
+    /// Records the result of publishing the CA bundle.
     pub(crate) fn set_trust(&mut self, told: Told) {
         if self.trust != told {
             self.trust = told;
@@ -22,7 +22,7 @@ impl Report {
         }
     }
 
-    /// What is to be said of every ProxyFleet as of the last review, without the times of its conditions.
+    /// Returns the status of every ProxyFleet as of the last health check, without `lastTransitionTime`.
     pub fn proxy_fleets(&self) -> Vec<(FleetName, ProxyFleetStatus)> {
         let statuses = self.proxy_fleets.iter().filter_map(|id| {
             let (draft, observed_generation) = (self.drafts.get(id)?, *self.in_force.get(id)?);
@@ -35,7 +35,7 @@ impl Report {
                 observed_generation,
                 last_transition_time: String::new(),
             };
-            // A fleet that is none has neither agents nor a generation.
+            // An invalid ProxyFleet has no agents and no generation.
             let figures = self.fleets.get(&name).map(|fleet| fleet.figures(self.reviewed_us)).unwrap_or_default();
             let of_draft = draft.conditions.iter().map(|c| condition(c.kind, c.status, c.reason, &c.message));
             let of_trust = self.trust.get(&*name.namespace).map(|told| match told {
@@ -55,7 +55,7 @@ impl Report {
 }
 
 impl FleetReport {
-    /// Everything of its status that comes from its agents.
+    /// Returns the status fields that derive from the agents.
     fn figures(&self, now_us: u64) -> ProxyFleetStatus {
         let in_touch = || self.agents.values().filter(|agent| agent.out_of_touch(now_us).is_none());
         let not_live: BTreeSet<_> = in_touch().flat_map(|agent| agent.not_live.keys()).collect();

@@ -11,22 +11,22 @@ use super::{Agent, Report};
 pub struct ProxyPod {
     /// `spec.nodeName`.
     pub node: String,
-    /// Its condition `Ready`: a Service leads to it.
+    /// Whether the pod's `Ready` condition is true, so that Services route to it.
     pub ready: bool,
 }
 
-/// The pods of a fleet, by name.
+/// The running pods of a fleet by name. They let a new leader report agents that never connected.
 pub type ExpectedPods = BTreeMap<String, ProxyPod>;
 
 impl Agent {
-    /// The node of its pod; empty where none is known.
+    /// Returns the pod's node, or "" if unknown.
     pub fn node(&self) -> &str {
         self.pod.as_ref().map_or("", |pod| &pod.node)
     }
 }
 
 impl Report {
-    /// These are the pods of a fleet. Who has neither a pod nor a stream is not missed any more.
+    /// Replaces a fleet's expected pods, and drops agents that have neither a pod nor a stream.
     pub fn set_expected_pods(&mut self, name: &FleetName, mut roster: ExpectedPods, now_us: u64) {
         let Some(fleet) = self.fleet_mut(name) else { return };
         fleet.has_expected_pods = true;

@@ -1,4 +1,4 @@
-//! The objects that are told their status, as the API server has them, and which of them have to be looked at again.
+//! Caches the API server's copy of objects that get a status, and tracks which ones the status writer must recheck.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -9,36 +9,36 @@ use translate::{Addresses, FleetName, NamespacedName, Object, ObjectId, World};
 use super::Report;
 use crate::source::cluster::{KINDS, Stored};
 
-/// An object at the API server.
+/// An object whose status the controller may write.
 #[derive(Clone, Debug)]
 pub(crate) struct Subject {
     pub(crate) stored: Arc<Stored>,
-    /// Whether the report speaks of this very version. It does not while a change is being published, or is held.
+    /// Whether the report describes exactly this version. False while a change is being published or is paused.
     pub(crate) is_translated: bool,
 }
 
-/// What may have another status than when it was looked at last.
+/// Objects whose status may have changed since it was last checked.
 #[derive(Clone, Debug, Default)]
 struct Touched {
     objects: BTreeSet<ObjectId>,
-    /// All objects of a kind after a name: noting that costs the same however many there are.
+    /// A cursor per kind: all later objects are dirty. This marks a whole kind in constant time.
     kinds: BTreeMap<&'static str, NamespacedName>,
 }
 
-/// See the module.
+/// The inputs of the status writer that are not part of the translation result.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Subjects {
     pub(crate) all: BTreeMap<ObjectId, Subject>,
-    /// Of every ProxyFleet.
+    /// The addresses of each ProxyFleet.
     pub(crate) addresses: BTreeMap<FleetName, Addresses>,
-    /// The Gateways of our classes.
+    /// The Gateways of this controller's classes.
     pub(crate) gateways: BTreeSet<NamespacedName>,
-    /// None while nobody writes.
+    /// `None` while the status writer is not running.
     touched: Option<Touched>,
 }
 
 impl Subjects {
-    /// Something that is said of an object may be different.
+    /// Marks an object's status as possibly changed.
     pub(crate) fn touch(&mut self, object: &ObjectId) {
         if let Some(touched) = &mut self.touched
             && self.all.contains_key(object)
@@ -53,7 +53,7 @@ impl Subjects {
         touched.kinds.extend(kinds.map(|kind| (kind, NamespacedName::default())));
     }
 
-    /// Another version of an object is about to be published.
+    /// Records that a new version of an object is about to be published.
     pub(crate) fn changes(&mut self, object: &ObjectId) {
         if let Some(subject) = self.all.get_mut(object) {
             subject.is_translated = false;
@@ -62,7 +62,7 @@ impl Subjects {
 }
 
 impl Report {
-    /// Notes what the API server has of an object, or that it is gone. `world` is what is published.
+    /// Records the API server's copy of an object, or its deletion. `state` must be published.
     pub(crate) fn set_stored(&mut self, object: &ObjectId, stored: Option<Arc<Stored>>, world: &World) {
         if let Some(stored) = stored {
             self.subjects.all.insert(object.clone(), Subject { stored, is_translated: false });
@@ -73,7 +73,7 @@ impl Report {
         }
     }
 
-    /// Notes that an object is published as `world` has it.
+    /// Records that an object is published in the version that `state` has.
     pub(crate) fn settle(&mut self, object: &ObjectId, world: &World) {
         let Some(subject) = self.subjects.all.get_mut(object) else { return };
         let both = subject.stored.object.as_ref().zip(world.object(object));
@@ -81,7 +81,7 @@ impl Report {
         self.subjects.touch(object);
     }
 
-    /// Notes where fleets are reached.
+    /// Sets the addresses of the fleets.
     pub(crate) fn set_addresses(&mut self, addresses: BTreeMap<FleetName, Addresses>) {
         if self.subjects.addresses != addresses {
             self.subjects.addresses = addresses;
@@ -90,7 +90,7 @@ impl Report {
         }
     }
 
-    /// Notes which Gateways are of our classes.
+    /// Sets the Gateways of this controller's classes.
     pub(crate) fn set_gateways(&mut self, gateways: BTreeSet<NamespacedName>) {
         if self.subjects.gateways != gateways {
             self.subjects.gateways = gateways;
@@ -98,7 +98,8 @@ impl Report {
         }
     }
 
-    /// Whether an object at the API server is a Gateway of another controller, or a route to none of ours.
+    /// Returns whether an object is another controller's Gateway, or a route that attaches to none of this
+    /// controller's.
     pub(crate) fn is_foreign(&self, object: &ObjectId) -> bool {
         let subject = (object.kind() != "Ingress").then(|| self.subjects.all.get(object)).flatten();
         let Some(Object::Gateway(it)) = subject.and_then(|subject| subject.stored.object.as_deref()) else {
@@ -111,25 +112,25 @@ impl Report {
         })
     }
 
-    /// The addresses of an object's fleet; none when no ProxyFleet declares that.
+    /// Returns the addresses of an object's fleet, or `None` if no ProxyFleet declares the fleet.
     pub(crate) fn addresses_of(&self, object: &ObjectId) -> Option<&[String]> {
         let addresses = self.subjects.addresses.get(self.fleets_of(object).first()?)?;
         Some(addresses.as_deref().unwrap_or_default())
     }
 
-    /// There is a new verdict on these resources (`kind/name`).
+    /// Marks the users of these resources (`kind/name`) as dirty.
     pub(crate) fn touch_users(&mut self, fleet: &FleetName, resources: &[String]) {
         let users: Vec<_> = resources.iter().flat_map(|resource| self.users_of(fleet, resource)).cloned().collect();
         users.iter().for_each(|user| self.subjects.touch(user));
     }
 
-    /// Begins to note what is touched, which is everything at first; or ends that.
+    /// Starts or stops tracking dirty objects. All objects start out dirty.
     pub(crate) fn note_touched(&mut self, is_wanted: bool) {
         self.subjects.touched = is_wanted.then(Touched::default);
         self.subjects.touch_kinds(Stored::is_kept_of);
     }
 
-    /// Takes out one of the objects that were touched. It may be gone.
+    /// Removes and returns a dirty object, which may have been deleted.
     pub(crate) fn next_touched(&mut self) -> Option<ObjectId> {
         let touched = self.subjects.touched.as_mut()?;
         while let Some((kind, after)) = touched.kinds.pop_first() {

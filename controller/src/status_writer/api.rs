@@ -1,4 +1,4 @@
-//! The requests of the writer, and what their answers mean.
+//! Sends the status writer's requests to the API server and classifies their errors.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use super::event::{self, EventId};
 use super::plan::Write;
 use crate::source::cluster::{FIELD_MANAGER, KINDS};
 
-/// How long one request may take.
+/// The timeout of one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How many Events a page of their list has.
+/// The page size for listing Events.
 const PAGE: u32 = 500;
-/// So many pages are read at most.
+/// The maximum number of pages per list.
 const PAGES: usize = 1_000;
 
-/// Why a request led to nothing.
+/// A failed API server request.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Fault {
     #[error("the object has another version by now, or the Event is there")]
@@ -33,13 +33,13 @@ pub(super) enum Fault {
     Busy { retry_after_s: u32 },
     #[error("{0}")]
     Refused(String),
-    /// It may have been done.
+    /// The write may still have been applied.
     #[error("no answer: {0}")]
     Unanswered(String),
 }
 
 impl Fault {
-    /// The word for it in metrics.
+    /// Returns the `result` label value.
     pub(super) fn as_str(&self) -> &'static str {
         match self {
             Fault::Conflict => "conflict",
@@ -66,14 +66,14 @@ async fn answer<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, 
     })
 }
 
-/// Sends a write, in the name of the replica `instance`. Gives what was written, as JSON.
+/// Sends a write as controller replica `instance` and returns the resulting object as JSON.
 pub(super) async fn send(client: &Client, object: &ObjectId, write: &Write, instance: &str) -> Result<String, Fault> {
     let (namespace, name) = (&object.key().namespace, &object.key().name);
     let (request, form, body) = match write {
         Write::Status(stored, status) => {
             let plural = KINDS.iter().find(|kind| kind.name == object.kind()).ok_or(Fault::Gone)?.plural;
             let path = format!("/apis/{}/namespaces/{namespace}/{plural}/{name}/status", stored.api_version);
-            // Over any other version it is refused: a leader that was stopped, or a request that took long, undoes nothing.
+            // The precondition keeps a former leader or a delayed request from overwriting newer status.
             let patch = json!({ "metadata": { "resourceVersion": stored.version.to_string() }, "status": status });
             (Request::patch(format!("{path}?fieldManager={FIELD_MANAGER}")), "application/merge-patch+json", patch)
         }
@@ -86,7 +86,7 @@ pub(super) async fn send(client: &Client, object: &ObjectId, write: &Write, inst
     answer(client.request_text(request.map_err(|error| Fault::Refused(error.to_string()))?)).await
 }
 
-/// Adds the Events of ours that there are in these namespaces; none means all.
+/// Adds this controller's existing Events in `namespaces` (empty means all) to `found`.
 pub(super) async fn find_events(
     client: &Client,
     namespaces: &[String],

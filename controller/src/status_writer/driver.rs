@@ -1,4 +1,4 @@
-//! Drives one queue for as long as a lead lasts: looks at what was touched, sends what has its turn, takes in the answers.
+//! Runs one write queue during a leadership term: checks dirty objects, sends writes and handles responses.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -17,23 +17,23 @@ use crate::report::Report;
 use crate::source::api_server::Connections;
 use crate::source::cluster::Stored;
 
-/// How often the report is asked for news. It is asked and does not tell, so that a push wakes nobody here.
+/// The polling interval. Polling keeps a push from having to wake this task.
 const TICK: Duration = Duration::from_millis(100);
-/// So many requests are under way at most.
+/// The maximum number of concurrent requests.
 const AT_ONCE: usize = 8;
-/// So many objects are looked at before other tasks run.
+/// The number of objects checked before yielding to other tasks.
 const PART: usize = 32;
 
 type Answer = (Key, Write, Result<String, Fault>);
 
-/// See the module. Dropping it ends the requests that are under way.
+/// The I/O loop around a [`Queue`]. Dropping it cancels its in-flight requests.
 pub(super) struct Driver<'a> {
     writer: &'a Writer,
     connections: Connections,
     queue: Queue,
     plan: Plan,
     requests: JoinSet<Answer>,
-    /// Our part of the depth in the metrics.
+    /// This queue's share of the depth gauge.
     depth: i64,
 }
 
@@ -60,7 +60,7 @@ impl<'a> Driver<'a> {
                     self.plan.fleets.insert(fleet, status);
                 }
             }
-            // Somebody else may have written to them.
+            // Another client may have overwritten the status.
             if self.writer.hub.now_us() >= sweep_us {
                 sweep_us = self.writer.hub.now_us() + SECOND;
                 touched = self.plan.fleets.keys().cloned().collect();
@@ -70,10 +70,10 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Writes everything else.
+    /// Writes all other statuses and all Events.
     pub(super) async fn objects(mut self) -> Infallible {
         let Writer { hub, namespaces, .. } = self.writer;
-        // Without them each costs a request, which its name makes the API server refuse.
+        // Without the list, each existing Event costs one request that fails with a name conflict.
         if let Err(error) = api::find_events(self.connections.client(), namespaces, &mut self.plan.inherited).await {
             tracing::warn!(%error, "the Events of earlier leaders cannot be listed");
         }
@@ -88,7 +88,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Does what is due, and waits for an answer or the next tick unless there is more to look at.
+    /// Sends due writes, then waits for a response or the next tick unless more work is ready.
     async fn step(&mut self, has_more: bool) {
         let hub = &self.writer.hub;
         let due: Vec<_> = std::iter::from_fn(|| self.queue.due(hub.now_us())).take(PART).collect();
@@ -110,7 +110,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// The report is locked for one key at a time.
+    /// Locks the report for one key at a time.
     fn need(&mut self, key: &Key) -> Need<Write> {
         let hub = &*self.writer.hub;
         let (now_us, time) = (hub.now_us(), Timestamp::now());
@@ -155,7 +155,7 @@ impl<'a> Driver<'a> {
     fn failed(&mut self, key: &Key, kind: &str, fault: &Fault, now_us: u64) {
         self.queue.failed(key, now_us);
         match fault {
-            // The watch is about to say what is there.
+            // The watch will deliver the current object.
             Fault::Conflict | Fault::Gone => return,
             Fault::Refused(_) => {}
             Fault::Busy { retry_after_s } => self.queue.pause(now_us + u64::from(*retry_after_s).clamp(1, 60) * SECOND),

@@ -1,4 +1,4 @@
-//! Events as objects of `events.k8s.io`: one for each generation and reason, under a name that every replica comes to. Pure.
+//! Builds `events.k8s.io` objects, one per generation and reason, with names that are equal on every replica.
 
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -7,21 +7,21 @@ use translate::ObjectId;
 
 use crate::source::cluster::{FIELD_MANAGER, Stored};
 
-/// The label by which a new leader finds our Events; its value is [`FIELD_MANAGER`].
+/// The label by which a new leader finds existing Events. Its value is [`FIELD_MANAGER`].
 pub(super) const LABEL: &str = "app.kubernetes.io/managed-by";
-/// The longest `note` that an API server takes, in bytes.
+/// The API server's limit for `note`, in bytes.
 const NOTE_BYTES: usize = 1024;
-/// How much of an object's name fits before a dot and an [`EventId`] into 253 bytes.
+/// The longest name prefix that leaves room for a dot and an [`EventId`] in 253 bytes.
 const NAME_BYTES: usize = 236;
 
-/// What makes an Event the same as another: the end of its name.
+/// The deduplication key of an Event, used as the suffix of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct EventId(u64);
 
 impl EventId {
-    /// Of an event about this version of an object.
+    /// Returns the ID of an Event about this version of an object.
     pub(super) fn of(stored: &Stored, event: &Event) -> EventId {
-        // Annotations change without a new generation, and whoever tries another one has to hear of that too.
+        // Annotation edits do not bump the generation, but each new error needs its own Event.
         let detail = if event.message.starts_with("metadata.annotations") { &*event.message } else { "" };
         let is_warning = event.kind == EventType::Warning;
         let text = format!("{} {} {is_warning} {} {detail}", stored.uid, stored.generation, event.reason);
@@ -30,13 +30,13 @@ impl EventId {
         EventId(u64::from_be_bytes(id))
     }
 
-    /// Of the Event with this name.
+    /// Parses the ID from an Event's name.
     pub(super) fn in_name(name: &str) -> Option<EventId> {
         u64::from_str_radix(name.rsplit_once('.')?.1, 16).ok().map(EventId)
     }
 }
 
-/// One event for each type and reason, with all their messages: not one for each path, nor for each agent.
+/// Merges Events with the same type and reason, to avoid one per path or agent.
 pub(super) fn folded(events: Vec<Event>) -> Vec<Event> {
     let mut folded: Vec<Event> = Vec::new();
     for event in events {
@@ -49,7 +49,7 @@ pub(super) fn folded(events: Vec<Event>) -> Vec<Event> {
     folded
 }
 
-/// The object to create. `instance` names this replica.
+/// Returns the Event object to create. `instance` identifies this replica.
 pub(super) fn object(about: &ObjectId, stored: &Stored, event: &Event, instance: &str, now: Timestamp) -> Value {
     const MORE: &str = "... (`scalwsctl why` says all)";
     let (namespace, name) = (&about.key().namespace, &about.key().name);

@@ -1,4 +1,4 @@
-//! What is measured of the writes of statuses and Events. Labels are kinds and fixed words.
+//! Declares the status writer's metrics.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use prometheus_client::metrics::histogram::Histogram;
 
 use crate::telemetry::metrics::Table;
 
-/// Upper bounds of the lag's buckets, in seconds.
+/// Histogram bucket bounds in seconds.
 const LAG_BUCKETS: [f64; 13] = [0.01, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 1800.0];
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
@@ -19,7 +19,7 @@ struct WriteLabels {
     result: &'static str,
 }
 
-/// The metrics of the writer.
+/// Metrics of status and Event writes. Labels never contain tenant input.
 #[derive(Debug)]
 pub(crate) struct StatusMetrics {
     lag: Histogram,
@@ -28,7 +28,6 @@ pub(crate) struct StatusMetrics {
 }
 
 impl StatusMetrics {
-    /// Declares them.
     pub(crate) fn new(table: &mut Table) -> StatusMetrics {
         StatusMetrics {
             lag: table.add(

@@ -1,6 +1,6 @@
-//! Statuses and Events at the API server: written by whoever leads, only what is missing, at a pace of their own.
+//! Writes statuses and Events to the API server, rate-limited and only on the leader.
 //!
-//! `plan` says what an object lacks, `queue` whose turn it is, and `driver` sends it. The rules are in docs/reference/events.md.
+//! `plan` computes the missing write, `queue` schedules it and `driver` sends it. See docs/reference/events.md.
 
 mod api;
 mod driver;
@@ -26,36 +26,36 @@ use crate::hub::Hub;
 use crate::leader::election::Term;
 use crate::source::api_server::Connections;
 
-/// How long agents have to come to a new leader before it writes: until then the one before it said it better.
+/// How long a new leader waits for agents to reconnect. Until then the previous leader's status is more accurate.
 const ARRIVAL: Duration = Duration::from_secs(3);
-/// ProxyFleets have a queue of their own: that a proxy is stuck must not wait behind thousands of Ingresses.
+/// ProxyFleets have their own queue, so that reporting a stuck proxy does not wait behind thousands of Ingresses.
 const FLEETS: Pace = Pace {
     all: Rate { burst: 20, every_us: SECOND / 20 },
     each: Rate { burst: 1, every_us: SECOND },
     longest_retry_us: 10 * SECOND,
 };
-/// For the status of any other object, and again for its Events.
+/// The limit for any other object, applied separately to its status and its Events.
 const EACH: Rate = Rate { burst: 5, every_us: 10 * SECOND };
 
-/// Who writes.
+/// The status writer task.
 pub(crate) struct Writer {
     pub(crate) hub: Arc<Hub>,
     pub(crate) term: Arc<Term>,
     pub(crate) connections: Connections,
-    /// This replica, as Events name it.
+    /// The `reportingInstance` of Events.
     pub(crate) instance: Arc<str>,
-    /// The namespaces that are read; none means all.
+    /// The watched namespaces; empty means all.
     pub(crate) namespaces: Vec<String>,
-    /// Writes a second, those of the status of ProxyFleets aside.
+    /// Writes per second, excluding ProxyFleet status.
     pub(crate) rate: NonZeroU16,
 }
 
 impl Writer {
-    /// Writes while we lead, until nobody tells the role any more.
+    /// Writes whenever this replica is the leader. Returns when the `role` sender is dropped.
     pub(crate) async fn run(self, mut role: watch::Receiver<Role>) {
         while role.wait_for(|role| *role == Role::Leading).await.is_ok() {
             let has_ended = tokio::select! {
-                // Requests that are under way end with the lead.
+                // Losing leadership cancels in-flight requests.
                 biased;
                 role = role.wait_for(|role| *role != Role::Leading) => role.is_err(),
                 () = self.lead() => true,
@@ -67,7 +67,7 @@ impl Writer {
         }
     }
 
-    /// Begins with nothing: another one may have written meanwhile.
+    /// Starts with empty state, because another leader may have written in the meantime.
     async fn lead(&self) {
         tokio::time::sleep(ARRIVAL).await;
         let rate = u64::from(self.rate.get());

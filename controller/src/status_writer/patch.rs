@@ -1,7 +1,7 @@
-//! From the status that is there to the merge patch (RFC 7386) that makes it true; none when it is. Pure.
+//! Computes the merge patch (RFC 7386) from an object's stored status to the desired one, if they differ.
 //!
-//! A merge patch replaces a list as a whole, so entries of others are written back as they are. The precondition of the write makes
-//! that safe.
+//! A merge patch replaces whole lists, so other controllers' entries are written back unchanged. The `resourceVersion`
+//! precondition makes that safe.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,19 +12,19 @@ use serde_json::{Value, json};
 use translate::objects::{GatewayObject, ProxyFleetStatus};
 use translate::{Condition, NamespacedName};
 
-/// The condition of a ProxyFleet that is ours also when we have nothing to say in it: it goes with `--ca-configmap`.
+/// The ProxyFleet condition that must be removed when not reported, because it depends on `--ca-configmap`.
 const OPTIONAL: &str = "TrustPublished";
 
-/// What an Ingress is to us.
+/// This controller's relation to an Ingress.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Claim<'a> {
-    /// It is served, by a fleet with these addresses.
+    /// Served by a fleet with these addresses.
     Served(&'a [String]),
-    /// It is refused, and a fleet with these addresses answers for it with 503.
+    /// Rejected; a fleet with these addresses returns 503 for it.
     Refused(&'a [String]),
-    /// It is of our class, and no ProxyFleet says where it is reached. Proxies go on with what they have.
+    /// The class matches, but no ProxyFleet provides addresses. Proxies keep their configuration.
     Unknown,
-    /// It is of no class of ours.
+    /// The class belongs to another controller.
     Foreign,
 }
 
@@ -32,7 +32,7 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// For an Ingress. `are_ours`: the addresses that are there were written by us.
+/// Returns the patch for an Ingress. `are_ours` means that this controller wrote the stored addresses.
 pub(super) fn ingress(there: &Value, are_ours: bool, claim: Claim<'_>) -> Option<Value> {
     let wanted = match claim {
         Claim::Served(addresses) if are_ours || !addresses.is_empty() => addresses,
@@ -53,7 +53,7 @@ pub(super) fn ingress(there: &Value, are_ours: bool, claim: Claim<'_>) -> Option
     Some(json!({ "loadBalancer": { "ingress": points } }))
 }
 
-/// The conditions that are there, with ours in their places. One keeps its time while its status stays.
+/// Merges `ours` into the stored conditions, keeping `lastTransitionTime` where the status is unchanged.
 fn merged(there: &Value, ours: impl IntoIterator<Item = Value>, now: &str) -> Vec<Value> {
     let mut all = list(there).to_vec();
     for mut new in ours {
@@ -68,7 +68,7 @@ fn merged(there: &Value, ours: impl IntoIterator<Item = Value>, now: &str) -> Ve
     all
 }
 
-/// For a ProxyFleet. `now` is as in RFC 3339, here and below.
+/// Returns the patch for a ProxyFleet. `now` is an RFC 3339 timestamp.
 pub(super) fn proxy_fleet(there: &Value, wanted: &ProxyFleetStatus, now: &str) -> Option<Value> {
     let mut patch = serde_json::to_value(wanted).ok()?;
     let mut conditions = merged(&there["conditions"], list(&patch["conditions"]).to_vec(), now);
@@ -76,7 +76,7 @@ pub(super) fn proxy_fleet(there: &Value, wanted: &ProxyFleetStatus, now: &str) -
         conditions.retain(|condition| condition["type"] != OPTIONAL);
     }
     patch["conditions"] = conditions.into();
-    // Not as JSON: an API server gives 0.0 back as 0.
+    // Compare typed values: the API server returns 0.0 as 0.
     let [new, old] = [&patch, there].map(|status| ProxyFleetStatus::deserialize(status).ok());
     (new != old).then_some(patch)
 }
@@ -88,7 +88,7 @@ fn condition(object: &GatewayObject, condition: &Condition) -> Value {
     })
 }
 
-/// For a Gateway or a route. `gateways` are those of our classes.
+/// Returns the patch for a Gateway or a route. `gateways` are those of this controller's classes.
 pub(super) fn gateway_api(
     there: &Value,
     object: &GatewayObject,
@@ -112,12 +112,12 @@ pub(super) fn gateway_api(
         Some(json!({ "parentRef": reference, "controllerName": GATEWAY_CONTROLLER, "conditions": conditions }))
     });
     let new: Vec<_> = entries.collect();
-    // Their order is nothing to fight about with another controller.
+    // Ignore order, to avoid a write loop with another controller.
     let is_same = new.len() == old.len() && new.iter().all(|entry| old.contains(entry));
     (!is_same).then(|| json!({ "parents": ([others, new].concat()) }))
 }
 
-/// A `parentRef` with the defaults that an API server would add; none unless it names one of these Gateways.
+/// Returns the `parentRef` with API server defaults applied, if it refers to one of `gateways`.
 fn reference_to_ours(
     route: &GatewayObject,
     parent: &ParentReference,

@@ -1,4 +1,4 @@
-//! What the API server lacks of an object: what the report says, less what the watch shows and what we wrote since. Pure.
+//! Computes an object's next write by comparing the report with the watch cache and recent writes.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -17,50 +17,50 @@ use crate::report::subjects::Subject;
 use crate::report::{Desired, Report};
 use crate::source::cluster::Stored;
 
-/// For how long after a spec was written it is news that it is live, in seconds. Half of the time for which an API server keeps Events
-/// (`--event-ttl`), so that a new leader still finds the one that was written.
+/// How long after a spec change a `Live` Event is still written. Half the default `--event-ttl`, so that a new leader
+/// still finds an existing one.
 const NEWS_S: i64 = 30 * 60;
-/// How long the last proxies are waited for before they are named.
+/// How long to wait for lagging proxies before writing `PartlyLive`.
 const PATIENCE_US: u64 = 10 * SECOND;
-/// So many Events are remembered of an object: more than there are reasons.
+/// The number of Event IDs kept per object; more than the number of reasons.
 const REMEMBERED: usize = 64;
 
-/// A write, and the version of the object that it was worked out from.
+/// A write, with the object version that it was computed from.
 #[derive(Debug)]
 pub(super) enum Write {
-    /// A merge patch of its status.
+    /// A merge patch for the status subresource.
     Status(Arc<Stored>, Value),
-    /// An Event about it.
+    /// A new Event.
     Event(Arc<Stored>, Event),
 }
 
-/// What is known at the moment of a look.
+/// The inputs for checking one object.
 pub(super) struct Look<'a> {
     pub(super) report: &'a Report,
     pub(super) desired: &'a dyn Desired,
-    /// By the hub's clock.
+    /// The report's monotonic clock.
     pub(super) now_us: u64,
-    /// By the calendar.
+    /// The wall clock.
     pub(super) time: Timestamp,
-    /// For how long proxies have been waited for.
+    /// How long the object has been waiting for proxies.
     pub(super) awaited_us: u64,
 }
 
-/// What a leader knows beside the report.
+/// The status writer's state for one leadership term.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
-    /// What is to be said of ProxyFleets.
+    /// The desired status of each ProxyFleet.
     pub(super) fleets: BTreeMap<ObjectId, ProxyFleetStatus>,
-    /// The Events that were there when the lead began.
+    /// Events that existed when the term started.
     pub(super) inherited: HashSet<EventId>,
-    /// Those written since, the oldest first.
+    /// Events written in this term, oldest first.
     said: HashMap<ObjectId, Vec<EventId>>,
-    /// Answers to our writes, until the watch has shown them.
+    /// Patch responses that the watch has not caught up with.
     ahead: HashMap<ObjectId, Arc<Stored>>,
 }
 
 impl Plan {
-    /// The next write for a key.
+    /// Returns the next write for a key.
     pub(super) fn need(&mut self, (object, part): &Key, look: &Look<'_>) -> Need<Write> {
         let Some(subject) = look.report.subjects.all.get(object) else {
             self.said.remove(object);
@@ -73,7 +73,7 @@ impl Plan {
         }
     }
 
-    /// A write of a status ended: with the object as it is now, if that is known.
+    /// Records the result of a status patch: the updated object, if known.
     pub(super) fn patched(&mut self, object: &ObjectId, answer: Option<Stored>) {
         match answer {
             Some(answer) => self.ahead.insert(object.clone(), Arc::new(answer)),
@@ -81,7 +81,7 @@ impl Plan {
         };
     }
 
-    /// An Event is there.
+    /// Records that an Event exists.
     pub(super) fn said(&mut self, object: &ObjectId, id: EventId) {
         let said = self.said.entry(object.clone()).or_default();
         if said.len() == REMEMBERED {
@@ -117,9 +117,9 @@ impl Plan {
     fn event(&self, object: &ObjectId, Subject { stored, is_translated }: &Subject, look: &Look<'_>) -> Need<Write> {
         let report = look.report;
         let is_ingress = object.kind() == "Ingress" && report.drafts.contains_key(object);
-        // That a version cannot be read or translated is what there is to say of it.
+        // An unreadable or untranslatable version is reported too.
         let is_judged = *is_translated || stored.object.is_none() || report.faults.contains(object);
-        // The Gateway API has conditions for everything.
+        // Gateway API objects use conditions instead of Events.
         if !(is_judged && (is_ingress || object.kind() == "ProxyFleet")) {
             return Need::Nothing;
         }

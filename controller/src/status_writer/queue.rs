@@ -1,28 +1,27 @@
-//! Whose turn it is to be written. It holds names and never contents, so what is written is always the newest. Pure.
+//! Schedules writes round-robin across namespaces and FIFO within each.
 //!
-//! Namespaces take turns, and within one it is first come, first served. Times are microseconds of a clock that never goes back.
+//! The queue holds keys, not contents, so a write always uses the latest state. Times are monotonic microseconds.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 
 use translate::ObjectId;
 
-/// One second.
+/// One second in microseconds.
 pub(super) const SECOND: u64 = 1_000_000;
-/// The shortest and the longest time between two looks at something that waits for proxies.
+/// The minimum and maximum polling interval for an object that waits for proxies.
 const LOOKS_US: (u64, u64) = (SECOND / 4, 30 * SECOND);
 
-/// What is written about an object. Each has its own turn, so that one that fails does not hold up the other.
+/// Status and Events are queued separately, so that a failure of one does not block the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Part {
     Status,
     Events,
 }
 
-/// What waits.
 pub(super) type Key = (ObjectId, Part);
 
-/// A limit: `burst` at once, then one in `every_us`.
+/// A rate limit: `burst` writes at once, then one per `every_us`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rate {
     pub(super) burst: u64,
@@ -45,36 +44,36 @@ impl Bucket {
     }
 }
 
-/// How fast a queue is.
+/// The rate limits of a queue.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
-    /// For all keys together.
+    /// The limit across all keys.
     pub(super) all: Rate,
-    /// For each key: what bounds an object that flaps, and a fight with another writer.
+    /// The limit per key, which bounds flapping objects and write loops with other controllers.
     pub(super) each: Rate,
-    /// The wait after a failure doubles from one second up to this.
+    /// The cap of the exponential backoff, which starts at one second.
     pub(super) longest_retry_us: u64,
 }
 
-/// What a look at a key showed.
+/// The result of checking a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Need<T> {
-    /// The API server has what it should.
+    /// The API server is up to date.
     Nothing,
-    /// Nothing yet, and nobody will tell when that changes.
+    /// Nothing to write yet; the key must be polled.
     Later,
-    /// This is missing.
+    /// This write is missing.
     Write(T),
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 enum Place {
-    /// Handed out to be looked at.
+    /// Handed to the caller for a check.
     #[default]
     Out,
-    /// In the line of its namespace, with this ticket.
+    /// Queued in its namespace with this sequence number.
     Line(u64),
-    /// To be looked at again then.
+    /// To be checked again at this time.
     Timer(u64),
     /// Being written.
     Flight,
@@ -86,20 +85,20 @@ struct Entry {
     bucket: Bucket,
     failures: u32,
     retry_at: u64,
-    /// Since when it needs a write.
+    /// Since when the key has needed a write.
     stale_since: Option<u64>,
-    /// Since when it is waited for.
+    /// Since when the key has been waiting for proxies.
     awaited_since: Option<u64>,
 }
 
-/// See the module.
+/// A fair, rate-limited work queue without I/O.
 #[derive(Debug)]
 pub(super) struct Queue {
     pace: Pace,
     bucket: Bucket,
     paused_until: u64,
     entries: HashMap<Key, Entry>,
-    /// By namespace and ticket.
+    /// Ready keys by namespace and sequence number.
     lines: BTreeMap<(Box<str>, u64), Key>,
     timers: BTreeSet<(u64, Key)>,
     last_ticket: u64,
@@ -123,24 +122,24 @@ impl Queue {
         }
     }
 
-    /// How many keys need a write.
+    /// Returns the number of keys that need a write.
     pub(super) fn depth(&self) -> usize {
         self.depth
     }
 
-    /// For how long a key has been waited for.
+    /// Returns how long a key has been waiting for proxies.
     pub(super) fn awaited_us(&self, key: &Key, now: u64) -> u64 {
         self.entries.get(key).and_then(|entry| entry.awaited_since).map_or(0, |since| now - since)
     }
 
-    /// Its object changed: what is waited for is something new.
+    /// Restarts the wait for proxies after the object changed.
     pub(super) fn touched(&mut self, key: &Key) {
         if let Some(entry) = self.entries.get_mut(key) {
             entry.awaited_since = None;
         }
     }
 
-    /// Takes in what a look showed.
+    /// Schedules a key according to the result of its check.
     pub(super) fn looked<T>(&mut self, key: &Key, need: &Need<T>, now: u64) {
         let entry = self.entries.entry(key.clone()).or_default();
         let (namespace, is_stale) = (&key.0.key().namespace, matches!(need, Need::Write(_)));
@@ -156,7 +155,7 @@ impl Queue {
         let at = match need {
             Need::Write(_) => entry.bucket.token_at(self.pace.each).max(entry.retry_at),
             Need::Later => now + ((now - *entry.awaited_since.get_or_insert(now)) / 2).clamp(LOOKS_US.0, LOOKS_US.1),
-            // It is remembered for as long as its writes count against it.
+            // Keep the entry until its token bucket has refilled.
             Need::Nothing => entry.bucket.full_at,
         };
         if at > now {
@@ -171,7 +170,7 @@ impl Queue {
         }
     }
 
-    /// A key whose time has come. It must be looked at.
+    /// Pops a key whose timer expired. The caller must [`Queue::schedule`] it.
     pub(super) fn due(&mut self, now: u64) -> Option<Key> {
         self.timers.first().filter(|(at, _)| *at <= now)?;
         let (_, key) = self.timers.pop_first()?;
@@ -179,7 +178,7 @@ impl Queue {
         Some(key)
     }
 
-    /// The key that may be written now. It must be sent, or looked at.
+    /// Pops a key that may be written now. The caller must send or reschedule it.
     pub(super) fn turn(&mut self, now: u64) -> Option<Key> {
         if now < self.bucket.token_at(self.pace.all).max(self.paused_until) {
             return None;
@@ -192,7 +191,7 @@ impl Queue {
         Some(key)
     }
 
-    /// A write is on its way.
+    /// Marks a write as in flight.
     pub(super) fn sent(&mut self, key: &Key, now: u64) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         entry.place = Place::Flight;
@@ -200,7 +199,7 @@ impl Queue {
         self.bucket.take(self.pace.all, now);
     }
 
-    /// It was written. Gives how long the key has needed a write. It must be looked at.
+    /// Records a success and returns how long the key was stale. The caller must reschedule it.
     pub(super) fn written(&mut self, key: &Key, now: u64) -> u64 {
         let Some(entry) = self.entries.get_mut(key) else { return 0 };
         (entry.place, entry.failures) = (Place::Out, 0);
@@ -209,14 +208,14 @@ impl Queue {
         now - since.unwrap_or(now)
     }
 
-    /// It was not written, or may not have been. It must be looked at.
+    /// Records a failure or an unknown outcome. The caller must reschedule the key.
     pub(super) fn failed(&mut self, key: &Key, now: u64) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         entry.retry_at = now + (SECOND << entry.failures.min(20)).min(self.pace.longest_retry_us);
         (entry.place, entry.failures) = (Place::Out, entry.failures.saturating_add(1));
     }
 
-    /// Nobody has a turn before then.
+    /// Blocks all writes until the given time.
     pub(super) fn pause(&mut self, until: u64) {
         self.paused_until = self.paused_until.max(until);
     }

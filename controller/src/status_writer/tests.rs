@@ -1,4 +1,4 @@
-//! The writer with its watch at an API server that fails, and with agents that say no.
+//! Tests the status writer against a failing API server and agents that reject resources.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -19,7 +19,7 @@ const PROXY_FLEETS: &str = "proxyfleets.scalws.io";
 const INGRESSES: &str = "ingresses.networking.k8s.io";
 const EVENTS: &str = "events.events.k8s.io";
 
-/// A replica that has just begun to lead, at an API server with a fleet and an Ingress.
+/// A new leader, and an API server with one ProxyFleet and one Ingress.
 struct Scene {
     api: Running,
     hub: Arc<Hub>,
@@ -75,7 +75,7 @@ impl Scene {
         self.object(INGRESSES)["status"]["loadBalancer"]["ingress"][0]["ip"].clone()
     }
 
-    /// How many requests came, done or not.
+    /// Counts requests, including failed ones.
     fn count(&self, verb: Verb, resource: &str) -> u64 {
         self.api.with(|server| server.counts.of(verb, resource))
     }
@@ -84,7 +84,7 @@ impl Scene {
         self.hub.metrics().statuses().depth.get()
     }
 
-    /// An agent comes and applies what is published.
+    /// Connects an agent and acknowledges the published state.
     fn applies(&self, agent: &str, not_live: Vec<NotLive>) {
         let published = self.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.published());
         let applied = AgentNews::Applied { version: published.version, root: published.root, not_live };

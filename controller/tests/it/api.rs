@@ -1,4 +1,4 @@
-//! From a folder to the local API: publication, waiting, statuses, the shrink guard. Agents are played by hand.
+//! Tests the admin API over a manifest directory, with scripted agents.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop where it is")]
 
@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use tokio::net::UnixStream;
 use translate::{FleetName, Settings};
 
-/// No condition here takes this long unless it never comes.
+/// The timeout for any awaited condition.
 const LIMIT: Duration = Duration::from_secs(10);
 
 struct Controller {
@@ -124,7 +124,7 @@ impl Controller {
         session
     }
 
-    /// The agent has everything that is published now.
+    /// Acknowledges everything that is currently published.
     fn apply(&self, agent: &str, not_live: Vec<NotLive>) -> Version {
         let published = self.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.published());
         let (version, root) = (published.version, published.root);
@@ -137,7 +137,7 @@ impl Controller {
         self.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.version().generation)
     }
 
-    /// Until the hub says something for which the condition holds.
+    /// Waits for a condition, rechecking it on every report change.
     async fn until(&self, what: &str, condition: impl Fn() -> bool) {
         let mut changed = self.hub.subscribe();
         let holds = async {
@@ -217,7 +217,7 @@ async fn absent_agents_and_members_and_restarts_count_as_lagging() {
     assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200);
     let status = controller.status().await;
     assert_eq!(status["backends"][0], json!({ "service": "default/web:80", "endpoints": ["10.0.0.2:8080"] }));
-    // A newer session is not ended by the end of an older one.
+    // Closing an older session must not disconnect a newer one.
     let newer = controller.connect("replica-0");
     controller.news("replica-0", AgentNews::Gone { session, why: "superseded".to_owned(), silent: false });
     controller.apply("replica-0", Vec::new());
@@ -369,7 +369,7 @@ async fn a_resource_that_killed_a_proxy_is_claims_only_until_its_object_changes(
     assert!(controller.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.may_push()));
     let a = controller.object("Ingress/default/a").await;
     assert!(events(&a).contains(&("Warning".to_owned(), "Quarantined".to_owned())), "{a}");
-    // Both run what was sent, and requests get 503 from both: the status says what requests see.
+    // Both agents applied the generation but return 503, so the object is not live.
     assert_eq!(a["served"], "refused", "{a}");
     assert_eq!(a["liveness"], json!({ "live": 0, "of": 2, "lagging": ["replica-0", "replica-1"] }));
     assert!(a.to_string().contains("stopped a proxy (replica-1) and all answer it with 503"), "{a}");
@@ -410,7 +410,7 @@ async fn views_and_metrics_speak_and_hold_no_secret() {
         "fragment/Ingress/default/a/a.example",
         "scalws_controller_agents{fleet=\\\"scalws/default\\\",state=\\\"current\\\"} 1",
         "scalws_controller_objects{kind=\\\"Ingress\\\"} 2",
-        // The first list is no change.
+        // The initial list is not timed.
         "scalws_controller_push_stage_seconds_count{fleet=\\\"scalws/default\\\",lane=\\\"configuration\\\",stage=\\\"publish\\\"} 0",
         "scalws_controller_changes_total 5",
     ] {
@@ -439,7 +439,7 @@ async fn many_edits_at_once_lead_to_few_generations_and_none_is_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_status_of_many_objects_names_each_once_and_in_order() {
-    // More of each than is looked at in one part, and objects that only a finding or a listing knows of.
+    // More objects than fit in one chunk, including some that have no draft.
     let mut text = String::new();
     for number in 0..200 {
         text += &format!(
@@ -472,7 +472,7 @@ async fn the_status_of_many_objects_names_each_once_and_in_order() {
     assert_eq!(told("backends", "service"), backends);
 }
 
-/// Two agents that have everything.
+/// Starts a controller with two up-to-date agents.
 async fn served(files: &[(&str, String)]) -> Controller {
     let controller = Controller::start(files);
     controller.worker.rescan().await.unwrap();
@@ -484,7 +484,7 @@ async fn served(files: &[(&str, String)]) -> Controller {
 }
 
 impl Controller {
-    /// Why an Ingress is not live at the agent `other`; empty if it is.
+    /// Returns why an Ingress is not live on agent `other`, or "".
     async fn lack(&self, name: &str) -> String {
         let (_, why) = self.call("GET", &format!("/v1/objects/Ingress/default/{name}"), Value::Null).await;
         let why: status::Why = serde_json::from_value(why).unwrap();

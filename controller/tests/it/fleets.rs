@@ -1,4 +1,4 @@
-//! Fleets that come and go with objects of a folder: what the hub serves, what is declared, and what is said of it.
+//! Tests the creation and deletion of fleets through ProxyFleet manifests.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop where it is")]
 
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use translate::{FleetName, Settings};
 
-/// No condition here takes this long unless it never comes.
+/// The timeout for any awaited condition.
 const LIMIT: Duration = Duration::from_secs(10);
 
 struct Controller {
@@ -74,7 +74,7 @@ impl Controller {
         Controller { outer, hub, worker: handle }
     }
 
-    /// Writes (or, with none, removes) a file, and returns when that is published.
+    /// Writes (`Some`) or deletes (`None`) a manifest and waits until the change is published.
     async fn place(&self, name: &str, object: Option<Value>) {
         let path = manifests(self.outer.path()).join(name);
         match object {

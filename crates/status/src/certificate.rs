@@ -1,4 +1,4 @@
-//! The certificates that objects are served with, and those that they lack.
+//! Describes served and missing certificates.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,24 +6,24 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CertificateStatus {
-    /// The last second in which it is valid, in UTC (RFC 3339).
+    /// The end of the validity period in UTC (RFC 3339).
     pub not_after: String,
-    /// Its Secret, `namespace/name`.
+    /// The Secret as `namespace/name`.
     pub secret: String,
-    /// How near its end is.
+    /// How close the certificate is to expiry.
     pub state: Expiry,
 }
 
-/// How near the end of a certificate is. It is served in every state.
+/// How close a certificate is to expiry. It is served in every state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Expiry {
-    /// Not near.
+    /// Not due for renewal.
     #[default]
     Valid,
-    /// Less than 14 days are left, and less than a fifth of its lifetime: it should have been renewed.
+    /// Renewal is overdue: less than 14 days and less than a fifth of the lifetime remain.
     Expiring,
-    /// It is past.
+    /// Past `notAfter`.
     Expired,
 }
 
@@ -31,9 +31,9 @@ impl Expiry {
     /// Every state.
     pub const ALL: [Expiry; 3] = [Expiry::Valid, Expiry::Expiring, Expiry::Expired];
 
-    /// The state at `now` of a certificate with these dates, all in seconds since 1970.
+    /// Returns the state at `now`. All arguments are Unix seconds.
     pub fn at(now: i64, not_before: i64, not_after: i64) -> Expiry {
-        // Issuers renew when a third is left, of six days as of ninety.
+        // Issuers renew with a third of the lifetime left, even for six-day certificates.
         let margin = (not_after.saturating_sub(not_before) / 5).min(14 * 86_400);
         match not_after.saturating_sub(now) {
             ..0 => Expiry::Expired,
@@ -42,7 +42,7 @@ impl Expiry {
         }
     }
 
-    /// As it is written.
+    /// Returns the value used in JSON and metric labels.
     pub fn as_str(self) -> &'static str {
         match self {
             Expiry::Valid => "valid",
@@ -52,7 +52,7 @@ impl Expiry {
     }
 }
 
-/// A host that has the default certificate because its Secret is not there.
+/// A host that uses the default certificate because its Secret does not exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct IssuanceCandidate {

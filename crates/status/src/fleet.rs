@@ -1,48 +1,48 @@
-//! Fleets and their agents.
+//! Describes fleets and their agents.
 
 use serde::{Deserialize, Serialize};
 
-/// A fleet.
+/// The desired version of a fleet and the state of its agents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FleetStatus {
     /// `namespace/name`.
     pub name: String,
-    /// The epoch.
+    /// The current leader's epoch.
     pub epoch: u64,
     /// The generation within the epoch.
     pub generation: u64,
-    /// The root, shortened.
+    /// The abbreviated root digest.
     pub root: String,
-    /// Its agents, by name.
+    /// The agents, sorted by name.
     pub agents: Vec<AgentStatus>,
 }
 
-/// How an agent is: the first of these that holds.
+/// The state of an agent. The first matching variant applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AgentState {
-    /// It speaks no version of the protocol that the controller does.
+    /// The agent supports none of the controller's protocol versions.
     Outdated,
-    /// It has no stream, or does not answer on it. Its proxy may go on serving what it had.
+    /// The agent is disconnected or unresponsive. Its proxy may still serve an old configuration.
     #[default]
     Absent,
-    /// It could use nothing of a generation, or not a member set, and runs what it had before.
+    /// The agent rejected a generation or a member set and keeps the previous one.
     Refused,
-    /// It has not acknowledged something that was published more than a second ago.
+    /// A publication has been unacknowledged for more than a second.
     Lagging,
-    /// It has what was published, and its proxy cannot serve some of it, or is down.
+    /// The agent is up to date, but its proxy is down or cannot serve some resources.
     NotLive,
-    /// It serves all that was published up to a second ago.
+    /// The proxy serves everything published up to a second ago.
     Current,
 }
 
 impl AgentState {
-    /// Every state, the worst first.
+    /// All states, worst first.
     pub const ALL: [AgentState; 6] =
         [Self::Outdated, Self::Absent, Self::Refused, Self::Lagging, Self::NotLive, Self::Current];
 
-    /// The word in documents and labels.
+    /// Returns the value used in JSON and metric labels.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Outdated => "outdated",
@@ -55,7 +55,7 @@ impl AgentState {
     }
 }
 
-/// An agent.
+/// The status of one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AgentStatus {
@@ -64,20 +64,20 @@ pub struct AgentStatus {
     /// The pod's node; empty outside of a cluster.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub node: String,
-    /// How it is.
+    /// The overall state.
     pub state: AgentState,
-    /// Why it is not current, for people; empty when it is.
+    /// A human-readable reason; empty if the agent is current.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub why: String,
-    /// The generation of the present epoch that it applied; 0 if none.
+    /// The generation applied in the current epoch, or 0.
     pub applied: u64,
-    /// What it refused; the first 100.
+    /// The first 100 rejections.
     pub refused: Vec<RefusedStatus>,
-    /// Whether it has a stream now.
+    /// Whether the agent is connected.
     pub connected: bool,
     /// The version of its `scalwsd`.
     pub scalwsd: String,
-    /// From publication to verdict, for its last generation, in microseconds.
+    /// The time from publication to ACK for the last generation, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag_us: Option<u64>,
     /// The age of the oldest publication that it has not acknowledged, in microseconds.
@@ -85,15 +85,15 @@ pub struct AgentStatus {
     pub behind_us: Option<u64>,
 }
 
-/// Something that an agent refused.
+/// A generation, resource or member set that an agent rejected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RefusedStatus {
     /// `kind/name`, or `*` for a generation as a whole.
     pub resource: String,
-    /// A stable word.
+    /// A stable, machine-readable reason.
     pub code: String,
-    /// A sentence.
+    /// A human-readable explanation.
     pub message: String,
     /// The first ten objects that need the resource, as `Kind/namespace/name`.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -1,4 +1,4 @@
-//! The part of a configuration that decides the requests for one name.
+//! Describes the part of the configuration that routes one host name.
 
 use std::collections::BTreeMap;
 
@@ -6,27 +6,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::AtAgent;
 
-/// The answer of `GET /v1/hosts/NAME`.
+/// The response to `GET /v1/hosts/NAME`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Excerpts {
     /// One for each fleet.
     pub fleets: Vec<Excerpt>,
-    /// Why the controller may not know the newest objects.
+    /// Why the controller's view may be out of date.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
 }
 
-/// The listeners of a fleet, the hosts that a name falls under, their fragments, and all that these name.
+/// A fleet's listeners, the hosts that match a name, their fragments and all resources these reference.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Excerpt {
     /// The fleet, `namespace/name`.
     pub fleet: String,
-    /// The envelopes by `kind/name`, without digests of secrets and without texts that may be credentials.
+    /// The envelopes by `kind/name`, with secret digests and possible credentials redacted.
     pub resources: BTreeMap<String, String>,
-    /// The members of the sets that the pools draw on.
+    /// The member sets that the pools use.
     pub members: BTreeMap<String, Vec<String>>,
-    /// Every agent of the fleet, and whether it has all of this live.
+    /// Whether all of this is live on each agent.
     pub agents: Vec<AtAgent>,
 }

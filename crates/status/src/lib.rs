@@ -28,57 +28,57 @@ pub use object::{
 };
 pub use wait::{Held, Lagging, WaitAnswer, WaitRequest};
 
-/// The port of the status API in the pod of a controller, on loopback: whoever may forward a port there may ask.
+/// The status API's loopback port in a controller pod. Access requires permission to port-forward.
 pub const PORT: u16 = 9446;
 
-/// The document of `GET /v1/status` and of `STATEDIR/status/objects.json`.
+/// The response to `GET /v1/status`. Under `scalwsctl up`, also the contents of `STATEDIR/status/objects.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Document {
     /// The fleets with their agents.
     pub fleets: Vec<FleetStatus>,
-    /// Every object that is ours or of a kind that could be, and every file with a finding (`File//path`).
+    /// This controller's objects, all other Ingresses, Gateways and routes, and files with findings (`File//path`).
     pub objects: Vec<ObjectStatus>,
-    /// Every Service port that something refers to.
+    /// All referenced Service ports.
     pub backends: Vec<BackendStatus>,
-    /// Why the world is held, if it is.
+    /// Why the mass-deletion guard has paused updates, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<String>,
     /// Files with findings.
     pub files: Vec<FileStatus>,
 }
 
-/// The answer of `GET /v1/overview`. It does not grow with the number of objects, so it may be asked for every second.
+/// The response to `GET /v1/overview`. Its size is independent of the object count, so it is cheap to poll.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Overview {
     /// The release of the controller.
     pub version: String,
-    /// Whether it leads. One that does not lists no agents.
+    /// Whether this replica is the leader. A follower lists no agents.
     pub leading: bool,
-    /// The address of the leader, where a follower knows it.
+    /// The leader's address, if a follower knows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// Why the world is held, if it is.
+    /// Why the mass-deletion guard has paused updates, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<String>,
-    /// Why changes may go unseen: a kind is not followed at the API server.
+    /// Why the controller may be missing changes: a watch is failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
     /// The fleets with their agents.
     pub fleets: Vec<FleetStatus>,
-    /// How many objects are ours.
+    /// The number of objects that this controller handles.
     pub objects: usize,
-    /// How many objects have a warning.
+    /// The number of objects with a warning.
     pub troubled: usize,
     /// The first 100 of those, by name.
     pub troubles: Vec<ObjectStatus>,
 }
 
-/// The body of an answer that says no.
+/// The body of an error response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Failure {
-    /// A sentence for people.
+    /// A human-readable explanation.
     pub error: String,
 }

@@ -1,4 +1,4 @@
-//! Objects, what they lead to, and the files that they come from.
+//! Describes objects, their backends and their manifest files.
 
 use std::collections::BTreeMap;
 
@@ -6,25 +6,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AgentState, CertificateStatus, IssuanceCandidate};
 
-/// An object.
+/// The status of a Kubernetes object or a manifest file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ObjectStatus {
     /// `Kind/namespace/name`.
     #[serde(rename = "ref")]
     pub reference: String,
-    /// Its conditions.
+    /// The status conditions.
     pub conditions: Vec<ConditionStatus>,
-    /// Its events.
+    /// The Events that currently apply.
     pub events: Vec<Event>,
-    /// For Gateways: its listeners.
+    /// A Gateway's listeners by name.
     pub listeners: BTreeMap<String, ListenerStatus>,
-    /// Where it is served.
+    /// The IP addresses or host names of its fleet.
     pub addresses: Vec<String>,
-    /// How much of it is served; none for a file.
+    /// How much of the object is served; `None` for a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served: Option<Served>,
-    /// How many agents have it live; none when it is not ours.
+    /// On how many agents it is live; `None` on a follower and for another controller's object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub liveness: Option<Liveness>,
     /// The certificates that it is served with.
@@ -41,33 +41,33 @@ pub struct ObjectStatus {
 pub enum Served {
     /// All of it.
     Full,
-    /// Not all of it, maybe nothing; its events say what is missing.
+    /// Some or all parts are missing; the Events say which.
     Partly,
-    /// Nothing, because of the object itself.
+    /// The object was rejected.
     Refused,
-    /// Nothing: it is of no class of ours.
+    /// The object belongs to another controller.
     #[serde(rename = "not ours")]
     NotOurs,
 }
 
-/// Whether an event is good news.
+/// The `type` of a Kubernetes Event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum EventType {
-    /// Everything works.
+    /// Informational.
     Normal,
-    /// Something does not work as the object says.
+    /// Something does not work as specified.
     Warning,
 }
 
-/// Something that holds of an object now, and that its owner is told.
+/// An Event that currently applies to an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Event {
-    /// Its type.
+    /// The `type` field.
     #[serde(rename = "type")]
     pub kind: EventType,
-    /// A stable word for programs.
+    /// A stable, machine-readable reason.
     pub reason: String,
-    /// A sentence for people.
+    /// A human-readable explanation.
     pub message: String,
 }
 
@@ -77,63 +77,63 @@ pub struct Event {
 pub struct ListenerStatus {
     /// How many routes are attached.
     pub attached_routes: u32,
-    /// The kinds that may be.
+    /// The route kinds that may attach.
     pub supported_kinds: Vec<String>,
-    /// Its conditions.
+    /// The status conditions.
     pub conditions: Vec<ConditionStatus>,
 }
 
-/// A condition.
+/// A Kubernetes status condition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ConditionStatus {
-    /// Its type.
+    /// The `type` field.
     #[serde(rename = "type")]
     pub kind: String,
     /// `True`, `False` or `Unknown`.
     pub status: String,
-    /// A stable word.
+    /// A stable, machine-readable reason.
     pub reason: String,
-    /// A sentence.
+    /// A human-readable explanation.
     pub message: String,
-    /// For routes: the parent.
+    /// The parent that a route's condition applies to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
 }
 
-/// How many agents have an object live.
+/// On how many agents an object is live.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Liveness {
-    /// So many ...
+    /// The number of agents on which it is live.
     pub live: usize,
-    /// ... of so many agents, absent ones included.
+    /// The total number of agents, including absent ones.
     pub of: usize,
-    /// The first twenty of the others.
+    /// The first 20 agents on which it is not live.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lagging: Vec<String>,
 }
 
-/// The answer of `GET /v1/objects/KIND/NAMESPACE/NAME`: where an object is live, and why not.
+/// The response to `GET /v1/objects/KIND/NAMESPACE/NAME`: where an object is live, and why not.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Why {
-    /// The object. What it conflicts with is named by its events `HostConflict`, `PathConflict` and `CertificateConflict`.
+    /// The object's status. `HostConflict`, `PathConflict` and `CertificateConflict` Events name conflicting objects.
     pub object: ObjectStatus,
-    /// The `metadata.generation` that all of this speaks of; 0 where the source has none.
+    /// The `metadata.generation` described, or 0 if the source has none.
     pub generation: i64,
-    /// Whether all of it is served, by at least one agent and by every one, and there is no doubt.
+    /// Whether the object is fully served by all agents (at least one) and the controller's view is current.
     pub live: bool,
-    /// Why the controller may not know the newest version: the world is held, a file cannot be read, or the API server does not answer.
+    /// Why the controller's view may be out of date: updates are paused, a file is unreadable or a watch is failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
-    /// Every agent of its fleets, those first that do not have it live.
+    /// All agents of the object's fleets; those on which it is not live come first.
     pub agents: Vec<AtAgent>,
-    /// The Service ports that it leads to.
+    /// The Service ports that the object routes to.
     pub backends: Vec<BackendStatus>,
 }
 
-/// An object at one agent.
+/// The liveness of an object on one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AtAgent {
@@ -144,14 +144,14 @@ pub struct AtAgent {
     /// The pod's node; empty outside of a cluster.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub node: String,
-    /// How the agent is as a whole.
+    /// The agent's overall state.
     pub state: AgentState,
-    /// Whether it serves what the configuration has of the object.
+    /// Whether the proxy serves the object's published resources.
     pub live: bool,
-    /// For how long at least, in milliseconds. A leader knows nothing of the time before the agent came to it.
+    /// A lower bound on how long it has been live, in milliseconds; at most since the agent connected to this leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub for_ms: Option<u64>,
-    /// Why not, for people.
+    /// A human-readable reason; empty if live.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub why: String,
 }
@@ -170,25 +170,25 @@ pub struct BackendStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FileStatus {
-    /// Its path, relative to the folder.
+    /// The path relative to the manifest directory.
     pub path: String,
-    /// What is wrong with it.
+    /// The errors in the file.
     pub findings: Vec<FileFindingStatus>,
 }
 
-/// Something that is wrong with a file.
+/// An error in a manifest file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FileFindingStatus {
     /// The document, counted from 1; 0 for the file as a whole.
     pub document: usize,
-    /// The line on which it begins.
+    /// The document's first line.
     pub line: usize,
     /// The object, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
-    /// A stable word.
+    /// A stable, machine-readable reason.
     pub reason: String,
-    /// A sentence.
+    /// A human-readable explanation.
     pub message: String,
 }

@@ -1,4 +1,4 @@
-//! Waiting until everything that the source holds at this moment has arrived at every proxy.
+//! Defines the request and response for waiting until the source's current state has reached every proxy.
 
 use std::collections::BTreeMap;
 
@@ -6,67 +6,67 @@ use serde::{Deserialize, Serialize};
 
 use crate::ObjectStatus;
 
-/// What is waited for. Unknown keys are refused: a condition that is left out would make the answer a lie.
+/// The body of `POST /v1/wait`. Unknown keys are rejected, because ignoring a condition could report a false success.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WaitRequest {
-    /// How many agents there must be.
+    /// The minimum number of agents.
     #[serde(default)]
     pub replicas: usize,
-    /// Only these agents, and each of them. Empty: all.
+    /// Wait for exactly these agents; empty means all.
     #[serde(default)]
     pub agents: Vec<String>,
-    /// Only objects of these kinds, such as `Ingress`, are judged. Empty: all.
+    /// Check only objects of these kinds, such as `Ingress`; empty means all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
-    /// Only objects in this namespace are judged. All fleets are waited for all the same.
+    /// Check only objects in this namespace. The wait still covers all fleets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// How long to wait at most, in milliseconds.
+    /// The timeout in milliseconds.
     pub timeout_ms: u64,
 }
 
-/// How a wait ended.
+/// The response to `POST /v1/wait`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WaitAnswer {
-    /// Whether every agent has given its verdict on everything. Then all is live but what `unserved` counts.
+    /// Whether every agent has ACKed or NACKed everything. If so, all but the `unserved` objects are live.
     pub live: bool,
     /// The generation of each fleet that was waited for.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub generations: BTreeMap<String, u64>,
-    /// How many objects of ours were asked about.
+    /// The number of objects checked.
     pub objects: usize,
-    /// How many of them no waiting makes live everywhere: refused or partly served, by the controller or by a proxy.
+    /// How many of them the controller or a proxy rejected, fully or in part.
     pub unserved: usize,
     /// The first 100 of those, by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<ObjectStatus>,
-    /// Who was still waited for when time was up.
+    /// The agents that were still behind at the timeout.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lagging: Vec<Lagging>,
-    /// Who was not waited for, and of whom `live` says nothing: agents without a stream whose pod is not ready, or that have none.
+    /// Agents that `live` does not cover, because they are disconnected and have no ready pod.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
-    /// Why nothing new is published.
+    /// Set if the mass-deletion guard has paused updates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<Held>,
 }
 
-/// An agent that does not have everything yet.
+/// An agent that is not up to date.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Lagging {
-    /// Its name.
+    /// The agent's name.
     pub agent: String,
-    /// What it lacks.
+    /// What the agent is missing.
     pub why: String,
 }
 
-/// A world that shrank too much to be believed.
+/// A mass deletion that awaits verification or approval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Held {
-    /// Why, and the way out.
+    /// The reason, and the command that approves the deletion.
     pub message: String,
 }

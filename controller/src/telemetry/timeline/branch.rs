@@ -1,4 +1,4 @@
-//! What a trace keeps of one lane of one fleet: all agents counted, the slowest few by name. Pure.
+//! Collects the part of a trace for one lane of one fleet: counts for all agents and details for the slowest.
 
 use std::sync::Arc;
 
@@ -6,43 +6,43 @@ use push::server_session::measure::Position;
 
 use super::stages::RoundTrip;
 
-/// So many agents have spans of their own.
+/// The maximum number of agents with their own spans.
 pub(super) const SHOWN: usize = 8;
 
-/// How a change ended at an agent.
+/// The result of delivering a change to an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Applied,
-    /// With this code.
+    /// Rejected with this code.
     Refused(String),
     Disconnected,
     Unanswered,
 }
 
-/// The way of a change to one agent.
+/// The delivery of a change to one agent.
 #[derive(Debug)]
 pub(super) struct Delivery {
     pub(super) session: u64,
     pub(super) agent: Arc<str>,
-    /// None when it was never sent.
+    /// `None` if the change was never sent.
     pub(super) trip: Option<RoundTrip>,
     pub(super) ended_us: u64,
     pub(super) outcome: Outcome,
 }
 
-/// A publication that is traced.
+/// A traced publication.
 #[derive(Debug)]
 pub(super) struct Branch {
     pub(super) trace: u128,
     pub(super) position: Position,
     pub(super) queued_us: u64,
-    /// The last answer.
+    /// The time of the last response.
     pub(super) ended_us: u64,
-    /// Agents that were served when it was published.
+    /// The number of agents connected at publication.
     pub(super) agents: usize,
     pub(super) applied: usize,
     pub(super) failed: usize,
-    /// The last to answer, in that order; those that failed stay longest.
+    /// The latest deliveries in order. Successful ones are evicted first.
     pub(super) shown: Vec<Delivery>,
 }
 

@@ -1,4 +1,4 @@
-//! Sends traces that are over to an OpenTelemetry collector. It fetches them at its own pace: nothing waits for it.
+//! Exports finished traces to an OpenTelemetry collector without ever blocking a push.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -12,21 +12,22 @@ use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
 use super::spans::Spans;
 use crate::hub::Hub;
 
-/// How often traces that are over are looked for.
+/// The polling interval for finished traces.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// How long the collector may take for one request.
+/// The timeout of one export request.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// No further trace joins a request with so many spans: it stays far below the 4 MiB that gRPC servers take.
+/// The span count at which a batch is closed, well below the default gRPC limit of 4 MiB.
 const BATCH: usize = 1_024;
 
-/// Where traces go, and how many.
+/// The tracing flags.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Traces")]
 pub struct TraceArgs {
-    /// Send traces of changes to this OpenTelemetry collector, by OTLP over gRPC: http://HOST:4317. Without it nothing is traced.
+    /// Export traces of changes to this OpenTelemetry collector (OTLP over gRPC), such as http://HOST:4317. Tracing is
+    /// off by default.
     #[arg(long, value_name = "URL", value_parser = endpoint)]
     pub trace_endpoint: Option<String>,
-    /// The share of changes that is traced, from 0 to 1.
+    /// The fraction of changes to trace, from 0 to 1.
     #[arg(long, value_name = "RATIO", default_value_t = 0.1, requires = "trace_endpoint", value_parser = ratio)]
     pub trace_sample_ratio: f64,
 }
@@ -44,10 +45,10 @@ fn ratio(text: &str) -> Result<f64, &'static str> {
     text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)).ok_or("give a number from 0 (none) to 1 (all)")
 }
 
-/// Traces from now on if a collector is named, on the runtime that it is called in.
+/// Enables tracing and spawns the exporter if a collector is configured.
 ///
 /// # Errors
-/// When `OTEL_EXPORTER_OTLP_*` in the environment asks for what cannot be done.
+/// Fails if the `OTEL_EXPORTER_OTLP_*` environment variables are invalid.
 pub(crate) fn start(args: &TraceArgs, hub: &Arc<Hub>) -> anyhow::Result<()> {
     let Some(endpoint) = &args.trace_endpoint else { return Ok(()) };
     let exporter = |resource: Resource| {
@@ -59,7 +60,7 @@ pub(crate) fn start(args: &TraceArgs, hub: &Arc<Hub>) -> anyhow::Result<()> {
     let version = KeyValue::new("service.version", env!("CARGO_PKG_VERSION"));
     let controller =
         exporter(Resource::builder().with_service_name("scalws-controller").with_attribute(version).build())?;
-    // What the environment says of this process is not true of agents.
+    // Resource attributes from this process's environment do not apply to agents.
     let agent = exporter(Resource::builder_empty().with_service_name("scalws-agent").build())?;
     hub.timeline().sampled.get_or_init(|| args.trace_sample_ratio);
     tokio::spawn(run(Arc::clone(hub), endpoint.clone(), controller, agent));
@@ -99,7 +100,7 @@ async fn send(exporter: &SpanExporter, spans: Vec<SpanData>) -> anyhow::Result<(
     if spans.is_empty() {
         return Ok(());
     }
-    // The exporter's own limit does not hold while it connects.
+    // The exporter's own timeout does not cover connecting.
     Ok(tokio::time::timeout(TIMEOUT, exporter.export(spans)).await.context("no answer in time")??)
 }
 

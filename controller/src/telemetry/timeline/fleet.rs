@@ -1,4 +1,4 @@
-//! The time line of one fleet as the hub and its sessions feed it: locks, the clock, and what it measures made metrics.
+//! Feeds a fleet's publications and session events into its two lanes and records the resulting metrics.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -11,7 +11,7 @@ use super::line::Line;
 use super::{Clock, Lane, Origin, lock, spans};
 use crate::telemetry::metrics::FleetSeries;
 
-/// Both lanes of a fleet. Their locks are the innermost: none other is taken under them.
+/// Both lanes of a fleet. No other lock may be taken while a lane is locked.
 #[derive(Debug)]
 pub(crate) struct FleetLine {
     pub(super) name: String,
@@ -35,7 +35,7 @@ impl FleetLine {
         self.series.lane(lane).stages(origin.stages(now));
     }
 
-    /// A push begins. Gives its `traceparent` if it is traced.
+    /// Records the start of a push and returns its `traceparent` if it is traced.
     pub(crate) fn pushing(&self, session: u64, push: Push) -> Option<String> {
         let lane = Lane::of(push.towards);
         self.series.lane(lane).pushed(push);
@@ -91,7 +91,7 @@ impl FleetLine {
         }
     }
 
-    /// How many agents have not acknowledged a change that they were sent.
+    /// Counts the agents with an unacknowledged push.
     pub(super) fn awaited(&self) -> usize {
         let mut sessions = BTreeSet::new();
         Lane::ALL.into_iter().for_each(|lane| sessions.extend(self.line(lane).awaited()));

@@ -1,4 +1,4 @@
-//! The time line of one lane of one fleet: what was published when, and how far each stream has come. Pure.
+//! Tracks the publications in one lane of one fleet and the progress of each session.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use push::server_session::measure::Position;
 use super::branch::{Branch, Delivery, Outcome};
 use super::stages::{Lane, Origin, RoundTrip, Stage};
 
-/// Publications that are remembered. A push to an agent that is further behind counts from the oldest of them.
+/// The number of publications kept. An agent that is further behind is measured from the oldest.
 const PUBLICATIONS: usize = 4_096;
-/// Unacknowledged pushes of a stream that are told apart; further ones join the last.
+/// The number of unacknowledged pushes tracked per session. Further pushes merge into the last.
 const FLIGHTS: usize = 16;
 
 #[derive(Clone, Copy, Debug)]
@@ -21,18 +21,18 @@ struct Publication {
     queued_us: u64,
 }
 
-/// Changes that were sent together and are not acknowledged.
+/// An unacknowledged push.
 #[derive(Clone, Copy, Debug)]
 struct Flight {
-    /// The newest publication in it.
+    /// The newest publication in the push.
     newest: Position,
-    /// The moments of the oldest.
+    /// The timestamps of the oldest publication.
     seen_us: u64,
     queued_us: u64,
     sent_us: u64,
 }
 
-/// A stream that is served. What was published before it came counts as sent and answered.
+/// A session's progress. Publications from before it connected count as acknowledged.
 #[derive(Debug)]
 struct Track {
     agent: Arc<str>,
@@ -40,7 +40,7 @@ struct Track {
     sent: Option<Position>,
     answered: Option<Position>,
     flights: VecDeque<Flight>,
-    /// What the agent said of the answer that comes next.
+    /// The processing time that the agent reported for its next response.
     took_us: u64,
 }
 
@@ -49,7 +49,7 @@ impl Track {
         self.answered < Some(branch.position)
     }
 
-    /// Its part of a trace that ends now.
+    /// Returns this session's part of a trace, ending now.
     fn delivery(&self, session: u64, branch: &Branch, outcome: Outcome, steps: Timings, now_us: u64) -> Delivery {
         let flight = self.flights.iter().find(|flight| flight.newest >= branch.position);
         let trip = flight.map(|flight| RoundTrip::new(flight.sent_us, now_us, self.took_us, steps));
@@ -57,37 +57,37 @@ impl Track {
     }
 }
 
-/// What an acknowledgement measured, in microseconds.
+/// The durations measured by an ACK, in microseconds.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Landed {
     pub(super) lag_us: u64,
     pub(super) stages: [(Stage, u64); 4],
 }
 
-/// See the module. Streams are told apart by the numbers of their sessions.
+/// The timeline of one lane, keyed by session ID. It reads no clock.
 #[derive(Debug, Default)]
 pub(super) struct Line {
     publications: VecDeque<Publication>,
     tracks: BTreeMap<u64, Track>,
-    /// Publications that are traced, the oldest first.
+    /// Traced publications, oldest first.
     branches: Vec<Branch>,
 }
 
 impl Line {
-    /// A change became the desired state.
+    /// Records a publication.
     pub(super) fn published(&mut self, position: Position, origin: &Origin, queued_us: u64) {
         if self.publications.len() == PUBLICATIONS {
             self.publications.pop_front();
         }
         self.publications.push_back(Publication { position, seen_us: origin.seen_us, queued_us });
         if let Some(trace) = origin.trace {
-            // After a fault of the translation one step is published in parts; the last one holds all.
+            // After a translation panic, a batch is published in parts; the last part covers them all.
             self.branches.retain(|branch| branch.trace != trace);
             self.branches.push(Branch::new(trace, position, queued_us, self.tracks.len()));
         }
     }
 
-    /// A stream is served. Gives whether that is new: one that was parked meanwhile goes on where it was.
+    /// Starts tracking a session. Returns false for a session that resumes after being parked.
     pub(super) fn came(&mut self, session: u64, agent: &Arc<str>, now_us: u64) -> bool {
         if self.tracks.contains_key(&session) {
             return false;
@@ -99,7 +99,7 @@ impl Line {
         true
     }
 
-    /// A push begins. Gives the newest trace of the changes that it brings.
+    /// Records the start of a push and returns the newest trace ID among its changes.
     pub(super) fn sent(&mut self, session: u64, towards: Position, now_us: u64) -> Option<u128> {
         let track = self.tracks.get_mut(&session)?;
         let after = |position| self.publications.partition_point(|publication| Some(publication.position) <= position);
@@ -115,7 +115,7 @@ impl Line {
             track.flights.push_back(flight);
             track.sent = Some(newest);
         } else if let (Position::Configuration(_), Some(flight)) = (towards, track.flights.back_mut()) {
-            // Sent again, after a refusal or a resync: the time until now was waiting.
+            // Resent after a NACK or a resync: the time so far counts as queueing.
             flight.sent_us = now_us;
         }
         let before = track.flights.iter().nth_back(1).map(|flight| flight.newest);
@@ -123,14 +123,14 @@ impl Line {
         (track.owes(newest) && before < Some(newest.position)).then_some(newest.trace)
     }
 
-    /// The agent says how long it took for what it answers next.
+    /// Records the processing time that the agent reports ahead of its response.
     pub(super) fn took(&mut self, session: u64, us: u64) {
         if let Some(track) = self.tracks.get_mut(&session) {
             track.took_us = us;
         }
     }
 
-    /// The agent has everything up to here. Nothing is measured when that brought it no change.
+    /// Records an ACK up to `position`. Returns `None` if it covers no pending push.
     pub(super) fn acknowledged(
         &mut self,
         session: u64,
@@ -149,14 +149,14 @@ impl Line {
         Some(Landed { lag_us, stages: trip.stages(Lane::of(position), oldest.queued_us) })
     }
 
-    /// The agent refused this, or what it was sent last. That ends its part of a trace; the lag goes on.
+    /// Records a NACK of `position`, or of the last push. It completes the agent's span, but the lag keeps growing.
     pub(super) fn refused(&mut self, session: u64, position: Option<Position>, code: &str, now_us: u64) {
         if let Some(position) = position.or_else(|| self.tracks.get(&session)?.sent) {
             self.answered(session, position, &Outcome::Refused(code.to_owned()), Timings::default(), now_us);
         }
     }
 
-    /// A stream ended. Gives whether it was served.
+    /// Stops tracking a session and returns whether it was tracked.
     pub(super) fn left(&mut self, session: u64, now_us: u64) -> bool {
         if let Some(newest) = self.branches.last().map(|branch| branch.position) {
             self.answered(session, newest, &Outcome::Disconnected, Timings::default(), now_us);
@@ -180,17 +180,17 @@ impl Line {
         Some(track)
     }
 
-    /// The streams that have not acknowledged a change that they were sent.
+    /// Returns the sessions with an unacknowledged push.
     pub(super) fn awaited(&self) -> impl Iterator<Item = u64> {
         self.tracks.iter().filter(|(_, track)| !track.flights.is_empty()).map(|(session, _)| *session)
     }
 
-    /// Whether a trace waits for an agent here.
+    /// Returns whether a trace still waits for an agent in this lane.
     pub(super) fn holds_up(&self, trace: u128) -> bool {
         self.branches.iter().any(|branch| branch.trace == trace && !branch.is_complete())
     }
 
-    /// Ends this lane's part of a trace, whoever has not answered.
+    /// Finishes this lane's part of a trace, marking outstanding agents as timed out.
     pub(super) fn end_trace(&mut self, trace: u128, now_us: u64) -> Option<Branch> {
         let mut branch = self.branches.remove(self.branches.iter().position(|branch| branch.trace == trace)?);
         for (session, track) in &self.tracks {

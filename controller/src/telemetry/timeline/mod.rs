@@ -1,8 +1,7 @@
-//! The time line of every change: written → seen → translated → queued → sent → applied → read back.
+//! Times each change through its stages: written → seen → translated → queued → sent → applied → read back.
 //!
-//! The pipeline tells where a change comes from, the hub when it is published, the sessions what they send and hear. Out come
-//! histograms and, for a sample of the changes, traces (docs/reference/timeline.md). `stages`, `line`, `branch` and `spans`
-//! are pure.
+//! The pipeline and the sessions supply timestamps. The results are histograms and sampled traces
+//! (docs/reference/timeline.md). `stages`, `lane`, `branch` and `spans` are pure.
 
 mod branch;
 pub mod export;
@@ -27,13 +26,13 @@ use crate::pipeline::subject;
 use crate::source::Seen;
 use crate::telemetry::metrics::{Metrics, PushMetrics};
 
-/// So many traces may wait for their agents or for the collector; no further one begins then.
+/// The maximum number of unexported traces. Further traces are dropped.
 const OPEN: usize = 256;
 /// How long a trace waits for an agent, in microseconds.
 const PATIENCE_US: u64 = 30_000_000;
-/// So many lanes of fleets are followed in one trace.
+/// The maximum number of fleet lanes in one trace.
 const BRANCHES: usize = 32;
-/// So many objects are named in one trace.
+/// The maximum number of objects named in one trace.
 const OBJECTS: usize = 10;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -44,7 +43,7 @@ fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Microseconds since the time line began.
+/// Counts microseconds since the timeline was created.
 #[derive(Clone, Copy, Debug)]
 struct Clock(Instant);
 
@@ -58,27 +57,27 @@ impl Clock {
     }
 }
 
-/// A trace that is not over, and the lanes that keep its branches.
+/// An unfinished trace and the lanes that hold its branches.
 #[derive(Debug)]
 struct Open {
     trace: Trace,
     lanes: Vec<(Arc<FleetLine>, Lane)>,
 }
 
-/// The time lines of all fleets.
+/// The timelines of all fleets.
 #[derive(Debug)]
 pub struct Timeline {
     clock: Clock,
     fleets: Mutex<BTreeMap<FleetName, Arc<FleetLine>>>,
     metrics: PushMetrics,
-    /// The share of changes that is traced; none without a collector.
+    /// The fraction of changes to trace; unset without a collector.
     sampled: OnceLock<f64>,
     open: Mutex<Vec<Open>>,
     dropped: Counter,
 }
 
 impl Timeline {
-    /// Without fleets, and without traces.
+    /// Creates an empty timeline with tracing off, and registers its metrics.
     pub(crate) fn new(metrics: &Metrics) -> Timeline {
         Timeline {
             clock: Clock(Instant::now()),
@@ -90,13 +89,13 @@ impl Timeline {
         }
     }
 
-    /// A fleet from now on. To be called before its agents can come.
+    /// Creates a fleet's timeline and series. Must precede the first event from its agents.
     pub(crate) fn begin_fleet(&self, name: &FleetName) {
         let line = FleetLine::new(name.to_string(), self.metrics.begin(&name.to_string()), self.clock);
         lock(&self.fleets).insert(name.clone(), Arc::new(line));
     }
 
-    /// No fleet from now on, and no series of it.
+    /// Removes a fleet's timeline and series.
     pub(crate) fn end_fleet(&self, name: &FleetName) {
         lock(&self.fleets).remove(name);
         self.metrics.end(&name.to_string());
@@ -106,7 +105,7 @@ impl Timeline {
         lock(&self.fleets).get(name).cloned()
     }
 
-    /// Begins to follow changes that have just been translated, and decides whether they are traced.
+    /// Starts timing a batch of changes that was just translated, and decides whether to trace it.
     pub fn translated(&self, seen: Seen, changes: &[Change]) -> Passage<'_> {
         let (seen_us, translated_us) = (self.clock.at(seen.at), self.clock.now_us());
         let origin = Origin { watch_us: seen.after_write.map(micros), seen_us, translated_us, trace: None };
@@ -124,18 +123,18 @@ impl Timeline {
         Passage { timeline: self, origin, open }
     }
 
-    /// How many agents have not acknowledged a change that they were sent.
+    /// Counts the agents with an unacknowledged push.
     pub(crate) fn awaited(&self) -> usize {
         let fleets: Vec<_> = lock(&self.fleets).values().cloned().collect();
         fleets.iter().map(|fleet| fleet.awaited()).sum()
     }
 
-    /// How many traces wait for their agents or for the collector.
+    /// Counts the traces that wait for agents or for export.
     pub(crate) fn open_traces(&self) -> usize {
         lock(&self.open).len()
     }
 
-    /// Takes the oldest trace that all its agents have answered, or that has waited long enough.
+    /// Removes the oldest trace that is complete or has timed out.
     fn take_trace(&self, now_us: u64) -> Option<Trace> {
         let is_over = |Open { trace, lanes }: &mut Open| {
             now_us >= trace.origin.translated_us + PATIENCE_US
@@ -151,7 +150,7 @@ impl Timeline {
     }
 }
 
-/// Changes on their way into the fleets. Dropping it says that they have reached all.
+/// Times a batch of changes during publication. Drop it once all fleets are published.
 #[derive(Debug)]
 pub struct Passage<'a> {
     timeline: &'a Timeline,
@@ -160,7 +159,7 @@ pub struct Passage<'a> {
 }
 
 impl Passage<'_> {
-    /// They brought a lane of a fleet here. To be called with that fleet still locked, so that no push is ahead of it.
+    /// Records that a lane advanced to `position`. The fleet must still be locked, so that no push overtakes this call.
     pub(crate) fn published(&mut self, name: &FleetName, position: Position) {
         let Some(fleet) = self.timeline.fleet(name) else { return };
         let mut origin = self.origin;
@@ -178,7 +177,7 @@ impl Passage<'_> {
 
 impl Drop for Passage<'_> {
     fn drop(&mut self) {
-        // Most changes of a cluster concern no proxy; they are no trace.
+        // Most cluster changes affect no proxy and are not worth a trace.
         if let Some(open) = self.open.take().filter(|open| !open.lanes.is_empty()) {
             lock(&self.timeline.open).push(open);
         }
@@ -192,7 +191,7 @@ mod tests {
 
     use super::*;
 
-    /// Makes so many changes for one agent that never answers; gives how many pushes had a trace context.
+    /// Pushes changes to an agent that never responds, and counts the pushes with a trace context.
     fn changed(share: Option<f64>, changes: u64) -> (Timeline, usize) {
         let (timeline, name) = (Timeline::new(&Metrics::default()), FleetName::new("scalws", "default"));
         share.into_iter().for_each(|share| timeline.sampled.set(share).unwrap());

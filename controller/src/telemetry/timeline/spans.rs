@@ -1,4 +1,4 @@
-//! From what was kept of a change to the spans of its trace. Pure.
+//! Converts a finished trace to OpenTelemetry spans.
 
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
@@ -11,17 +11,17 @@ use push::server_session::measure::Position;
 use super::branch::{Branch, Delivery, Outcome};
 use super::stages::{Lane, Origin};
 
-/// Changes that were published as one step, and what came of them.
+/// A batch of changes and its deliveries.
 #[derive(Debug)]
 pub(super) struct Trace {
     pub(super) id: u128,
     pub(super) origin: Origin,
-    /// The first of the objects that changed.
+    /// The first few changed objects.
     pub(super) objects: Vec<String>,
     pub(super) changes: usize,
-    /// Lanes of fleets that were not followed.
+    /// The number of fleet lanes omitted from the trace.
     pub(super) left_out: usize,
-    /// Each with the name of its fleet.
+    /// The branches with their fleet names.
     pub(super) branches: Vec<(String, Branch)>,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Spans {
     pub(super) agent: Vec<SpanData>,
 }
 
-/// Ids follow from the trace's random one, so that none has to be remembered for each agent.
+/// Derives a span ID from the random trace ID, which avoids storing one per agent.
 fn span_id(trace: u128, what: &str, number: u64) -> SpanId {
     let mut id = [0; 8];
     let mut hasher = blake3::Hasher::new();
@@ -41,7 +41,7 @@ fn span_id(trace: u128, what: &str, number: u64) -> SpanId {
     SpanId::from_bytes(id)
 }
 
-/// The context of the span `send` of a stream (W3C Trace Context, section 3.2).
+/// Returns the context of a session's `send` span (W3C Trace Context, section 3.2).
 pub(super) fn traceparent(trace: u128, lane: Lane, session: u64) -> String {
     format!("00-{trace:032x}-{}-01", span_id(trace, lane.as_str(), session))
 }
@@ -50,7 +50,7 @@ fn number(key: &'static str, value: impl TryInto<i64>) -> KeyValue {
     KeyValue::new(key, value.try_into().unwrap_or(i64::MAX))
 }
 
-/// Keeps a span and gives its id.
+/// Appends a span and returns its ID.
 fn keep(spans: &mut Vec<SpanData>, span: SpanData) -> SpanId {
     let id = span.span_context.span_id();
     spans.push(span);
@@ -61,7 +61,7 @@ fn status(failed: usize) -> Status {
     if failed == 0 { Status::Unset } else { Status::error("not every agent applied it") }
 }
 
-/// Makes the spans of one trace.
+/// Builds the spans of one trace.
 struct Maker {
     trace: u128,
     zero: SystemTime,
@@ -100,7 +100,7 @@ impl Maker {
 }
 
 impl Spans {
-    /// Adds those of a trace. `zero` is the time of day at which the time line's clock showed 0.
+    /// Adds the spans of a trace. `zero` is the wall-clock time at which the timeline's clock started.
     pub(super) fn add(&mut self, trace: Trace, zero: SystemTime) {
         let Trace { id, origin, objects, changes, left_out, branches } = trace;
         let maker = &mut Maker { trace: id, zero, made: 0 };
@@ -154,7 +154,7 @@ impl Spans {
         if trip.agent_us == 0 {
             return;
         }
-        // Agents tell durations only: both ways are taken to be equally long, and the steps to end with the answer.
+        // Agents report only durations. Assume symmetric latency, and that the last step ends with the response.
         let mut end_us = trip.answered_us - (trip.answered_us - sent_us - trip.agent_us) / 2;
         let mut apply = maker.span(send, "apply", end_us - trip.agent_us..end_us);
         (apply.span_kind, apply.parent_span_is_remote, apply.attributes) = (SpanKind::Server, true, agent());

@@ -1,9 +1,9 @@
-//! The moments of a change and the stages between them. Moments are microseconds of the controller's clock. Pure.
+//! Defines the stages of a change, timed in microseconds on the controller's clock.
 
 use push::agent_session::Timings;
 use push::server_session::measure::Position;
 
-/// One of the two ways that changes take to agents.
+/// One of the two independent channels to an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
     /// Generations of the configuration.
@@ -13,10 +13,10 @@ pub enum Lane {
 }
 
 impl Lane {
-    /// Both.
+    /// All lanes.
     pub const ALL: [Lane; 2] = [Lane::Configuration, Lane::Members];
 
-    /// The word in labels.
+    /// Returns the metric label value.
     pub fn as_str(self) -> &'static str {
         match self {
             Lane::Configuration => "configuration",
@@ -32,31 +32,31 @@ impl Lane {
     }
 }
 
-/// What lies between two moments of a change.
+/// The interval between two timestamps of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Written at the API server → seen, at least.
+    /// Written at the API server → seen; a lower bound.
     Watch,
-    /// Seen → translated, with the wait for the step before.
+    /// Seen → translated, including the wait for the previous batch.
     Translate,
     /// Translated → queued for every agent.
     Publish,
     /// Queued → sent to one agent.
     Queue,
-    /// Sent → acknowledged, less the next two: the way there and back.
+    /// The network round trip: sent → acknowledged, minus the next two stages.
     Transfer,
-    /// The agent's journal and the proxy's reload. Of member sets all from sent to acknowledged.
+    /// The journal write and the proxy reload. For member sets, sent → acknowledged.
     Apply,
-    /// The agent asks the proxy what it runs.
+    /// The agent's check of the configuration that the proxy runs.
     ReadBack,
 }
 
 impl Stage {
-    /// All, in their order.
+    /// All stages in order.
     pub const ALL: [Stage; 7] =
         [Stage::Watch, Stage::Translate, Stage::Publish, Stage::Queue, Stage::Transfer, Stage::Apply, Stage::ReadBack];
 
-    /// The word in labels.
+    /// Returns the metric label value.
     pub fn as_str(self) -> &'static str {
         match self {
             Stage::Watch => "watch",
@@ -69,27 +69,27 @@ impl Stage {
         }
     }
 
-    /// Whether a lane has it: acknowledgements of member sets carry no times.
+    /// Returns whether a lane has this stage. Member ACKs carry no step timings.
     pub fn is_of(self, lane: Lane) -> bool {
         lane == Lane::Configuration || !matches!(self, Stage::Transfer | Stage::ReadBack)
     }
 }
 
-/// Where changes come from that are published as one step: the moments of the oldest.
+/// The timestamps of the oldest change in a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Origin {
-    /// How long at least it had been written when it was seen, where the object tells.
+    /// A lower bound on the watch delay, if the object records its write time.
     pub watch_us: Option<u64>,
     /// When it was seen.
     pub seen_us: u64,
     /// When it was translated.
     pub translated_us: u64,
-    /// The id of its trace, if it has one.
+    /// The trace ID, if sampled.
     pub trace: Option<u128>,
 }
 
 impl Origin {
-    /// The stages that all agents share.
+    /// Returns the stages that all agents share.
     pub(super) fn stages(&self, queued_us: u64) -> impl Iterator<Item = (Stage, u64)> {
         self.watch_us.map(|us| (Stage::Watch, us)).into_iter().chain([
             (Stage::Translate, self.translated_us.saturating_sub(self.seen_us)),
@@ -98,18 +98,18 @@ impl Origin {
     }
 }
 
-/// A push from when it was sent to its answer.
+/// A push and its response.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct RoundTrip {
     pub(super) sent_us: u64,
     pub(super) answered_us: u64,
-    /// How much of it the agent had the push; at least the sum of its steps.
+    /// The time spent in the agent; at least the sum of `steps`.
     pub(super) agent_us: u64,
     pub(super) steps: Timings,
 }
 
 impl RoundTrip {
-    /// What the agent says is believed only as far as it fits into what the controller measured.
+    /// Clamps the agent's timings to the round trip that the controller measured.
     pub(super) fn new(sent_us: u64, answered_us: u64, took_us: u64, said: Timings) -> RoundTrip {
         let whole = answered_us.saturating_sub(sent_us);
         let journal_us = said.journal_us.min(whole);
@@ -124,7 +124,7 @@ impl RoundTrip {
         }
     }
 
-    /// The stages that each agent has of its own.
+    /// Returns the per-agent stages.
     pub(super) fn stages(&self, lane: Lane, queued_us: u64) -> [(Stage, u64); 4] {
         let rest = self.answered_us - self.sent_us - self.steps.read_back_us;
         let apply = match lane {

@@ -1,4 +1,4 @@
-//! Stories of changes and agents, with the time as a number.
+//! Tests lag and trace accounting with a simulated clock.
 
 use push::Version;
 
@@ -15,7 +15,7 @@ fn serving(agents: u64) -> Line {
     line
 }
 
-/// Queued 10 after it was seen.
+/// Publishes a change 10 µs after it was seen.
 fn publish(line: &mut Line, position: Position, seen_us: u64, trace: Option<u128>) {
     line.published(position, &Origin { seen_us, trace, ..Origin::default() }, seen_us + 10);
 }
