@@ -11,7 +11,6 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-use crate::connection::bootstrap::{BootstrapError, Descriptor};
 use crate::connection::replicas::{self, Replicas};
 use crate::driver::{Driver, End, Options};
 use crate::status::Status;
@@ -30,25 +29,25 @@ enum Log {
 #[derive(Debug, Parser)]
 #[command(name = "scalws-agent", version, after_help = EXAMPLES)]
 struct Arguments {
-    /// Ask for tokens and addresses on stdin and stdout, and end with the parent process.
-    #[arg(long, conflicts_with = "controller", required_unless_present = "controller")]
+    /// Remove the TLS keys from the volume and exit when the parent process dies or standard input closes.
+    #[arg(long)]
     supervised: bool,
     /// A replica of the controller: an IP address, or a DNS name that stands for all its addresses. May be repeated.
-    #[arg(long, value_name = "HOST", requires_all = ["trust", "token"])]
+    #[arg(long, value_name = "HOST", required = true)]
     controller: Vec<String>,
     /// The port that every replica takes enrollments on.
-    #[arg(long, value_name = "PORT", default_value_t = 9443, requires = "controller", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "PORT", default_value_t = 9443, value_parser = clap::value_parser!(u16).range(1..))]
     enroll_port: u16,
     /// The port that every replica pushes on.
-    #[arg(long, value_name = "PORT", default_value_t = 9444, requires = "controller", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "PORT", default_value_t = 9444, value_parser = clap::value_parser!(u16).range(1..))]
     push_port: u16,
     /// The certificates of the controllers' authority, PEM (its ca.crt). Read anew at each enrollment.
-    #[arg(long, value_name = "FILE", requires = "controller")]
-    trust: Option<PathBuf>,
+    #[arg(long, value_name = "FILE")]
+    ca_file: PathBuf,
     /// What proves this agent: the ServiceAccount token that its pod has for the audience scalws.io/agent, or what
     /// `scalwsctl join-token` printed. Read anew at each enrollment.
-    #[arg(long, value_name = "FILE", requires = "controller")]
-    token: Option<PathBuf>,
+    #[arg(long, value_name = "FILE")]
+    token: PathBuf,
     /// The folder that this agent shares with its scalwsd. It must be memory-backed: it holds private keys.
     #[arg(long, value_name = "DIR")]
     volume: PathBuf,
@@ -74,17 +73,11 @@ struct Arguments {
 
 const EXAMPLES: &str = "\
 Examples:
-  As a child of a supervisor, which answers {\"need\":\"credentials\"} and {\"need\":\"addresses\"} on stdin:
-    scalws-agent --supervised --volume /dev/shm/scalws/r0 --admin /dev/shm/scalws/r0/admin.sock --name replica-0
-
-  With a status socket:
-    scalws-agent --supervised --volume DIR --admin DIR/admin.sock --status-socket DIR/agent.sock
-    curl --unix-socket DIR/agent.sock http://agent/metrics
-
-  By itself, with a controller of two replicas; SIGTERM or Ctrl-C ends it:
-    scalwsctl join-token --authority AUTHORITY --pod replica-0 > replica-0.token
+  With two controller replicas and a status socket:
+    scalwsctl join-token --ca-dir ca --pod replica-0 > replica-0.token
     scalws-agent --controller 10.0.0.1 --controller 10.0.0.2 --enroll-port 7400 --push-port 7401
-      --trust AUTHORITY/ca.crt --token replica-0.token --volume DIR --admin DIR/admin.sock";
+      --ca-file ca/ca.crt --token replica-0.token --volume DIR --admin DIR/admin.sock --status-socket DIR/agent.sock
+    curl --unix-socket DIR/agent.sock http://agent/metrics";
 
 /// The whole program.
 pub fn main() -> ExitCode {
@@ -161,50 +154,47 @@ async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Optio
     let driver = Driver::start(options, Arc::clone(&figures))
         .with_context(|| format!("cannot open the volume {}", options.volume.display()))?;
     let (hand_over, opened) = mpsc::channel(1);
-    match arguments.replicas() {
-        Some(options) => {
-            let replicas = Replicas::new(options);
-            replicas.check().await.context("cannot join")?;
-            until_ended(driver, opened, connection::keep(replicas, hand_over, figures), asked_to_end()?).await
-        }
-        None => {
-            let (descriptor, stdin_end) = Descriptor::new();
-            let mut hangup = signal(SignalKind::hangup()).context("cannot wait for SIGHUP")?;
-            let gone = async move {
-                // An error is a reader that broke: the input is gone either way.
-                tokio::select! {
-                    _ = stdin_end => {}
-                    _ = hangup.recv() => {}
-                }
-                "the supervisor is gone"
-            };
-            let end = until_ended(driver, opened, connection::keep(descriptor, hand_over, figures), gone).await;
-            if !matches!(end, Ok(Some(_))) {
-                // With the supervisor the proxy ends, and nobody starts another one on this volume.
-                volume::remove_keys(&options.volume).context("cannot remove the keys")?;
-            }
-            end
-        }
+    let replicas = Replicas::new(arguments.replicas());
+    replicas.check().await.context("cannot join")?;
+    let link = connection::keep(replicas, hand_over, figures);
+    if !arguments.supervised {
+        return Ok(until_ended(driver, opened, link, asked_to_end()?).await);
     }
+    let end = until_ended(driver, opened, link, supervisor_exit()?).await;
+    if end.is_none() {
+        // The proxy exits with the supervisor, so the volume is never used again.
+        volume::remove_keys(&options.volume).context("cannot remove the keys")?;
+    }
+    Ok(end)
+}
+
+/// Waits for the parent-death signal or the end of standard input.
+fn supervisor_exit() -> anyhow::Result<impl Future<Output = &'static str>> {
+    let mut hangup = signal(SignalKind::hangup()).context("cannot wait for SIGHUP")?;
+    let (mut stdin, mut sink) = (tokio::io::stdin(), tokio::io::sink());
+    Ok(async move {
+        tokio::select! {
+            _ = tokio::io::copy(&mut stdin, &mut sink) => {}
+            _ = hangup.recv() => {}
+        }
+        "the supervisor exited"
+    })
 }
 
 /// Runs driver and link until one of them ends, or there is a reason to.
 async fn until_ended(
     driver: Driver,
     opened: mpsc::Receiver<connection::Opened>,
-    link: impl Future<Output = Result<(), BootstrapError>>,
+    link: impl Future<Output = ()>,
     reason: impl Future<Output = &'static str>,
-) -> anyhow::Result<Option<End>> {
+) -> Option<End> {
     tokio::select! {
-        end = driver.run(opened) => Ok(Some(end)),
+        end = driver.run(opened) => Some(end),
         reason = reason => {
             tracing::info!(reason, "stopping");
-            Ok(None)
+            None
         }
-        kept = link => {
-            kept.context("no more streams")?;
-            Ok(None)
-        }
+        () = link => None,
     }
 }
 
@@ -221,14 +211,13 @@ fn asked_to_end() -> anyhow::Result<impl Future<Output = &'static str>> {
 }
 
 impl Arguments {
-    /// The replicas that were named; none under a supervisor. The command line has either or is refused.
-    fn replicas(&self) -> Option<replicas::Options> {
-        Some(replicas::Options {
-            hosts: Some(self.controller.clone()).filter(|hosts| !hosts.is_empty())?,
+    fn replicas(&self) -> replicas::Options {
+        replicas::Options {
+            hosts: self.controller.clone(),
             enroll_port: self.enroll_port,
             push_port: self.push_port,
-            trust: self.trust.clone()?,
-            token: self.token.clone()?,
-        })
+            trust: self.ca_file.clone(),
+            token: self.token.clone(),
+        }
     }
 }

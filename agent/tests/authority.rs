@@ -49,8 +49,8 @@ impl Bootstrap for Files {
         Ok(Bootstrapped { token: Zeroizing::new("right".to_owned()), trust_bundle })
     }
 
-    async fn candidates(&mut self, _: bool) -> Result<Vec<Addresses>, BootstrapError> {
-        Ok(self.addresses.lock().unwrap().iter().cloned().collect())
+    async fn candidates(&mut self, _: bool) -> Vec<Addresses> {
+        self.addresses.lock().unwrap().iter().cloned().collect()
     }
 }
 

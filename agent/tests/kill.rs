@@ -7,6 +7,7 @@ mod controller;
 mod fake;
 mod world;
 
+use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
@@ -14,52 +15,16 @@ use controller::{Controller, SharedAddresses, item, members, until};
 use fake::Fake;
 use proxy_api::{Key, Replay};
 use push::fleet::FleetChange;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
 
-/// Answers one agent process until it ends; then it is gone, and whether it was killed by its fault is known.
-struct Supervised {
-    ended: tokio::task::JoinHandle<bool>,
-}
-
-fn spawn(
-    fake: &Fake,
-    folder: &std::path::Path,
-    kill_at: Option<u64>,
-    addresses: SharedAddresses,
-    ca: String,
-) -> Supervised {
+fn spawn(fake: &Fake, folder: &std::path::Path, kill_at: Option<u64>, args: &[String]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_scalws-agent"));
-    command.args(["--supervised", "--name", "replica-0", "--scalwsd", "/nonexistent/scalwsd", "--volume"]).arg(folder);
-    command.arg("--admin").arg(fake.socket()).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    command.args(["--name", "replica-0", "--scalwsd", "/nonexistent/scalwsd", "--volume"]).arg(folder);
+    command.arg("--admin").arg(fake.socket()).args(args).stderr(Stdio::null());
     if let Some(n) = kill_at {
         command.env("SCALWS_FAULT", format!("kill@{n}"));
     }
-    let mut child: Child = command.kill_on_drop(true).spawn().unwrap();
-    let ended = tokio::spawn(async move {
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut stdin = child.stdin.take().unwrap();
-        while let Ok(Some(line)) = lines.next_line().await {
-            let here = addresses.lock().unwrap().clone();
-            let here = here.map(|a| serde_json::json!({"enroll": a.enroll, "push": a.push}));
-            let answer = if line.contains("credentials") {
-                let mut answer = serde_json::json!({"token": "right", "trust_bundle_pem": ca});
-                if let Some(here) = here {
-                    answer["enroll"] = here["enroll"].clone();
-                    answer["push"] = here["push"].clone();
-                }
-                serde_json::json!({"credentials": answer})
-            } else {
-                serde_json::json!({"addresses": here})
-            };
-            if stdin.write_all(format!("{answer}\n").as_bytes()).await.is_err() {
-                break;
-            }
-        }
-        use std::os::unix::process::ExitStatusExt;
-        child.wait().await.unwrap().signal().is_some()
-    });
-    Supervised { ended }
+    command.kill_on_drop(true).spawn().unwrap()
 }
 
 #[tokio::test]
@@ -74,7 +39,8 @@ async fn an_agent_killed_before_any_effect_loses_nothing() {
         fake.start();
         let controller = Controller::start(&authority, &addresses, 1);
         let fleet = &controller.hub.fleet;
-        let mut agent = spawn(&fake, dir.path(), Some(kill_at), addresses.clone(), ca.clone());
+        let args = controller.agent_args(dir.path(), &ca);
+        let mut agent = spawn(&fake, dir.path(), Some(kill_at), &args);
         let secret = push::Secret::new(b"a private key".to_vec());
         let steps = [
             FleetChange {
@@ -102,15 +68,14 @@ async fn an_agent_killed_before_any_effect_loses_nothing() {
             loop {
                 tokio::select! {
                     () = until(&what, done) => break,
-                    died = &mut agent.ended, if !killed => {
-                        assert!(died.unwrap(), "the fault ended it");
+                    died = agent.wait(), if !killed => {
+                        assert!(died.unwrap().signal().is_some(), "the fault ended it");
                         killed = true;
-                        agent = spawn(&fake, dir.path(), None, addresses.clone(), ca.clone());
+                        agent = spawn(&fake, dir.path(), None, &args);
                     }
                 }
             }
         }
-        agent.ended.abort();
         // Past the last effect of the script nothing is killed any more.
         if !killed {
             break;

@@ -37,8 +37,8 @@ impl Bootstrap for TestBootstrap {
         })
     }
 
-    async fn candidates(&mut self, _: bool) -> Result<Vec<Addresses>, BootstrapError> {
-        Ok(self.addresses.lock().unwrap().iter().cloned().collect())
+    async fn candidates(&mut self, _: bool) -> Vec<Addresses> {
+        self.addresses.lock().unwrap().iter().cloned().collect()
     }
 }
 
@@ -54,8 +54,8 @@ impl Bootstrap for Fixed {
         Ok(Bootstrapped { token: Zeroizing::new("right".to_owned()), trust_bundle })
     }
 
-    async fn candidates(&mut self, _: bool) -> Result<Vec<Addresses>, BootstrapError> {
-        Ok(self.list.clone())
+    async fn candidates(&mut self, _: bool) -> Vec<Addresses> {
+        self.list.clone()
     }
 }
 

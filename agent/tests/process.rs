@@ -5,7 +5,6 @@
 
 mod controller;
 
-use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -35,47 +34,43 @@ fn end(mut child: Child) -> Output {
 }
 
 #[test]
-fn it_asks_its_supervisor_seals_itself_and_ends_when_stdin_does() {
+fn a_supervised_agent_disables_core_dumps_and_exits_when_stdin_closes() {
+    let (certificate, authority) = controller::authority();
+    let accepting = controller::Controller::replica(&authority, "127.0.0.1", 1, Role::Leading, 5_000);
+    accepting.hub.fleet.publish(FleetChange::default());
     let dir = volume();
     let mut child = agent()
         .args(["--supervised", "--name", "replica-0", "--volume"])
         .arg(dir.path())
         .arg("--admin")
         .arg(dir.path().join("admin.sock"))
+        .args(accepting.agent_args(dir.path(), &certificate))
         .spawn()
         .unwrap();
-    let mut stdout = BufReader::new(child.stdout.take().unwrap());
-    let mut stdin = child.stdin.take().unwrap();
-    for _ in 0..2 {
-        let mut line = String::new();
-        stdout.read_line(&mut line).unwrap();
-        assert_eq!(line, "{\"need\":\"addresses\"}\n");
-        stdin.write_all(b"not a line that it knows\n{\"addresses\":null}\n").unwrap();
-    }
+    let welcomed = || Ok(accepting.heard(|event| matches!(event, Event::Welcomed)));
+    testkit::until(Duration::from_secs(10), "the agent connects", welcomed).unwrap();
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", child.id())).unwrap();
     let cores = limits.lines().find(|line| line.starts_with("Max core file size")).unwrap();
     assert_eq!(cores.split_whitespace().nth(4), Some("0"), "{cores}");
-    drop(stdin);
+    drop(child.stdin.take());
     let output = end(child);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
-fn it_refuses_a_volume_that_is_not_in_memory_and_a_start_without_a_supervisor() {
+fn it_refuses_a_volume_that_is_not_in_memory_and_a_start_without_a_controller() {
     // /proc is neither tmpfs nor ramfs.
-    let output = agent().args(["--supervised", "--volume", "/proc", "--admin", "/proc/a.sock"]).output().unwrap();
+    let output = agent()
+        .args(["--controller=c", "--ca-file=c", "--token=t", "--volume=/proc", "--admin=/proc/a.sock"])
+        .output()
+        .unwrap();
     assert!(!output.status.success());
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(said.contains("not memory-backed"), "{said}");
     let dir = volume();
     let output = agent().arg("--volume").arg(dir.path()).args(["--admin", "a.sock"]).output().unwrap();
     assert!(!output.status.success());
-    assert!(String::from_utf8_lossy(&output.stderr).contains("--supervised"));
-    // Nothing that is said is passed over.
-    let output =
-        agent().args(["--supervised", "--push-port", "1", "--volume", "/", "--admin", "a.sock"]).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(!output.status.success() && said.contains("--controller"), "{said}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("--controller"));
 }
 
 /// With a join token of this authority at a controller that serves, and one that is dead.
@@ -95,7 +90,7 @@ fn with_a_join_token_it_finds_the_controller_by_itself_and_ends_when_it_is_asked
         let mut command = agent();
         command.args(["--controller", "127.0.0.7", "--controller", "localhost", "--enroll-port"]);
         command.arg(port(&accepting.addresses.enroll)).arg("--push-port").arg(port(&accepting.addresses.push));
-        command.arg("--trust").arg(&trust_file).arg("--token").arg(&token_file);
+        command.arg("--ca-file").arg(&trust_file).arg("--token").arg(&token_file);
         command.arg("--volume").arg(dir.path()).arg("--admin").arg(dir.path().join("admin.sock")).arg("--scalwsd");
         command.arg("/nonexistent/scalwsd").spawn().unwrap()
     };

@@ -17,8 +17,9 @@ use crate::telemetry::timeline::export::TraceArgs;
 #[derive(Clone, Debug, Parser)]
 #[command(name = "scalws-controller", version, after_help = EXAMPLES)]
 pub struct Args {
-    /// Run under a supervisor: authority and tokens come over standard input, and its end is the end of the controller.
-    #[arg(long, conflicts_with = "authority")]
+    /// Run as a child of `scalwsctl up`: serve only the default fleet, with built-in classes, and exit when the parent process dies
+    /// or standard input closes.
+    #[arg(long)]
     pub supervised: bool,
     /// Where objects come from.
     #[arg(long, value_enum, default_value_t = SourceKind::Directory)]
@@ -81,24 +82,24 @@ pub struct Args {
 const EXAMPLES: &str = "\
 Examples:
   One of three replicas in a pod, whose service account has the documented rights; agents are pods of a ProxyFleet:
-    scalws-controller --source cluster --ca-secret scalws/authority --ca-configmap scalws/trust \\
-      --enrollment pod-token --advertise $POD_IP --state /var/lib/scalws --socket /run/scalws/controller.sock
+    scalws-controller --source cluster --ca-secret scalws/ca --ca-configmap scalws/ca-bundle \\
+      --agent-auth pod-token --advertise $POD_IP --state /var/lib/scalws --socket /run/scalws/controller.sock
 
   The same from outside, on a machine of its own, with other times:
-    scalws-controller --source cluster --kubeconfig ~/.kube/config --authority ./authority --listen 192.0.2.1 \\
+    scalws-controller --source cluster --kubeconfig ~/.kube/config --ca-dir ./ca --listen 192.0.2.1 \\
       --lease-duration 6s --renew-deadline 4s --retry-period 1s --state ./state --socket ./controller.sock";
 
 /// How replicas share the work: who proves agents, where they listen, and which of them leads.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "As one of several replicas")]
 pub struct ReplicaArgs {
-    /// The folder with the authority that all replicas share: ca.crt and ca.key (`scalwsctl authority DIR` makes one). Agents
+    /// The folder with the authority that all replicas share: ca.crt and ca.key (`scalwsctl ca init DIR` makes one). Agents
     /// enroll with join tokens that it signs (`scalwsctl join-token`).
     #[arg(long, value_name = "DIR")]
-    pub authority: Option<PathBuf>,
+    pub ca_dir: Option<PathBuf>,
     /// The Secret with the authority, instead of a folder. It is made when it is not there, and the leader replaces the authority in
     /// time, with both trusted meanwhile.
-    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with_all = ["authority", "supervised"])]
+    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "ca_dir")]
     pub ca_secret: Option<Named>,
     /// The ConfigMap in which the leader keeps the certificates of the authority (ca.crt) for agents to trust. It keeps
     /// one of the same name in every other namespace with a ProxyFleet.
@@ -111,8 +112,8 @@ pub struct ReplicaArgs {
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = lifetime)]
     pub certificate_lifetime: Duration,
     /// How an agent proves who it is when it enrolls.
-    #[arg(long, value_enum, default_value_t = Enrollment::JoinToken)]
-    pub enrollment: Enrollment,
+    #[arg(long, value_enum, default_value_t = AgentAuth::JoinToken)]
+    pub agent_auth: AgentAuth,
     /// The fleet that serves classes without parameters. It is there without a ProxyFleet too, with the ports of --http and
     /// --https.
     #[arg(long, value_name = "NAMESPACE/NAME", default_value = "scalws/default")]
@@ -129,6 +130,9 @@ pub struct ReplicaArgs {
     /// The address that agents know this replica by; followers send them to the leader's [default: --listen].
     #[arg(long, value_name = "HOST")]
     pub advertise: Option<String>,
+    /// Elect a leader through a Lease. With `false` this must be the only controller, and it keeps the epoch in --state.
+    #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set, default_value_t = true)]
+    pub leader_elect: bool,
     /// The Lease of which the leader is the holder.
     #[arg(long, value_name = "NAMESPACE/NAME", default_value = "scalws/scalws-controller")]
     pub lease: Named,
@@ -222,7 +226,7 @@ impl Args {
 
 /// How an agent proves who it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Enrollment {
+pub enum AgentAuth {
     /// A token that `scalwsctl join-token` made with the authority: it names the agent and its fleet.
     JoinToken,
     /// The token of the service account of its pod, for the audience scalws.io/agent. The API server says which pod it is, and a

@@ -16,13 +16,13 @@ rules:
 - apiGroups: [""] # what routes lead to and where fleets are reached, certificates, authorities of backends, labels of namespaces
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
-- apiGroups: [""] # --enrollment pod-token: whether an agent's pod is there, and goes on to be; no more than its metadata is watched
+- apiGroups: [""] # --agent-auth pod-token: whether an agent's pod is there, and goes on to be; no more than its metadata is watched
   resources: [pods]
   verbs: [get, list, watch]
-- apiGroups: [apps] # --enrollment pod-token: from a pod by its owners to the workload that a ProxyFleet declares
+- apiGroups: [apps] # --agent-auth pod-token: from a pod by its owners to the workload that a ProxyFleet declares
   resources: [replicasets, deployments, daemonsets, statefulsets]
   verbs: [get]
-- apiGroups: [authentication.k8s.io] # --enrollment pod-token: whose token an agent presents
+- apiGroups: [authentication.k8s.io] # --agent-auth pod-token: whose token an agent presents
   resources: [tokenreviews]
   verbs: [create]
 - apiGroups: [discovery.k8s.io] # the addresses that requests go to

@@ -91,11 +91,11 @@ impl<B: Bootstrap> Enrollment<B> {
         let due = self.identity.as_ref().is_none_or(|identity| identity.renew_at <= Instant::now());
         if due && let Err(e) = self.enroll(&address.enroll, limit).await {
             match &mut self.identity {
-                Some(identity) if !e.is_final() => {
+                Some(identity) => {
                     tracing::warn!(error = %e, repeats = true, "cannot renew the certificate yet");
                     identity.renew_at = Instant::now() + RENEW_RETRY;
                 }
-                _ => return Err(e),
+                None => return Err(e),
             }
         }
         self.identity.as_ref().map(|i| i.credentials.clone()).ok_or(LinkError::Client(ClientError::Answer("none came")))
@@ -115,8 +115,8 @@ impl<B: Bootstrap> Enrollment<B> {
     }
 
     /// Renews in time while a stream serves, at the replica that serves or any other. The stream keeps the certificate it was
-    /// opened with. Ends only when there will be no token any more.
-    async fn keep_fresh(&mut self, candidates: &[Addresses]) -> BootstrapError {
+    /// opened with.
+    async fn keep_fresh(&mut self, candidates: &[Addresses]) -> std::convert::Infallible {
         loop {
             let renew_at = self.identity.as_ref().map_or_else(Instant::now, |identity| identity.renew_at);
             tokio::time::sleep_until(renew_at).await;
@@ -124,7 +124,6 @@ impl<B: Bootstrap> Enrollment<B> {
             for candidate in candidates {
                 match self.enroll(&candidate.enroll, RENEW).await {
                     Ok(()) => renewed = true,
-                    Err(LinkError::Bootstrap(e)) if e.is_final() => return e,
                     Err(e) => tracing::warn!(error = %e, repeats = true, "cannot renew the certificate yet"),
                 }
                 if renewed {
@@ -194,10 +193,6 @@ enum LinkError {
 }
 
 impl LinkError {
-    fn is_final(&self) -> bool {
-        matches!(self, LinkError::Bootstrap(e) if e.is_final())
-    }
-
     /// What it means for the choice of the next controller.
     fn answer(&self) -> Answer {
         if matches!(self, LinkError::TooSlow { .. }) { Answer::Silent } else { Answer::Failed }
@@ -223,16 +218,8 @@ struct Seeker<B> {
     failures: usize,
 }
 
-/// Hands over one stream after the other, and says in the status when the certificate ends. Ends when nobody takes them, or the source of
-/// tokens is gone.
-///
-/// # Errors
-/// When the source of tokens and addresses is gone.
-pub async fn keep<B: Bootstrap>(
-    bootstrap: B,
-    opened: mpsc::Sender<Opened>,
-    status: Arc<Status>,
-) -> Result<(), BootstrapError> {
+/// Hands over one stream after the other, and says in the status when the certificate ends. Ends when nobody takes them.
+pub async fn keep<B: Bootstrap>(bootstrap: B, opened: mpsc::Sender<Opened>, status: Arc<Status>) {
     let mut seeker = Seeker {
         enrollment: Enrollment { bootstrap, status, identity: None, trust: None },
         candidates: Candidates::default(),
@@ -242,14 +229,14 @@ pub async fn keep<B: Bootstrap>(
         failures: 0,
     };
     while !opened.is_closed() {
-        let Some((mut link, mut answer_ms)) = seeker.attempt().await? else { continue };
+        let Some((mut link, mut answer_ms)) = seeker.attempt().await else { continue };
         loop {
             let (ended, end) = oneshot::channel();
             let (unsure, doubt) = watch::channel(false);
             if opened.send(Opened { link, answer_ms, ended, unsure }).await.is_err() {
-                return Ok(());
+                return;
             }
-            match seeker.attend(end, doubt).await? {
+            match seeker.attend(end, doubt).await {
                 Next::Ended(end) => {
                     seeker.ended(&end);
                     break;
@@ -258,7 +245,6 @@ pub async fn keep<B: Bootstrap>(
             }
         }
     }
-    Ok(())
 }
 
 impl<B: Bootstrap> Seeker<B> {
@@ -271,55 +257,49 @@ impl<B: Bootstrap> Seeker<B> {
     }
 
     /// One attempt when it is due: a stream, or none.
-    async fn attempt(&mut self) -> Result<Option<(Link, u64)>, BootstrapError> {
+    async fn attempt(&mut self) -> Option<(Link, u64)> {
         self.sleep_until_due().await;
-        // Asked for after the wait: a controller that was started again has another port.
-        self.named = self.enrollment.bootstrap.candidates(self.candidates.all_failed()).await?;
+        self.named = self.enrollment.bootstrap.candidates(self.candidates.all_failed()).await;
         self.candidates.replace(self.named.clone(), self.rng.random());
         let Some(attempt) = self.candidates.next(self.now_ms()) else {
             tokio::time::sleep(NOBODY).await;
-            return Ok(None);
+            return None;
         };
-        match self.open(&attempt).await? {
-            Ok(link) => Ok(Some((link, attempt.answer_ms))),
+        match self.open(&attempt).await {
+            Ok(link) => Some((link, attempt.answer_ms)),
             Err(answer) => {
                 let (now, rng) = (self.now_ms(), self.rng.random());
                 self.candidates.ended(now, rng, false, &answer);
-                Ok(None)
+                None
             }
         }
     }
 
     /// Opens a stream; counts when that fails, and says how.
-    async fn open(&mut self, attempt: &Attempt) -> Result<Result<Link, Answer>, BootstrapError> {
+    async fn open(&mut self, attempt: &Attempt) -> Result<Link, Answer> {
         match self.enrollment.open(attempt).await {
-            Ok(link) => Ok(Ok(link)),
-            Err(LinkError::Bootstrap(e)) if e.is_final() => Err(e),
+            Ok(link) => Ok(link),
             Err(e) => {
                 self.failures += 1;
                 if self.failures.is_multiple_of(SUSPECT * self.candidates.len().max(1)) {
                     self.enrollment.identity = None;
                 }
                 tracing::warn!(controller = attempt.address.push, error = %e, repeats = true, "no stream");
-                Ok(Err(e.answer()))
+                Err(e.answer())
             }
         }
     }
 
     /// Stays with a stream until it ends, or until its leader is unsure and another replica could be reached.
-    async fn attend(
-        &mut self,
-        mut end: oneshot::Receiver<Ended>,
-        mut doubt: watch::Receiver<bool>,
-    ) -> Result<Next, BootstrapError> {
+    async fn attend(&mut self, mut end: oneshot::Receiver<Ended>, mut doubt: watch::Receiver<bool>) -> Next {
         let lost = Ended { served: false, answered: false, close: None };
-        let Some(here) = self.candidates.current().cloned() else { return Ok(Next::Ended(lost)) };
+        let Some(here) = self.candidates.current().cloned() else { return Next::Ended(lost) };
         let mut renew_at = vec![here.clone()];
         renew_at.extend(self.named.iter().filter(|other| **other != here).cloned());
         loop {
             tokio::select! {
-                end = &mut end => return Ok(Next::Ended(end.unwrap_or(lost))),
-                gone = self.enrollment.keep_fresh(&renew_at) => return Err(gone),
+                end = &mut end => return Next::Ended(end.unwrap_or(lost)),
+                never = self.enrollment.keep_fresh(&renew_at) => match never {},
                 () = turns(&mut doubt, true) => {}
             }
             let (now, rng) = (self.now_ms(), self.rng.random());
@@ -328,24 +308,24 @@ impl<B: Bootstrap> Seeker<B> {
                 end = &mut end => {
                     // Back to what it was before the look around.
                     self.candidates.stay_with(&here);
-                    return Ok(Next::Ended(end.unwrap_or(lost)));
+                    return Next::Ended(end.unwrap_or(lost));
                 }
                 () = turns(&mut doubt, false) => self.candidates.stay_with(&here),
                 other = self.other(), if several => {
-                    let (link, answer_ms) = other?;
-                    return Ok(Next::Elsewhere(link, answer_ms));
+                    let (link, answer_ms) = other;
+                    return Next::Elsewhere(link, answer_ms);
                 }
             }
         }
     }
 
     /// A stream to any replica but the one that the candidates were turned from.
-    async fn other(&mut self) -> Result<(Link, u64), BootstrapError> {
+    async fn other(&mut self) -> (Link, u64) {
         loop {
             self.sleep_until_due().await;
             let Some(attempt) = self.candidates.next(self.now_ms()) else { return std::future::pending().await };
-            match self.open(&attempt).await? {
-                Ok(link) => return Ok((link, attempt.answer_ms)),
+            match self.open(&attempt).await {
+                Ok(link) => return (link, attempt.answer_ms),
                 Err(answer) => {
                     let (now, rng) = (self.now_ms(), self.rng.random());
                     self.candidates.ended_beside(now, rng, &answer);

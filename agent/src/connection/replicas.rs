@@ -34,7 +34,7 @@ pub struct Options {
     pub token: PathBuf,
 }
 
-/// The source of tokens and addresses of an agent that has no supervisor.
+/// The source of tokens and addresses of an agent.
 #[derive(Debug)]
 pub struct Replicas {
     options: Options,
@@ -95,7 +95,7 @@ impl Bootstrap for Replicas {
         self.files().await
     }
 
-    async fn candidates(&mut self, anew: bool) -> Result<Vec<Addresses>, BootstrapError> {
+    async fn candidates(&mut self, anew: bool) -> Vec<Addresses> {
         if anew || self.looked_up.is_none_or(|at| at.elapsed() >= BELIEVED) {
             self.look_up().await;
         }
@@ -107,12 +107,12 @@ impl Bootstrap for Replicas {
                 push: push.to_string(),
             }));
         }
-        Ok(candidates)
+        candidates
     }
 }
 
 fn file(path: &Path, what: impl std::fmt::Display) -> BootstrapError {
-    BootstrapError::File { path: path.to_owned(), what: what.to_string() }
+    BootstrapError { path: path.to_owned(), what: what.to_string() }
 }
 
 /// A short text file, wiped when it is dropped.

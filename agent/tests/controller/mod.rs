@@ -107,6 +107,22 @@ pub struct Controller {
 }
 
 impl Controller {
+    /// Writes a token and the CA certificate to `directory` and returns the flags with which an agent enrolls here.
+    pub fn agent_args(&self, directory: &std::path::Path, ca_pem: &str) -> Vec<String> {
+        let port = |address: &str| address.rsplit_once(':').unwrap().1.to_owned();
+        let file = |flag: &str, text: &str| {
+            std::fs::write(directory.join(flag), text).unwrap();
+            format!("--{flag}={}", directory.join(flag).display())
+        };
+        vec![
+            "--controller=127.0.0.1".to_owned(),
+            format!("--enroll-port={}", port(&self.addresses.enroll)),
+            format!("--push-port={}", port(&self.addresses.push)),
+            file("ca-file", ca_pem),
+            file("token", "right"),
+        ]
+    }
+
     pub fn start(authority: &Arc<ArcSwap<Ca>>, addresses: &SharedAddresses, epoch: u64) -> Controller {
         let controller = Controller::replica(authority, "127.0.0.1", epoch, Role::Leading, push::limits::HEARTBEAT_MS);
         *addresses.lock().unwrap() = Some(controller.addresses.clone());

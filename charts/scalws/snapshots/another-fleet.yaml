@@ -56,7 +56,7 @@ automountServiceAccountToken: false
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: edge-default-trust
+  name: edge-default-ca-bundle
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
@@ -65,20 +65,20 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [scalws-trust]
+  resourceNames: [scalws-ca-bundle]
   verbs: [get, create, patch]
 ---
 # Source: scalws/templates/rights.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: edge-default-trust
+  name: edge-default-ca-bundle
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: edge-default-trust}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: edge-default-ca-bundle}
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
@@ -181,7 +181,7 @@ spec:
         command: [/usr/local/bin/scalws-agent]
         args:
         - --controller=scalws-agents.scalws-system.svc
-        - --trust=/etc/scalws/trust/ca.crt
+        - --ca-file=/etc/scalws/ca-bundle/ca.crt
         - --token=/var/run/secrets/scalws.io/token
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
@@ -210,13 +210,13 @@ spec:
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
-        - {name: trust, mountPath: /etc/scalws/trust, readOnly: true}
+        - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
       volumes:
       # Configuration and private keys: never on a disk.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: 256Mi}}
       # The leading controller makes it; pods wait for it.
-      - {name: trust, configMap: {name: scalws-trust}}
+      - {name: ca-bundle, configMap: {name: scalws-ca-bundle}}
       - name: token
         projected:
           sources:

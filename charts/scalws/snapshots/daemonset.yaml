@@ -160,7 +160,7 @@ rules:
 # The authority that signs proxies.
 - apiGroups: [""]
   resources: [secrets]
-  resourceNames: [scalws-authority]
+  resourceNames: [scalws-ca]
   verbs: [get, update]
 # The same, at the first start. The API server cannot be told a name here; no other is ever made.
 - apiGroups: [""]
@@ -169,7 +169,7 @@ rules:
 # Its certificates, for proxies to trust. They are applied, and that has a name also when nothing is there yet.
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [scalws-trust]
+  resourceNames: [scalws-ca-bundle]
   verbs: [get, create, patch]
 ---
 # Source: scalws/templates/rights.yaml
@@ -205,7 +205,7 @@ rules:
   verbs: [get, list]
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [scalws-trust]
+  resourceNames: [scalws-ca-bundle]
   verbs: [get]
 ---
 # Source: scalws/templates/rights.yaml
@@ -343,7 +343,7 @@ spec:
         command: [/usr/local/bin/scalws-agent]
         args:
         - --controller=scalws-agents.scalws-system.svc
-        - --trust=/etc/scalws/trust/ca.crt
+        - --ca-file=/etc/scalws/ca-bundle/ca.crt
         - --token=/var/run/secrets/scalws.io/token
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
@@ -372,13 +372,13 @@ spec:
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
-        - {name: trust, mountPath: /etc/scalws/trust, readOnly: true}
+        - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
       volumes:
       # Configuration and private keys: never on a disk.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: 256Mi}}
       # The leading controller makes it; pods wait for it.
-      - {name: trust, configMap: {name: scalws-trust}}
+      - {name: ca-bundle, configMap: {name: scalws-ca-bundle}}
       - name: token
         projected:
           sources:
@@ -448,11 +448,11 @@ spec:
         imagePullPolicy: IfNotPresent
         args:
         - --source=cluster
-        - --ca-secret=scalws-system/scalws-authority
-        - --ca-configmap=scalws-system/scalws-trust
+        - --ca-secret=scalws-system/scalws-ca
+        - --ca-configmap=scalws-system/scalws-ca-bundle
         - --ca-lifetime=8760h
         - --certificate-lifetime=24h
-        - --enrollment=pod-token
+        - --agent-auth=pod-token
         - --fleet=scalws-system/default
         - --lease=scalws-system/scalws-controller
         - --lease-duration=15s

@@ -35,11 +35,11 @@ spec:
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args:
         - --source=cluster
-        - --ca-secret={{ .Release.Namespace }}/{{ include "scalws.name" . }}-authority
-        - --ca-configmap={{ .Release.Namespace }}/{{ include "scalws.name" . }}-trust
+        - --ca-secret={{ .Release.Namespace }}/{{ include "scalws.name" . }}-ca
+        - --ca-configmap={{ .Release.Namespace }}/{{ include "scalws.name" . }}-ca-bundle
         - --ca-lifetime={{ .Values.controller.caLifetime }}
         - --certificate-lifetime={{ .Values.controller.certificateLifetime }}
-        - --enrollment=pod-token
+        - --agent-auth=pod-token
         - --fleet={{ .Release.Namespace }}/{{ .Values.fleet.name }}
         - --lease={{ .Release.Namespace }}/{{ include "scalws.name" . }}-controller
         - --lease-duration={{ .Values.controller.lease.duration }}

@@ -99,7 +99,7 @@ spec:
         command: [/usr/local/bin/scalws-agent]
         args:
         - --controller={{ include "scalws.controllers" . }}-agents.{{ include "scalws.controllersNamespace" . }}.svc
-        - --trust=/etc/scalws/trust/ca.crt
+        - --ca-file=/etc/scalws/ca-bundle/ca.crt
         - --token=/var/run/secrets/scalws.io/token
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
@@ -120,13 +120,13 @@ spec:
         securityContext: {{- include "scalws.containerSecurity" . | nindent 10 }}
         volumeMounts:
         - {name: volume, mountPath: /run/scalws}
-        - {name: trust, mountPath: /etc/scalws/trust, readOnly: true}
+        - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
       volumes:
       # Configuration and private keys: never on a disk.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: {{ .Values.fleet.volumeSize }}}}
       # The leading controller makes it; pods wait for it.
-      - {name: trust, configMap: {name: {{ include "scalws.controllers" . }}-trust}}
+      - {name: ca-bundle, configMap: {name: {{ include "scalws.controllers" . }}-ca-bundle}}
       - name: token
         projected:
           sources:

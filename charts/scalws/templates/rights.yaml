@@ -99,7 +99,7 @@ rules:
 # The authority that signs proxies.
 - apiGroups: [""]
   resources: [secrets]
-  resourceNames: [{{ include "scalws.name" . }}-authority]
+  resourceNames: [{{ include "scalws.name" . }}-ca]
   verbs: [get, update]
 # The same, at the first start. The API server cannot be told a name here; no other is ever made.
 - apiGroups: [""]
@@ -108,7 +108,7 @@ rules:
 # Its certificates, for proxies to trust. They are applied, and that has a name also when nothing is there yet.
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [{{ include "scalws.name" . }}-trust]
+  resourceNames: [{{ include "scalws.name" . }}-ca-bundle]
   verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -148,27 +148,27 @@ rules:
   verbs: [get, list]
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [{{ include "scalws.name" . }}-trust]
+  resourceNames: [{{ include "scalws.name" . }}-ca-bundle]
   verbs: [get]
 {{- else }}
 # The controllers tell proxies here whom to trust.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ include "scalws.proxies" . }}-trust
+  name: {{ include "scalws.proxies" . }}-ca-bundle
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [{{ include "scalws.controllers" . }}-trust]
+  resourceNames: [{{ include "scalws.controllers" . }}-ca-bundle]
   verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ include "scalws.proxies" . }}-trust
+  name: {{ include "scalws.proxies" . }}-ca-bundle
   labels: {{- include "scalws.labels" . | nindent 4 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "scalws.proxies" . }}-trust}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "scalws.proxies" . }}-ca-bundle}
 subjects:
 - {kind: ServiceAccount, name: {{ include "scalws.controllers" . }}-controller, namespace: {{ include "scalws.controllersNamespace" . }}}
 {{- end }}

@@ -2,7 +2,6 @@
 
 mod replica;
 mod service;
-mod supervised;
 
 use std::process::ExitCode;
 
@@ -39,11 +38,12 @@ fn start(args: &Args) -> anyhow::Result<()> {
         bail!("--manifests {} is not read with --source cluster; give one of them", folder.display());
     }
     if args.supervised {
-        return supervised::run(args);
+        process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)
+            .context("failed to set the parent-death signal")?;
     }
-    if args.replica.authority.is_none() && args.replica.ca_secret.is_none() {
+    if args.replica.ca_dir.is_none() && args.replica.ca_secret.is_none() {
         bail!(
-            "nothing proves who an agent is: give --authority DIR (`scalwsctl authority DIR` makes one) or in a cluster \
+            "nothing proves who an agent is: give --ca-dir DIR (`scalwsctl ca init DIR` makes one) or in a cluster \
              --ca-secret NAMESPACE/NAME, or let `scalwsctl up` start the controller for a folder of manifests"
         );
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
 use arc_swap::ArcSwap;
+use futures_util::future::Either;
 use pki::join_token::JoinKey;
 use pki::{AgentIdentity, Ca, ca_dir};
 use push::grpc::enroll;
@@ -18,14 +19,14 @@ use tokio_util::task::AbortOnDropHandle;
 use zeroize::Zeroizing;
 
 use crate::app::service::Service;
-use crate::args::{Args, Enrollment, ReplicaArgs, SourceKind};
+use crate::args::{AgentAuth, Args, ReplicaArgs, SourceKind};
 use crate::auth::pod_authenticator::PodAuthenticator;
 use crate::auth::presence::Presence;
 use crate::auth::{Membership, pod_watch, running};
 use crate::ca::{self, Keeper, Lifetimes, Seen};
 use crate::hub::Hub;
 use crate::leader::election::{self, Elector, Lease, Standing, Term};
-use crate::leader::epoch::Epochs;
+use crate::leader::epoch::{Counter, Epochs};
 use crate::leader::leadership::{self, Lead};
 use crate::status_writer::Writer;
 
@@ -37,7 +38,10 @@ const FAREWELL: Duration = Duration::from_secs(2);
 /// Runs until a signal or a fault.
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("no runtime")?;
-    runtime.block_on(serve(args, &args.replica))
+    let result = runtime.block_on(serve(args, &args.replica));
+    // A pending read of standard input cannot be cancelled.
+    runtime.shutdown_background();
+    result
 }
 
 /// The address that agents reach us by.
@@ -53,7 +57,7 @@ fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
 
 /// The authority, and who takes care of it when it is in a Secret.
 async fn authority(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcSwap<Ca>>, Option<Keeper>)> {
-    let ReplicaArgs { ca_secret, authority: folder, ca_configmap, .. } = replica;
+    let ReplicaArgs { ca_secret, ca_dir: folder, ca_configmap, .. } = replica;
     let lifetimes = Lifetimes { authority: replica.ca_lifetime, certificate: replica.certificate_lifetime };
     if let Some(secret) = ca_secret.clone() {
         let settings = ca::Settings { secret, trust: ca_configmap.clone(), lifetimes };
@@ -62,7 +66,7 @@ async fn authority(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<Ar
     }
     let folder = folder.as_deref().context("no authority")?;
     let authority = ca_dir::read(folder).with_context(|| {
-        format!("--authority {0}: no authority can be read; `scalwsctl authority {0}` makes one", folder.display())
+        format!("--ca-dir {0}: no authority can be read; `scalwsctl ca init {0}` makes one", folder.display())
     })?;
     Ok((Arc::new(ArcSwap::from_pointee(authority.with_lifetime(lifetimes.certificate))), None))
 }
@@ -71,42 +75,37 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("signals")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("signals")?;
     let (authority, keeper) = authority(args, replica).await?;
-    let settings = replica.election(identity(), advertised(replica)?);
-    settings.check().with_context(|| {
-        let ReplicaArgs { lease_duration, renew_deadline, retry_period, .. } = replica;
-        format!(
-            "--lease-duration {lease_duration:?}, --renew-deadline {renew_deadline:?} and --retry-period {retry_period:?} do \
-             not fit together"
-        )
-    })?;
-    let (lease_duration, heartbeat_ms) = (Duration::from_millis(settings.lease_ms), settings.lease_ms / 3);
-
-    // No epoch before the Lease gives one.
-    let service = Service::start(args, 0).await?;
-    service.hub.set_role(Role::Standby);
+    let identity = identity();
+    let election = replica.leader_elect.then(|| election_settings(replica, &identity)).transpose()?;
+    let counter = Counter::new(&args.state);
+    // With an election, the Lease provides the epoch.
+    let epoch = if replica.leader_elect { 0 } else { counter.raise(0).context("failed to advance the epoch")? };
+    // Bound before the admin socket appears, which `scalwsctl up` waits for.
     let (enroll, push) =
         (bind(replica.listen, replica.enroll_port).await?, bind(replica.listen, replica.push_port).await?);
-    tracing::info!(identity = settings.identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
+    let service = Service::start(args, epoch).await?;
+    tracing::info!(identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
 
-    let client = args.api_server.client().await?;
-    let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
-    let lease = Lease::new(client.clone(), &replica.lease.namespace, &replica.lease.name, timeout);
-    let standing = watch::Sender::new(Standing::Following { leader: None });
-    let role = watch::Sender::new(Role::Standby);
-    let (reported, reports) = watch::channel(0);
-    let release = CancellationToken::new();
-    let follow =
-        leadership::follow(standing.subscribe(), role.clone(), Arc::clone(&service.hub), service.worker.clone());
-    let step_down = Arc::new(Notify::new());
-    let agents = leadership::watch_over_agents(
-        role.subscribe(),
-        Arc::clone(&service.hub),
-        lease_duration,
-        Arc::clone(&step_down),
-    );
-    let instance = settings.identity.as_str().into();
-    let elector = Elector::new(settings);
-    let term = Arc::new(Term::none());
+    let stop = async move {
+        let (mut stdin, mut sink) = (tokio::io::stdin(), tokio::io::sink());
+        tokio::select! {
+            _ = terminate.recv() => "asked to stop",
+            _ = interrupt.recv() => "interrupted",
+            _ = tokio::io::copy(&mut stdin, &mut sink), if args.supervised => "the supervisor exited",
+        }
+    };
+    let (lead, ended) = match election {
+        Some(settings) => {
+            let (lead, ended) = campaign(args, settings, &service, stop).await?;
+            (lead, Either::Left(ended))
+        }
+        None => {
+            service.hub.metrics().leading(true);
+            let (role, term) = (watch::Sender::new(Role::Leading), Arc::new(Term::endless()));
+            (Lead { role, term, epochs: Epochs::Counter(counter), heartbeat_ms: None }, Either::Right(stop))
+        }
+    };
+    let (role, term, instance) = (lead.role.clone(), Arc::clone(&lead.term), identity.as_str().into());
     // Connections of its own, and nothing waits for it.
     let statuses = match args.source {
         SourceKind::Cluster => {
@@ -122,19 +121,18 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         }
         SourceKind::Directory => None,
     };
-    let election =
-        tokio::spawn(election::run(elector, lease, Arc::clone(&term), standing, reports, step_down, release.clone()));
-    let (proof, membership, pods) = match replica.enrollment {
-        Enrollment::JoinToken => {
+    let (proof, membership, pods) = match replica.agent_auth {
+        AgentAuth::JoinToken => {
             let authority = Arc::clone(&authority);
             (Proof::Join(TokenAuthenticator { authority, hub: Arc::clone(&service.hub) }), None, None)
         }
-        Enrollment::PodToken => {
+        AgentAuth::PodToken => {
             let (presence, declared) = (Arc::new(Presence::default()), service.hub.declared());
             // Connections of its own: of those that others left idle each may be dead.
             let own = args.api_server.connections().await?;
             let pods = pod_watch::follow(own, declared.clone(), Arc::clone(&presence));
-            let authenticator = PodAuthenticator::new(client, Arc::clone(&presence), Arc::clone(&service.hub));
+            let authenticator =
+                PodAuthenticator::new(args.api_server.client().await?, Arc::clone(&presence), Arc::clone(&service.hub));
             let rosters = running::tell_expected_pods(Arc::clone(&presence), Arc::clone(&service.hub));
             let pods = AbortOnDropHandle::new(tokio::spawn(futures_util::future::join(pods, rosters)));
             (Proof::Pod(Box::new(authenticator)), Some(Membership::new(declared, presence)), Some(pods))
@@ -145,21 +143,60 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         let kept = keeper.keep(role.subscribe(), Arc::clone(&term), Arc::clone(&service.hub));
         AbortOnDropHandle::new(tokio::spawn(kept))
     });
+    let ran = service.run(authority, authenticator, (enroll, push), lead, membership, async { Ok(ended.await) }).await;
+    drop((pods, statuses, keeper));
+    ran
+}
+
+fn election_settings(replica: &ReplicaArgs, identity: &str) -> anyhow::Result<election::Settings> {
+    let settings = replica.election(identity.to_owned(), advertised(replica)?);
+    settings.check().with_context(|| {
+        let ReplicaArgs { lease_duration, renew_deadline, retry_period, .. } = replica;
+        format!("invalid election timing (lease {lease_duration:?}, renew {renew_deadline:?}, retry {retry_period:?})")
+    })?;
+    Ok(settings)
+}
+
+/// Joins the leader election. The returned future applies its results until `stop` completes, and then releases the Lease.
+async fn campaign<S: Future<Output = &'static str>>(
+    args: &Args,
+    settings: election::Settings,
+    service: &Service,
+    stop: S,
+) -> anyhow::Result<(Lead, impl Future<Output = &'static str> + use<S>)> {
+    service.hub.set_role(Role::Standby);
+    let (lease_duration, heartbeat_ms) = (Duration::from_millis(settings.lease_ms), settings.lease_ms / 3);
+    let (client, name) = (args.api_server.client().await?, &args.replica.lease);
+    let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
+    let lease = Lease::new(client, &name.namespace, &name.name, timeout);
+    let standing = watch::Sender::new(Standing::Following { leader: None });
+    let role = watch::Sender::new(Role::Standby);
+    let (reported, reports) = watch::channel(0);
+    let release = CancellationToken::new();
+    let follow =
+        leadership::follow(standing.subscribe(), role.clone(), Arc::clone(&service.hub), service.worker.clone());
+    let step_down = Arc::new(Notify::new());
+    let agents = leadership::watch_over_agents(
+        role.subscribe(),
+        Arc::clone(&service.hub),
+        lease_duration,
+        Arc::clone(&step_down),
+    );
+    let elector = Elector::new(settings);
+    let term = Arc::new(Term::none());
+    let election =
+        tokio::spawn(election::run(elector, lease, Arc::clone(&term), standing, reports, step_down, release.clone()));
     let (hub, own_role) = (Arc::clone(&service.hub), role.clone());
     let ended = async move {
         let why = tokio::select! {
-            _ = terminate.recv() => "asked to stop",
-            _ = interrupt.recv() => "interrupted",
+            why = stop => why,
             () = follow => "the pipeline ended",
             () = agents => "the fleets ended",
         };
         hand_over(&release, election, &own_role, &hub).await;
-        Ok(why)
+        why
     };
-    let lead = Lead { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) };
-    let ran = service.run(authority, authenticator, (enroll, push), lead, membership, ended).await;
-    drop((pods, statuses, keeper));
-    ran
+    Ok((Lead { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) }, ended))
 }
 
 async fn bind(address: IpAddr, port: u16) -> anyhow::Result<TcpListener> {
@@ -213,7 +250,7 @@ impl enroll::Authenticator for Authenticator {
         if self.seen.as_ref().is_some_and(|seen| !seen.may_sign()) {
             // What is wrong with the Secret is said by who looks at it.
             tracing::debug!("an enrollment was refused: another authority may sign by now");
-            self.hub.metrics().enrollment("authority_unsure");
+            self.hub.metrics().enrollment("ca_stale");
             return None;
         }
         match &self.proof {

@@ -2,8 +2,6 @@
 //! token of its pod, from the API server.
 
 pub mod bound_token;
-pub mod descriptor;
-mod lines;
 mod membership;
 pub(crate) mod pod_authenticator;
 pub(crate) mod pod_watch;

@@ -176,7 +176,7 @@ mod tests {
         Lifetimes { authority: Duration::from_secs(80_000), certificate: Duration::from_secs(1_000) };
 
     fn read_back(contents: &Contents) -> Contents {
-        Contents::read(&mut contents.secret("scalws", "authority")).unwrap()
+        Contents::read(&mut contents.secret("scalws", "ca")).unwrap()
     }
 
     #[test]
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn what_others_put_into_the_secret_stays() {
         let contents = Contents::mint(SystemTime::now(), LIFETIMES.authority).unwrap();
-        let mut secret = contents.secret("scalws", "authority");
+        let mut secret = contents.secret("scalws", "ca");
         secret.data.as_mut().unwrap().insert("note".to_owned(), ByteString(b"ours".to_vec()));
         let read = Contents::read(&mut secret).unwrap();
         assert_eq!(secret.data.as_ref().unwrap().len(), 1, "no key is left in what was read");
@@ -218,7 +218,7 @@ mod tests {
     fn what_cannot_be_used_is_named_without_a_word_of_a_key() {
         let contents = Contents::mint(SystemTime::now(), LIFETIMES.authority).unwrap();
         let with = |name: &str, value: Option<&str>| {
-            let mut secret = contents.secret("scalws", "authority");
+            let mut secret = contents.secret("scalws", "ca");
             let data = secret.data.as_mut().unwrap();
             match value {
                 Some(value) => drop(data.insert(name.to_owned(), ByteString(value.as_bytes().to_vec()))),

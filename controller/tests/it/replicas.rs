@@ -91,7 +91,7 @@ impl Scene {
         let mut command = Command::new(env!("CARGO_BIN_EXE_scalws-controller"));
         command.arg("--manifests").arg(self.folder.path().join("manifests"));
         command.arg("--kubeconfig").arg(self.folder.path().join("kubeconfig"));
-        command.arg("--authority").arg(self.folder.path().join("authority"));
+        command.arg("--ca-dir").arg(self.folder.path().join("authority"));
         command.arg("--state").arg(folder.join("state")).arg("--socket").arg(folder.join("c.sock"));
         command.args(["--listen", "127.0.0.1", "--enroll-port", "0", "--push-port", "0", "--advertise", name]);
         command.args(["--http", "8080", "--https", "8443", "--log", "json"]).stdin(Stdio::null());
@@ -228,7 +228,7 @@ async fn settings_that_cannot_work_end_the_process_with_the_reason() {
     let text = says(&["--lease", "no-namespace"]);
     assert!(text.contains("--lease") && text.contains("namespace"), "{text}");
     let mut command = scene.command("unreachable");
-    command.args(["--supervised"]);
+    command.args(["--ca-secret=scalws/ca"]);
     let text = String::from_utf8_lossy(&command.output().unwrap().stderr).into_owned();
-    assert!(text.contains("--supervised") && text.contains("--authority"), "{text}");
+    assert!(text.contains("--ca-secret") && text.contains("--ca-dir"), "{text}");
 }

@@ -76,7 +76,7 @@ impl Pod {
         command.args(["--mount", "--", "sh", "-c", MOUNT, "sh"]).arg(account);
         command.arg(program("scalws-controller")?).args(["--source", "cluster", "--log", "json"]);
         if !arguments.contains(&"--ca-secret") {
-            command.arg("--authority").arg(&authority);
+            command.arg("--ca-dir").arg(&authority);
         }
         command.arg("--state").arg(folder.path().join("state"));
         command.arg("--socket").arg(folder.path().join("c.sock"));

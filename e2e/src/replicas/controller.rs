@@ -127,7 +127,7 @@ impl Replica {
         let [lease, deadline, retry] = &self.common.times;
         let mut command = Command::new(program("scalws-controller")?);
         command.args(["--source", "cluster", "--kubeconfig"]).arg(self.folder().join("kubeconfig"));
-        command.arg("--authority").arg(&self.common.authority).arg("--state").arg(self.folder().join("state"));
+        command.arg("--ca-dir").arg(&self.common.authority).arg("--state").arg(self.folder().join("state"));
         command.arg("--socket").arg(self.socket()).args([
             "--http",
             &super::HTTP.to_string(),

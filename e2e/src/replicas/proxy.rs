@@ -58,7 +58,7 @@ impl Proxy {
             agent.args(["--controller", controller]);
         }
         agent.args(["--enroll-port", &ports[0].to_string(), "--push-port", &ports[1].to_string()]);
-        agent.arg("--trust").arg(trust).arg("--token").arg(&join);
+        agent.arg("--ca-file").arg(trust).arg("--token").arg(&join);
         proxy.spawn(agent)?;
         Ok(proxy)
     }

@@ -106,10 +106,10 @@ impl Enrolled {
         meter: Meter,
     ) -> Result<Enrolled> {
         let at = supervisor.addresses().await;
-        let (token, to) = (supervisor.token(number), at.enroll);
+        let (token, to) = (supervisor.enrollment.token(&format!("agent-{number}"))?, at.enroll);
         // Not counted: enrollment is not the stream.
         let dial = move || Meter::default().dial(to, number);
-        let trust = supervisor.trust();
+        let trust = supervisor.enrollment.ca.bundle();
         let credentials = client::enroll_with(&at.enroll.to_string(), trust, token, dial).await;
         let credentials = credentials.with_context(|| format!("agent {number}"))?;
         Ok(Enrolled { member: Member::new(number, board), supervisor, meter, credentials })

@@ -4,7 +4,7 @@
 //! addresses. It does not even translate: it is told which endpoint moved.
 
 use std::convert::Infallible;
-use std::io::Write;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +16,8 @@ use controller::auth::SERVER_NAME;
 use controller::fleets::convert;
 use futures_util::{Stream, StreamExt};
 use manifests::Directory;
-use pki::{AgentIdentity, Ca, FleetId};
+use pki::join_token::JoinKey;
+use pki::{AgentIdentity, Ca};
 use prost::Message;
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::push_server::{Push, PushServer};
@@ -29,7 +30,6 @@ use push::grpc::accept::Limits;
 use push::grpc::client::Link;
 use push::grpc::{enroll, tls};
 use push::limits;
-use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_rustls::TlsAcceptor;
@@ -40,25 +40,22 @@ use zeroize::Zeroizing;
 /// All of the desired state, as a naive server keeps it.
 type State = Arc<Mutex<FleetChange>>;
 
-/// Runs the server until its input ends. It announces its listeners as a controller does, and takes lines `NUMBER SERIAL`.
+/// Runs the server until its input ends. It listens on `addresses` (enrollment, push) and reads lines `NUMBER SERIAL`.
 ///
 /// # Errors
 /// When the folder cannot be read or no listener opened.
-pub fn serve(manifests: &Path) -> Result<()> {
-    let mut lines = std::io::stdin().lines();
-    let first: Value = serde_json::from_str(&lines.next().context("no authority")??)?;
-    let text = |name: &str| first["authority"][name].as_str().unwrap_or_default().to_owned();
-    let authority = Ca::from_pem(&text("ca_certificate_pem"), &text("ca_key_pem"))?;
+pub fn serve(manifests: &Path, ca_dir: &Path, addresses: [SocketAddr; 2]) -> Result<()> {
+    let authority = pki::ca_dir::read(ca_dir)?;
     let state: State = Arc::new(Mutex::new(translated(manifests)?));
     let changed = watch::Sender::new(0);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let serving = Naive { state: Arc::clone(&state), changed: changed.clone() };
     runtime.spawn(async move {
-        if let Err(error) = listen(authority, serving).await {
+        if let Err(error) = listen(authority, addresses, serving).await {
             eprintln!("naive: {error:#}");
         }
     });
-    for line in lines {
+    for line in std::io::stdin().lines() {
         let line = line?;
         let Some((number, serial)) = line.split_once(' ') else { continue };
         let (number, serial): (usize, u64) = (number.parse()?, serial.parse()?);
@@ -86,15 +83,13 @@ fn move_endpoint(state: &mut FleetChange, number: usize, serial: u64) {
     }
 }
 
-async fn listen(authority: Ca, serving: Naive) -> Result<()> {
+async fn listen(authority: Ca, addresses: [SocketAddr; 2], serving: Naive) -> Result<()> {
     let own = authority.server_identity(SERVER_NAME, SystemTime::now(), Duration::from_secs(24 * 3600))?;
     let (enrollment, push) =
         (tls::slot(tls::enrollment_server(&own)?), Arc::new(tls::push_server(&own, authority.bundle())?));
-    let enrolling = TcpListener::bind("127.0.0.1:0").await?;
-    let pushing = TcpListener::bind("127.0.0.1:0").await?;
-    let (enroll, at) = (enrolling.local_addr()?, pushing.local_addr()?);
-    let told = json!({ "listening": { "enroll": enroll.to_string(), "push": at.to_string() } });
-    writeln!(std::io::stdout(), "{told}")?;
+    let enrolling = TcpListener::bind(addresses[0]).await?;
+    let pushing = TcpListener::bind(addresses[1]).await?;
+    let tokens = JoinTokens(JoinKey::of(&authority));
     let authority = Arc::new(ArcSwap::from_pointee(authority));
     let enrolled = enroll::serve(
         enrolling,
@@ -102,7 +97,7 @@ async fn listen(authority: Ca, serving: Naive) -> Result<()> {
         Limits::default(),
         enroll::Rate::default(),
         authority,
-        Everybody,
+        tokens,
         std::future::pending(),
     );
     let (ready, connections) = mpsc::channel(64);
@@ -132,13 +127,11 @@ async fn listen(authority: Ca, serving: Naive) -> Result<()> {
     }
 }
 
-/// Whoever comes is an agent: this server is for a bench.
-struct Everybody;
+struct JoinTokens(JoinKey);
 
-impl enroll::Authenticator for Everybody {
+impl enroll::Authenticator for JoinTokens {
     async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
-        let name = token.rsplit('-').next()?.to_owned();
-        AgentIdentity::new(FleetId::new("scalws", "default"), &name, &name).ok()
+        self.0.verify(&token, 0).ok()
     }
 }
 

@@ -1,16 +1,12 @@
 //! A real controller whose supervisor is played by the test, so that the test decides who its agents are.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
-use std::time::{Duration, SystemTime};
+use std::process::{Child, Command, Stdio};
 
-use anyhow::{Context, Result, bail};
-use pki::{Ca, bundle_from_pem};
+use anyhow::{Context, Result};
 use push::grpc::client::{self, Credentials, Link};
-use scalwsctl::up::descriptor::{Addresses, Agent, Fleet, FromController, ToController, line};
+use scalwsctl::up::enrollment::Enrollment;
 use tempfile::TempDir;
 
 use super::scene::metric;
@@ -21,8 +17,7 @@ use crate::process::{SOON, program};
 pub struct Plane {
     folder: TempDir,
     child: Child,
-    addresses: Addresses,
-    trust: String,
+    enrollment: Enrollment,
 }
 
 impl Plane {
@@ -35,37 +30,15 @@ impl Plane {
         for part in ["manifests", "state", "run"] {
             fs::create_dir(folder.path().join(part))?;
         }
-        let minted = Ca::generate("test", SystemTime::now(), Duration::from_secs(3600))?;
+        let enrollment = Enrollment::create(&folder.path().join("ca"))?;
         let mut command = Command::new(program("scalws-controller")?);
         command.args(["--supervised", "--http", "80", "--https", "443", "--allow-empty", "--allow-loopback-endpoints"]);
         command.arg("--manifests").arg(folder.path().join("manifests")).arg("--state").arg(folder.path().join("state"));
         command.arg("--socket").arg(folder.path().join("run/controller.sock"));
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
-        let mut stdin = child.stdin.take().context("no stdin")?;
-        let stdout = BufReader::new(child.stdout.take().context("no stdout")?);
-        let authority =
-            ToController::Authority { ca_certificate_pem: &minted.certificate_pem, ca_key_pem: &minted.key_pem };
-        stdin.write_all(&line(&authority)?)?;
-        let (listening, told) = mpsc::channel();
-        let stdin = Arc::new(Mutex::new(stdin));
-        std::thread::spawn(move || {
-            for text in stdout.lines().map_while(Result::ok) {
-                match serde_json::from_str(&text) {
-                    // Nobody hears it when the start was given up.
-                    Ok(FromController::Listening(addresses)) => drop(listening.send(addresses)),
-                    // Whoever says a name is believed: the token is the name.
-                    Ok(FromController::Redeem(redeem)) => answer(&stdin, redeem.id, &redeem.token),
-                    Err(_) => {}
-                }
-            }
-        });
-        match told.recv_timeout(SOON) {
-            Ok(addresses) => Ok(Plane { folder, child, addresses, trust: minted.certificate_pem }),
-            Err(error) => {
-                let _ = child.kill();
-                bail!("the controller does not listen: {error}")
-            }
-        }
+        let child = command.args(enrollment.controller_args()).stdin(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+        let plane = Plane { folder, child, enrollment };
+        testkit::until(SOON, "the controller listens", || Ok(plane.socket().exists()))?;
+        Ok(plane)
     }
 
     /// Puts a manifest in place by rename.
@@ -83,8 +56,8 @@ impl Plane {
     /// # Errors
     /// When it is refused.
     pub async fn enroll(&self, name: &str) -> Result<Credentials> {
-        let trust = bundle_from_pem(&self.trust)?;
-        Ok(client::enroll(&self.addresses.enroll, &trust, name.to_owned().into()).await?)
+        let Enrollment { enroll, ca, .. } = &self.enrollment;
+        Ok(client::enroll(&enroll.to_string(), ca.bundle(), self.enrollment.token(name)?).await?)
     }
 
     /// Opens the stream of an agent.
@@ -92,7 +65,7 @@ impl Plane {
     /// # Errors
     /// When it is refused.
     pub async fn connect(&self, credentials: &Credentials) -> Result<Link> {
-        Ok(client::connect(&self.addresses.push, credentials).await?)
+        Ok(client::connect(&self.enrollment.push.to_string(), credentials).await?)
     }
 
     /// The socket of its local API.
@@ -118,14 +91,6 @@ impl Drop for Plane {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
-    }
-}
-
-fn answer(stdin: &Mutex<ChildStdin>, id: u64, name: &str) {
-    let agent = Agent { fleet: Fleet::local(), pod: name.to_owned(), uid: format!("uid-{name}") };
-    if let Ok(line) = line(&ToController::Redeemed { id, agent: Some(agent) }) {
-        // A controller that is gone needs no answer.
-        let _ = stdin.lock().unwrap_or_else(PoisonError::into_inner).write_all(&line);
     }
 }
 

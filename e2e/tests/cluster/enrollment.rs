@@ -193,7 +193,7 @@ fn start(what: &str, arguments: &[&str]) -> Result<Option<Scene>> {
 
 fn controller(plane: &ControlPlane, runtime: &Runtime, arguments: &[&str]) -> Result<Pod> {
     let own = plane.kubectl(&["create", "token", "scalws-controller", "--namespace", "scalws"])?;
-    let arguments = [&["--enrollment", "pod-token"], arguments].concat();
+    let arguments = [&["--agent-auth", "pod-token"], arguments].concat();
     Pod::start(runtime.handle(), plane, WAY.parse()?, own.trim(), &arguments)
 }
 
@@ -226,7 +226,7 @@ impl Scene {
 
     /// What agents are told to trust.
     fn bundle(&self) -> Result<String> {
-        let get = ["get", "configmap", "trust", "--namespace", "scalws", "--output", r"jsonpath={.data.ca\.crt}"];
+        let get = ["get", "configmap", "ca-bundle", "--namespace", "scalws", "--output", r"jsonpath={.data.ca\.crt}"];
         self.plane.kubectl(&get)
     }
 
@@ -531,9 +531,9 @@ fn whoever_is_withdrawn_unseen_on_a_dead_connection_loses_its_stream_in_time() -
 /// An authority that lives for two minutes, and certificates for 10 s. What happens before its successor is announced takes 20 to 30 s.
 const SHORT: [&str; 8] = [
     "--ca-secret",
-    "scalws/authority",
+    "scalws/ca",
     "--ca-configmap",
-    "scalws/trust",
+    "scalws/ca-bundle",
     "--ca-lifetime",
     "120s",
     "--certificate-lifetime",
@@ -562,7 +562,7 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
     scene.until(SOON, "the proxy is served", served).with_context(said)?;
 
     // Deleted by mistake: a new authority would make strangers of all agents.
-    let secret = ["secret", "authority", "--namespace", "scalws"];
+    let secret = ["secret", "ca", "--namespace", "scalws"];
     plane.kubectl(&[&["delete"], &secret[..]].concat())?;
     let get = [&["get"], &secret[..], &["--output", r"jsonpath={.data.ca\.key}"]].concat();
     scene.until(SOON, "the Secret is there again", || Ok(plane.kubectl(&get).is_ok_and(|text| !text.is_empty())))?;
@@ -603,7 +603,7 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
     }
     // Who cannot read the Secret does not know who signs next, and what it signs may be worth nothing.
     scene.way.set(Way::Silent);
-    let unsure = || second.metric("scalws_controller_enrollments_total", "result=\"authority_unsure\"");
+    let unsure = || second.metric("scalws_controller_enrollments_total", "result=\"ca_stale\"");
     let took = scene.until(SOON, "a replica that is cut off from the Secret signs no more", || {
         ensure!(scene.enroll_at(9543, &next, &token)?.is_err(), "it signs without the API server");
         Ok(unsure()? > 0.0)

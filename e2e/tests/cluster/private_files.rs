@@ -73,7 +73,8 @@ fn keys_are_written_to_private_files_in_memory_only_and_go_with_their_last_use()
     let runtime = up.file().runtime_dir.clone();
     ensure!(holders(&runtime, &keys[0])? == 2, "both proxies have the key");
     let ours = rustix::process::geteuid().as_raw();
-    for file in key_files(&runtime)? {
+    let credentials = ["ca/ca.key", "ca/replica-0.token", "ca/replica-1.token"].map(|name| runtime.join(name));
+    for file in key_files(&runtime)?.into_iter().chain(credentials) {
         for (path, mode) in [(&*file, 0o600), (file.parent().context("no folder")?, 0o700)] {
             let data = fs::metadata(path)?;
             ensure!(data.mode() & 0o7777 == mode && data.uid() == ours, "{}: {data:?}", path.display());
@@ -100,14 +101,14 @@ fn keys_are_written_to_private_files_in_memory_only_and_go_with_their_last_use()
     let now = Instant::now();
     up.signal(Signal::KILL)?;
     let left = || ["r0/keys", "r1/keys"].iter().any(|folder| runtime.join(folder).exists());
-    until(GONE, "no key outlives a supervisor that was killed", || Ok(!left()))?;
+    until(GONE, "no TLS key outlives a supervisor that was killed", || Ok(!left()))?;
     eprintln!("the supervisor is killed: {:?}", now.elapsed());
     up.ended(STOP)?;
 
     let state = fs::canonicalize(shop.state())?;
     let written = Written::read(trace, &[&runtime, &state], &runtime, &keys)?;
-    // Each key at each proxy, and that of the shop.
-    ensure!(written.keys >= 8, "{written:?}: the trace does not see what is there");
+    // Each key at each proxy, that of the shop, and the CA key.
+    ensure!(written.keys >= 9, "{written:?}: the trace does not see what is there");
     eprintln!("{} writes of keys, {} bytes in {} files", written.keys, written.bytes, written.files.len());
     Ok(())
 }
@@ -148,7 +149,7 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
     let mut words = trace.within().into_iter();
     let mut command = Command::new(words.next().context("no program")?);
     command.args(words).arg(program("scalws-controller")?);
-    command.args(["--source", "cluster", "--kubeconfig", &at("kubeconfig"), "--ca-secret", "scalws/authority"]);
+    command.args(["--source", "cluster", "--kubeconfig", &at("kubeconfig"), "--ca-secret", "scalws/ca"]);
     command.args(["--state", &at("state"), "--socket", &at("c.sock"), "--listen", "127.0.0.1", "--enroll-port", "0"]);
     command
         .args(["--push-port", "0", "--http", "8080", "--https", "8443"])
@@ -158,7 +159,7 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
     let status = folder.path().join("state/status/objects.json");
     let all = until(SOON, "the controller says what it serves, and has an authority", || {
         let served = fs::read_to_string(&status).is_ok_and(|text| text.contains("Ingress/shop/private"));
-        Ok(served && api.with(|server| server.object("secrets", "scalws", "authority").is_some()))
+        Ok(served && api.with(|server| server.object("secrets", "scalws", "ca").is_some()))
     });
     send(i32::try_from(controller.id())?, Signal::TERM)?;
     let mut ended = None;
@@ -184,12 +185,12 @@ struct Written {
 }
 
 impl Written {
-    /// Files may be written below `known` only, and private keys only to private files in `keys/` below `private`.
+    /// Files may be written below `known` only, and private keys only to private files in `keys/` or `ca/ca.key` below `private`.
     fn read(trace: Trace, known: &[&Path], private: &Path, keys: &[String]) -> Result<Written> {
         let mut written = Written::default();
         for (path, act) in trace.end()? {
-            let may_hold_keys =
-                path.starts_with(private) && path.parent().is_some_and(|folder| folder.ends_with("keys"));
+            let may_hold_keys = path == private.join("ca/ca.key")
+                || path.starts_with(private) && path.parent().is_some_and(|folder| folder.ends_with("keys"));
             match act {
                 Act::Open(mode) => {
                     let is_known = known.iter().any(|known| path.starts_with(known)) || path == Path::new("/dev/null");

@@ -117,7 +117,15 @@ impl Fleet {
     /// The certificates that its proxies are told to trust; none if nobody told them.
     fn trust(&self, plane: &ControlPlane) -> Result<String> {
         let data = r"--output=jsonpath={.data.ca\.crt}";
-        plane.kubectl(&["get", "configmap", "scalws-trust", "--ignore-not-found", "--namespace", self.namespace, data])
+        plane.kubectl(&[
+            "get",
+            "configmap",
+            "scalws-ca-bundle",
+            "--ignore-not-found",
+            "--namespace",
+            self.namespace,
+            data,
+        ])
     }
 }
 
@@ -167,9 +175,9 @@ impl Scene {
         self.secrets.add("a token of the controllers", signature(&token)?);
         let (own, certificate) = (CONTROLLERS[self.controllers.len()], format!("{CERTIFICATE}s"));
         let [fleet, lease, authority, trust] =
-            ["default", "scalws-controller", "scalws-authority", "scalws-trust"].map(|name| format!("{HOME}/{name}"));
+            ["default", "scalws-controller", "scalws-ca", "scalws-ca-bundle"].map(|name| format!("{HOME}/{name}"));
         let arguments = [
-            ["--enrollment", "pod-token"],
+            ["--agent-auth", "pod-token"],
             ["--listen", own],
             ["--fleet", &fleet],
             ["--lease", &lease],
@@ -225,8 +233,7 @@ impl Scene {
 
     /// Notes the keys of the authority.
     fn note_authority(&mut self, when: &str) -> Result<()> {
-        let secret =
-            self.plane.kubectl(&["get", "secret", "scalws-authority", "--namespace", HOME, "--output=json"])?;
+        let secret = self.plane.kubectl(&["get", "secret", "scalws-ca", "--namespace", HOME, "--output=json"])?;
         let secret: Value = serde_json::from_str(&secret)?;
         for name in ["ca.key", "next.key"] {
             if let Some(key) = secret["data"][name].as_str() {
@@ -265,7 +272,7 @@ fn start(what: &str) -> Result<Option<Scene>> {
     let (certificate, key) = (minted.certificate_pem.as_str(), minted.key_pem.as_str());
     let objects = [
         json!({
-            "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "scalws-authority", "namespace": HOME },
+            "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "scalws-ca", "namespace": HOME },
             "stringData": { "ca.crt": certificate, "ca.key": key },
         }),
         json!({
@@ -273,7 +280,7 @@ fn start(what: &str) -> Result<Option<Scene>> {
             "stringData": { "password": PASSWORD },
         }),
         json!({
-            "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "scalws-trust", "namespace": "proxies" },
+            "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "scalws-ca-bundle", "namespace": "proxies" },
             "data": { "ca.crt": "mine" },
         }),
         json!({
@@ -304,7 +311,7 @@ fn trust_is_published_where_fleets_are(scene: &Scene) -> Result<()> {
     };
     scene.until("a ConfigMap of somebody else is left alone", || says("proxies", "False", "delete it"))?;
     ensure!(second.trust(plane)? == "mine", "it was overwritten");
-    plane.kubectl(&["delete", "configmap", "scalws-trust", "--namespace", "proxies"])?;
+    plane.kubectl(&["delete", "configmap", "scalws-ca-bundle", "--namespace", "proxies"])?;
     scene.until("it is made anew", || says("proxies", "True", ""))?;
     scene.until("both say the same", || Ok(first.trust(plane)? == second.trust(plane)?))?;
     scene.until("what may not be written is said", || says("tenant", "False", "controller.enabled=false"))
@@ -315,8 +322,8 @@ fn is_said_and_written_once(leader: &Pod) -> Result<()> {
     let log = leader.log();
     let lines =
         |message: &str, place: &str| log.lines().filter(|line| line.contains(message) && line.contains(place)).count();
-    let said = lines("new proxies there do not trust", "tenant/scalws-trust");
-    let written = lines("the trust bundle was written", "proxies/scalws-trust");
+    let said = lines("new proxies there do not trust", "tenant/scalws-ca-bundle");
+    let written = lines("the trust bundle was written", "proxies/scalws-ca-bundle");
     ensure!(said == 1 && written <= 3, "said {said} times, written {written} times\n{}", last(&log));
     Ok(())
 }

@@ -25,7 +25,7 @@ use crate::status_writer::StatusMetrics;
 const ENROLLMENTS: &str = "Enrollments of agents: `enrolled`; with join tokens `refused`; with tokens of pods the reason: \
     `not_authenticated`, `audience`, `not_service_account`, `not_pod_bound`, `no_pod`, `pod_ended`, `other_service_account`, \
     `other_node`, `no_workload`, `not_declared`, `ambiguous`, `no_consent`, `throttled` (too many at once) or `unavailable` \
-    (no answer of the API server); `authority_unsure` at a replica that did not read the Secret with the authority for so long \
+    (no answer of the API server); `ca_stale` at a replica that did not read the Secret with the authority for so long \
     that another one may sign now";
 
 /// Counters of what went to agents. Taken out of their series once: counting a message takes no lock.

@@ -4,11 +4,10 @@
 
 mod fake_agent;
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, SystemTime};
 
@@ -17,7 +16,8 @@ use fake_agent::{FakeAgent, Volume};
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
-use pki::{Ca, CaPem, bundle_from_pem};
+use pki::join_token::{Claims, JoinKey};
+use pki::{AgentIdentity, Ca, FleetId, ca_dir};
 use push::grpc::client::{self, ClientError, Credentials};
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
@@ -29,14 +29,12 @@ const LIMIT: Duration = Duration::from_secs(20);
 /// The test as a supervisor.
 struct Supervisor {
     outer: tempfile::TempDir,
-    authority: CaPem,
-    tokens: Arc<Mutex<BTreeMap<String, String>>>,
+    ca: Ca,
 }
 
 /// A controller that runs.
 struct Running {
     child: Child,
-    stdin: Arc<Mutex<Option<ChildStdin>>>,
     enroll: String,
     push: String,
     stderr: std::thread::JoinHandle<String>,
@@ -47,11 +45,9 @@ impl Supervisor {
         let outer = tempfile::tempdir().unwrap();
         fs::create_dir(outer.path().join("manifests")).unwrap();
         fs::create_dir(outer.path().join("run")).unwrap();
-        let supervisor = Supervisor {
-            outer,
-            authority: Ca::generate("test", SystemTime::now(), Duration::from_secs(3600)).unwrap(),
-            tokens: Arc::default(),
-        };
+        let ca_dir = outer.path().join("ca");
+        ca_dir::create(&ca_dir, "test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
+        let supervisor = Supervisor { outer, ca: ca_dir::read(&ca_dir).unwrap() };
         files.iter().for_each(|(name, text)| supervisor.place(name, text));
         supervisor
     }
@@ -67,7 +63,8 @@ impl Supervisor {
 
     fn command(&self) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_scalws-controller"));
-        command.arg("--supervised");
+        command.args(["--supervised", "--leader-elect=false", "--log=json", "--ca-dir"]).arg(self.path("ca"));
+        command.args(["--listen=127.0.0.1", "--enroll-port=0", "--push-port=0"]);
         command.arg("--manifests").arg(self.path("manifests"));
         command.arg("--state").arg(self.path("state"));
         command.arg("--socket").arg(self.path("run/controller.sock"));
@@ -79,67 +76,41 @@ impl Supervisor {
     /// Starts a controller that is expected to give up.
     fn fails(&self, mut command: Command) -> (ExitStatus, String) {
         let mut child = command.spawn().unwrap();
-        // It may be gone before it reads.
-        let _ = child.stdin.as_mut().unwrap().write_all(self.first_line().as_bytes());
         let mut text = String::new();
         child.stderr.take().unwrap().read_to_string(&mut text).unwrap();
         (child.wait().unwrap(), text)
     }
 
-    fn first_line(&self) -> String {
-        let authority = json!({
-            "ca_certificate_pem": self.authority.certificate_pem, "ca_key_pem": self.authority.key_pem.as_str(),
-        });
-        format!("{}\n", json!({ "authority": authority }))
-    }
-
     fn start(&self) -> Running {
         let mut child = self.command().spawn().unwrap();
-        let mut stdin = child.stdin.take().unwrap();
-        stdin.write_all(self.first_line().as_bytes()).unwrap();
-        let stdin = Arc::new(Mutex::new(Some(stdin)));
         let (listening, addresses) = mpsc::channel();
-        let stdout = BufReader::new(child.stdout.take().unwrap());
-        let (answers, tokens) = (Arc::clone(&stdin), Arc::clone(&self.tokens));
-        std::thread::spawn(move || {
-            for line in stdout.lines() {
-                let message: Value = serde_json::from_str(&line.unwrap()).unwrap();
-                if let Some(at) = message.get("listening") {
-                    listening
-                        .send((at["enroll"].as_str().unwrap().to_owned(), at["push"].as_str().unwrap().to_owned()))
-                        .unwrap();
-                } else {
-                    let pod = tokens.lock().unwrap().remove(message["redeem"]["token"].as_str().unwrap());
-                    let agent = pod.map(|pod| {
-                        let fleet = json!({ "namespace": "scalws", "name": "default" });
-                        json!({ "fleet": fleet, "pod": pod, "uid": format!("uid-{pod}") })
-                    });
-                    let answer = json!({ "redeemed": { "id": message["redeem"]["id"], "agent": agent } });
-                    let mut stdin = answers.lock().unwrap();
-                    if let Some(stdin) = stdin.as_mut() {
-                        writeln!(stdin, "{answer}").unwrap();
-                    }
-                }
-            }
-        });
-        let mut errors = child.stderr.take().unwrap();
+        let log = BufReader::new(child.stderr.take().unwrap());
         let stderr = std::thread::spawn(move || {
-            let mut bytes = Vec::new();
-            errors.read_to_end(&mut bytes).unwrap();
-            String::from_utf8_lossy(&bytes).into_owned()
+            let announce = |line: &String| {
+                let event: Value = serde_json::from_str(line).unwrap_or_default();
+                if let (Some(enroll), Some(push)) =
+                    (event["fields"]["enroll"].as_str(), event["fields"]["push"].as_str())
+                {
+                    listening.send((enroll.to_owned(), push.to_owned())).unwrap();
+                }
+            };
+            log.lines().map(|line| line.unwrap() + "\n").inspect(announce).collect()
         });
         let (enroll, push) = addresses.recv_timeout(LIMIT).unwrap();
-        Running { child, stdin, enroll, push, stderr }
+        Running { child, enroll, push, stderr }
+    }
+
+    fn token(&self, pod: &str, not_after: u64) -> Zeroizing<String> {
+        let agent = AgentIdentity::new(FleetId::new("scalws", "default"), pod, pod).unwrap();
+        JoinKey::of(&self.ca).issue(&Claims { agent, not_after }).unwrap()
     }
 
     async fn enroll(&self, running: &Running, pod: &str) -> Result<Credentials, ClientError> {
-        let token = format!("token-of-{pod}");
-        self.tokens.lock().unwrap().insert(token.clone(), pod.to_owned());
-        self.enroll_with(running, &token).await
+        self.enroll_with(running, &self.token(pod, u64::MAX)).await
     }
 
     async fn enroll_with(&self, running: &Running, token: &str) -> Result<Credentials, ClientError> {
-        let trust = bundle_from_pem(&self.authority.certificate_pem).unwrap();
+        let trust = self.ca.bundle().to_vec();
         client::enroll(&running.enroll, &trust, Zeroizing::new(token.to_owned())).await
     }
 
@@ -177,6 +148,8 @@ impl Running {
                 let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
             }
         });
+        // `wait` would close it, which stops the controller too.
+        let _stdin = self.child.stdin.take();
         let status = self.child.wait().unwrap();
         ended.send(()).unwrap();
         (status, self.stderr.join().unwrap())
@@ -264,7 +237,7 @@ async fn a_controller_that_was_killed_comes_back_with_a_higher_epoch_and_sends_n
     tokio::time::timeout(LIMIT, agent.ended()).await.unwrap();
     // Somebody has seen a later epoch than the counter knows.
     volume.lock().unwrap().highest_epoch = 40;
-    let running = supervisor.start();
+    let mut running = supervisor.start();
     let agent = FakeAgent::connect(&running.push, &credentials, Arc::clone(&volume)).await;
     supervisor.live(&["replica-0"]).await;
     {
@@ -274,25 +247,25 @@ async fn a_controller_that_was_killed_comes_back_with_a_higher_epoch_and_sends_n
     }
     assert_eq!(fs::read_to_string(supervisor.path("state/epoch")).unwrap(), "41\n");
     drop(agent);
-    running.stdin.lock().unwrap().take();
+    running.child.stdin.take();
     let (status, stderr) = running.end();
     assert_eq!(status.code(), Some(0), "the end of its input is the end of the controller: {stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tokens_count_once_and_strangers_get_nothing() {
+async fn invalid_tokens_and_certificates_of_another_ca_are_rejected() {
     let supervisor = Supervisor::new(&files());
     let running = supervisor.start();
     supervisor.enroll(&running, "replica-0").await.unwrap();
-    for token in ["token-of-replica-0", "made-up", ""] {
+    let unrelated = Supervisor::new(&[]);
+    let (expired, foreign) = (supervisor.token("replica-0", 1), unrelated.token("replica-0", u64::MAX));
+    for token in [expired.as_str(), foreign.as_str(), "made-up", ""] {
         let error = supervisor.enroll_with(&running, token).await.unwrap_err();
         assert!(matches!(error, ClientError::Refused(_)), "{token:?}: {error}");
     }
-    // Another authority, made by somebody else.
-    let stranger = Supervisor::new(&[]);
-    let other = stranger.start();
-    let credentials = stranger.enroll(&other, "replica-0").await.unwrap();
-    let trust = bundle_from_pem(&supervisor.authority.certificate_pem).unwrap();
+    let other = unrelated.start();
+    let credentials = unrelated.enroll(&other, "replica-0").await.unwrap();
+    let trust = supervisor.ca.bundle().to_vec();
     let credentials = Credentials { trust_bundle: trust, ..credentials };
     assert!(client::connect(&running.push, &credentials).await.is_err());
     for running in [running, other] {
@@ -359,8 +332,10 @@ async fn keys_are_on_no_disk_in_no_log_and_in_no_answer() {
     let (_, stderr) = running.end();
     seen.push_str(&stderr);
     seen.push_str(&everything_in(&supervisor.path("state")));
-    let authority = supervisor.authority.key_pem.lines().filter(|line| !line.starts_with("-----"));
-    for line in key.iter().map(String::as_str).chain(authority).chain(["token-of-replica-0"]) {
+    let (ca_key, token) =
+        (fs::read_to_string(supervisor.path("ca/ca.key")).unwrap(), supervisor.token("replica-0", u64::MAX));
+    let ca_key = ca_key.lines().filter(|line| !line.starts_with("-----"));
+    for line in key.iter().map(String::as_str).chain(ca_key).chain([token.as_str()]) {
         assert!(!seen.contains(line), "{line} leaked");
     }
     assert!(seen.contains("Ingress/default/a"));

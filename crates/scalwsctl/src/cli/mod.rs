@@ -157,14 +157,15 @@ installation is meant, 4 something could not be read, or no Ingress was found.")
         after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was held), 1 no controller answers."
     )]
     Confirm(TargetArguments),
-    /// Make the authority that several controllers share: DIR/ca.crt and DIR/ca.key.
+    /// Manage the CA that controller replicas share outside a cluster.
     #[command(
-        after_help = "Every controller replica reads both files (--authority DIR); agents get ca.crt only (--trust). The key is never overwritten and nobody else may read it.\n\nExample:\n  scalwsctl authority /etc/scalws/authority\n\nExit codes: 0 made, 1 there is one already, or DIR cannot be written."
+        subcommand,
+        after_help = "Example:\n  scalwsctl ca init /etc/scalws/ca\n\nExit codes: 0 success, 1 failure."
     )]
-    Authority(AuthorityArguments),
-    /// Print a token with which the agent of one pod enrolls at any controller of this authority.
+    Ca(CaCommand),
+    /// Print a token with which the agent of one pod enrolls at any controller of this CA.
     #[command(
-        after_help = "A token can be used until its time is over, as often as an agent starts or renews its certificate (at half of 24 hours). Whoever has it gets a certificate of that pod: hand it over as a secret. The agent reads its file anew each time, so replace it before it ends.\n\nExamples:\n  scalwsctl join-token --authority /etc/scalws/authority --pod replica-0 > replica-0.token\n  scalwsctl join-token --authority DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the authority cannot be read, or a name cannot be one."
+        after_help = "A token can be used until its time is over, as often as an agent starts or renews its certificate (at half of 24 hours). Whoever has it gets a certificate of that pod: hand it over as a secret. The agent reads its file anew each time, so replace it before it ends.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod replica-0 > replica-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA cannot be read, or a name cannot be one."
     )]
     JoinToken(JoinTokenArguments),
     /// Print the definition of ProxyFleet (CustomResourceDefinition) as YAML, as this version reads it.
@@ -248,13 +249,23 @@ pub struct LintArguments {
     pub output: Format,
 }
 
-/// `scalwsctl authority`.
+/// `scalwsctl ca`.
+#[derive(Debug, Subcommand)]
+pub enum CaCommand {
+    /// Create a CA: DIR/ca.crt and DIR/ca.key.
+    #[command(
+        after_help = "Every controller replica reads both files (--ca-dir DIR); agents get only ca.crt (--ca-file). The key has mode 0600 and is never overwritten.\n\nExample:\n  scalwsctl ca init /etc/scalws/ca\n\nExit codes: 0 created, 1 a CA already exists or DIR is not writable."
+    )]
+    Init(CaInitArguments),
+}
+
+/// `scalwsctl ca init`.
 #[derive(Debug, Args)]
-pub struct AuthorityArguments {
+pub struct CaInitArguments {
     /// The folder, made if it is missing.
     #[arg(value_name = "DIR")]
     pub folder: PathBuf,
-    /// How long the authority is valid: a number with `h` or `d`.
+    /// How long the CA is valid: a number with `h` or `d`.
     #[arg(long, value_name = "TIME", default_value = "3650d", value_parser = validity)]
     pub valid: Duration,
 }
@@ -262,9 +273,9 @@ pub struct AuthorityArguments {
 /// `scalwsctl join-token`.
 #[derive(Debug, Args)]
 pub struct JoinTokenArguments {
-    /// The folder with the authority's ca.crt and ca.key.
+    /// The folder with the CA's ca.crt and ca.key.
     #[arg(long, value_name = "DIR")]
-    pub authority: PathBuf,
+    pub ca_dir: PathBuf,
     /// The pod's name, for people.
     #[arg(long, value_name = "NAME")]
     pub pod: String,

@@ -28,10 +28,10 @@ pub fn run(arguments: &JoinTokenArguments) -> u8 {
 }
 
 fn token(arguments: &JoinTokenArguments, now: SystemTime) -> anyhow::Result<Zeroizing<String>> {
-    let authority = ca_dir::read(&arguments.authority).map_err(|error| {
+    let authority = ca_dir::read(&arguments.ca_dir).map_err(|error| {
         let missing = matches!(&error, CaDirError::Io { cause, .. } if cause.kind() == ErrorKind::NotFound);
         let told = anyhow::Error::from(error);
-        if missing { told.context("no authority (`scalwsctl authority DIR` makes one)") } else { told }
+        if missing { told.context("no authority (`scalwsctl ca init DIR` makes one)") } else { told }
     })?;
     let (namespace, name) = &arguments.fleet;
     let uid = arguments.uid.as_deref().unwrap_or(&arguments.pod);
@@ -61,14 +61,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         let mut arguments = JoinTokenArguments {
-            authority: dir.path().to_owned(),
+            ca_dir: dir.path().to_owned(),
             pod: "replica-0".to_owned(),
             uid: None,
             fleet: ("scalws".to_owned(), "default".to_owned()),
             valid: Duration::from_secs(60),
         };
         let said = format!("{:#}", token(&arguments, now).unwrap_err());
-        assert!(said.contains("ca.crt") && said.contains("scalwsctl authority"), "{said}");
+        assert!(said.contains("ca.crt") && said.contains("scalwsctl ca init"), "{said}");
         ca_dir::create(dir.path(), "test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
         let key = JoinKey::of(&ca_dir::read(dir.path()).unwrap());
         let agent = key.verify(&token(&arguments, now).unwrap(), 1_800_000_060).unwrap();

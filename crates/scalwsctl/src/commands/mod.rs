@@ -1,7 +1,7 @@
 //! One module per command.
 
 mod agents;
-pub mod authority;
+pub mod ca;
 mod certificates;
 mod check;
 mod columns;
@@ -23,7 +23,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 
-use crate::cli::{Arguments, Command, TargetArguments};
+use crate::cli::{Arguments, CaCommand, Command, TargetArguments};
 use crate::client::{ClientError, Target};
 use crate::output::{answer, clean, note, say};
 
@@ -53,7 +53,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Confirm(at) => ask(at, FAILED, confirm::run),
         Command::Lint(arguments) => lint::run(arguments),
         Command::Migrate(arguments) => migrate::run(arguments),
-        Command::Authority(arguments) => authority::run(arguments),
+        Command::Ca(CaCommand::Init(arguments)) => ca::run(arguments),
         Command::JoinToken(arguments) => join_token::run(arguments),
         Command::Crds => crds::run(),
         Command::Completion { shell } => {

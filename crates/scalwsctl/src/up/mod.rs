@@ -1,11 +1,10 @@
 //! `scalwsctl up`: the supervisor of controller, agents and proxies on one machine.
 
-pub mod authority;
 pub mod backoff;
 pub mod banner;
 pub mod children;
-pub mod descriptor;
 pub mod echo;
+pub mod enrollment;
 pub mod live;
 pub mod lock;
 pub mod log;

@@ -9,6 +9,7 @@ use crate::cli::LogFormat;
 use crate::state::UpFile;
 
 use super::children::Role;
+use super::enrollment::Enrollment;
 use super::log::Log;
 
 /// The longest path of a unix socket, without the final zero byte (unix(7)).
@@ -97,13 +98,14 @@ impl Plan {
     }
 
     /// How a role is started.
-    pub fn command(&self, role: Role) -> Command {
+    pub fn command(&self, role: Role, enrollment: &Enrollment) -> Command {
         let mut command = Command::new(self.programs.join(role.program()));
         // Its stderr is a pipe to us; colours would only be noise there (<https://no-color.org>).
         command.env("NO_COLOR", "1");
         match role {
             Role::Controller => {
                 command.arg("--supervised").arg("--manifests").arg(&self.manifests);
+                command.args(enrollment.controller_args());
                 command.arg("--state").arg(&self.state).arg("--socket").arg(self.controller_socket());
                 command.arg("--http").arg(self.http.to_string()).arg("--https").arg(self.https.to_string());
                 if self.echo {
@@ -130,6 +132,7 @@ impl Plan {
             Role::Agent(replica) => {
                 command.arg("--supervised").arg("--volume").arg(self.volume(replica));
                 command.arg("--admin").arg(self.admin_socket(replica)).arg("--name").arg(Plan::agent_name(replica));
+                command.args(enrollment.agent_args(&Plan::agent_name(replica)));
             }
         }
         if self.log.format() == LogFormat::Json {

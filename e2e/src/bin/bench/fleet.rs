@@ -96,7 +96,7 @@ fn storm(options: &Options) -> Result<()> {
         systems.push((Some(system), storm, 1));
         println!("{agents} agents are connected (load {})", usage::load());
     }
-    let floor = handshake::floor(&Supervisor::new(Path::new("/dev/null"))?.authority()?, 300)?;
+    let floor = handshake::floor(&Supervisor::new(Path::new("/dev/null"))?.enrollment.ca, 300)?;
     for round in 0..options.rounds {
         for (slot, storm, epoch) in &mut systems {
             let Some(System { world, swarm, controller, supervisor, serial, folder }) = slot.take() else {

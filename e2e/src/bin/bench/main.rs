@@ -47,6 +47,9 @@ enum What {
     Naive {
         /// The folder of manifests.
         manifests: std::path::PathBuf,
+        ca_dir: std::path::PathBuf,
+        enroll: std::net::SocketAddr,
+        push: std::net::SocketAddr,
     },
 }
 
@@ -60,6 +63,8 @@ fn main() -> anyhow::Result<()> {
         What::Cluster(mut options) => cluster::run(&mut options),
         What::Counts(mut options) => counts::run(&mut options),
         What::Single(options) => counts::single(&options),
-        What::Naive { manifests } => e2e::swarm::naive::serve(&manifests),
+        What::Naive { manifests, ca_dir, enroll, push } => {
+            e2e::swarm::naive::serve(&manifests, &ca_dir, [enroll, push])
+        }
     }
 }

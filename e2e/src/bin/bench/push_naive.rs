@@ -28,7 +28,9 @@ pub(crate) fn run(agents: usize, routes: &[usize], changes: usize, plots: Option
         let world = World::write(&folder.path().join("manifests"), *routes, false)?;
         let supervisor = Supervisor::new(&folder.path().join("log"))?;
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg(VERB).arg(world.folder());
+        let enrollment = &supervisor.enrollment;
+        command.arg(VERB).arg(world.folder()).arg(&enrollment.directory);
+        command.args([enrollment.enroll.to_string(), enrollment.push.to_string()]);
         let controller = supervisor.start_command(command, None)?;
         let mut swarm = Swarm::new(None)?;
         let board = std::sync::Arc::clone(swarm.board());

@@ -148,7 +148,7 @@ impl Release {
 
     /// The certificates that proxies trust.
     fn trust(&self) -> Result<String> {
-        self.kubectl(&["get", "configmap", "scalws-trust", "--output=jsonpath={.data.ca\\.crt}"])
+        self.kubectl(&["get", "configmap", "scalws-ca-bundle", "--output=jsonpath={.data.ca\\.crt}"])
     }
 
     /// Everything that says why something is not up.
@@ -413,10 +413,10 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     })
     .with_context(|| release.said())?;
     let left = release.kubectl(&["get", "secrets,configmaps", "--output=name"])?;
-    ensure!(left.contains("secret/scalws-authority"), "the authority is kept for the next install: {left}");
+    ensure!(left.contains("secret/scalws-ca"), "the authority is kept for the next install: {left}");
 
     // Anew and with the lifetimes of the chart: with those above each agent is absent for a moment four times a minute.
-    release.kubectl(&["delete", "secret/scalws-authority", "configmap/scalws-trust"])?;
+    release.kubectl(&["delete", "secret/scalws-ca", "configmap/scalws-ca-bundle"])?;
     release.plane.helm(&[&["install", "scalws", &charts("scalws"), "--set=fleet.replicas=3"], NAMESPACE].concat())?;
     release.is_rolled_out()?;
     release.plane.kubectl(&["rollout", "status", "deployment/web", "--namespace=team", "--timeout=90s"])?;

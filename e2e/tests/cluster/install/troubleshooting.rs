@@ -160,7 +160,7 @@ fn a_right_is_taken(release: &Release, admin: &Operator) -> Result<()> {
 
 fn no_secret_is_in_a_dump(release: &Release, admin: &Operator) -> Result<()> {
     let mut secrets = Secrets::default();
-    for (namespace, name, key) in [("team", "secure", "tls.key"), ("scalws-system", "scalws-authority", "ca.key")] {
+    for (namespace, name, key) in [("team", "secure", "tls.key"), ("scalws-system", "scalws-ca", "ca.key")] {
         let output = format!("--output=go-template={{{{index .data \"{key}\" | base64decode}}}}");
         secrets.add_key(name, &release.plane.kubectl(&["get", "secret", name, "--namespace", namespace, &output])?)?;
     }

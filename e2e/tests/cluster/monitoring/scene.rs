@@ -92,7 +92,7 @@ impl Scene {
         let mut controllers = Vec::new();
         for (at, address) in CONTROLLERS.into_iter().enumerate() {
             let line = format!(
-                "--enrollment pod-token --fleet scalws/edge --ca-secret scalws/authority --ca-configmap scalws/trust \
+                "--agent-auth pod-token --fleet scalws/edge --ca-secret scalws/ca --ca-configmap scalws/ca-bundle \
                  --listen {address} --advertise {address} --status-listen 127.0.0.1:{} --metrics-listen 127.0.0.1:{}",
                 STATUS[at], METRICS[at]
             );

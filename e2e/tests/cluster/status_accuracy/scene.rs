@@ -111,7 +111,7 @@ impl Scene {
         until(SOON, "proxies are told whom to trust", || {
             let trust = scene.kubectl(&[
                 "get",
-                "configmap/scalws-trust",
+                "configmap/scalws-ca-bundle",
                 "--ignore-not-found",
                 r"--output=jsonpath={.data.ca\.crt}",
             ])?;
@@ -130,8 +130,8 @@ impl Scene {
     fn start_controller(&mut self, address: &'static str) -> Result<()> {
         let token = self.kubectl(&["create", "token", "scalws-controller"])?;
         let arguments = format!(
-            "--enrollment pod-token --listen {address} --fleet {HOME}/default --lease {HOME}/scalws-controller \
-             --ca-secret {HOME}/scalws-authority --ca-configmap {HOME}/scalws-trust"
+            "--agent-auth pod-token --listen {address} --fleet {HOME}/default --lease {HOME}/scalws-controller \
+             --ca-secret {HOME}/scalws-ca --ca-configmap {HOME}/scalws-ca-bundle"
         );
         let arguments: Vec<_> = arguments.split(' ').collect();
         let pod = Pod::start(self.runtime.handle(), &self.plane, "127.0.0.1:6443".parse()?, &token, &arguments)?;

@@ -91,7 +91,7 @@ async fn installed(cluster: &Cluster) -> Seen<Installed> {
         tokio::join!(rights::denied(cluster, &installation), cluster.items("/apis/scalws.io/v1alpha1/proxyfleets"));
     let mut others: BTreeSet<_> = fleets.iter().flatten().map(|fleet| text(&fleet["metadata"]["namespace"])).collect();
     others.remove(installation.namespace.as_str());
-    let trust = installation.flag("--ca-configmap").unwrap_or("scalws-trust");
+    let trust = installation.flag("--ca-configmap").unwrap_or("scalws-ca-bundle");
     let mut namespaces = Vec::new();
     for name in [installation.namespace.as_str()].into_iter().chain(others) {
         namespaces.push(Namespace {

@@ -1,15 +1,15 @@
-//! `scalwsctl authority`: makes the authority that several controllers share.
+//! `scalwsctl ca init`: makes the authority that several controllers share.
 
 use std::time::SystemTime;
 
 use pki::ca_dir::{self, CERTIFICATE, KEY};
 
 use super::{DONE, FAILED};
-use crate::cli::AuthorityArguments;
+use crate::cli::CaInitArguments;
 use crate::output::{answer, clean, say};
 
 /// Runs the command and gives its exit code.
-pub fn run(arguments: &AuthorityArguments) -> u8 {
+pub fn run(arguments: &CaInitArguments) -> u8 {
     let folder = &arguments.folder;
     match ca_dir::create(folder, "ScalWS authority", SystemTime::now(), arguments.valid) {
         Ok(()) => {
