@@ -1,4 +1,4 @@
-//! The hub as the sessions see it: who is admitted, and what they tell.
+//! Authorizes agent sessions and forwards their events to the report and the timeline.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,7 +19,7 @@ use crate::leader::leadership::Lead;
 use crate::report::{AgentNews, Refusal};
 use crate::telemetry::timeline::FleetLine;
 
-/// What the sessions of all fleets share.
+/// The controller's handler for all push sessions.
 #[derive(Debug)]
 pub struct Sessions {
     hub: Arc<Hub>,
@@ -28,22 +28,21 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Sessions of a controller. Without a membership to ask, whoever is proven is a proxy as long as its certificate says so.
+    /// Creates the handler. Without `membership`, a valid certificate is sufficient authorization.
     pub fn new(hub: Arc<Hub>, lead: Lead, membership: Option<Membership>) -> Sessions {
         Sessions { hub, lead, membership }
     }
 
-    /// Before the first world nobody knows what is declared, and nothing is given to anybody.
+    /// Before the initial sync the declarations are unknown, but sessions are parked and receive nothing.
     fn is_member(&self, agent: &AgentIdentity) -> bool {
         let holds = |membership: &Membership| membership.holds(agent, Instant::now()) || !self.hub.is_published();
         self.membership.as_ref().is_none_or(holds)
     }
 
-    /// Raises the epoch above one that an agent has seen: the counter first, then every fleet. Whoever asked stays parked
-    /// meanwhile.
+    /// Raises the epoch above one that an agent has seen, persisting it first. The agent stays parked meanwhile.
     fn raise_epoch(&self, reported: u64) {
         match &self.lead.epochs {
-            // A leader that cannot write the Lease is one no more; the fleets follow the election.
+            // The elector writes the Lease and then moves the fleets, or steps down if it cannot.
             Epochs::Lease(highest) => {
                 highest.send_if_modified(|highest| {
                     let higher = reported > *highest;
@@ -53,7 +52,7 @@ impl Sessions {
             }
             Epochs::Counter(counter) => {
                 let (hub, counter) = (Arc::clone(&self.hub), counter.clone());
-                // The counter goes to the disk. Sessions must not wait for that.
+                // Sessions must not wait for the disk.
                 tokio::task::spawn_blocking(move || {
                     if hub.epoch() > reported {
                         return;
@@ -73,12 +72,12 @@ impl Sessions {
     }
 }
 
-/// Where the report has an agent.
+/// Identifies a session's agent in the report and the timeline.
 #[derive(Debug)]
 pub struct Place {
     fleet: FleetName,
     agent: String,
-    /// None while it waits for the first world to say whether its fleet is one.
+    /// `None` while the fleet is unknown before the initial sync.
     line: Option<Arc<FleetLine>>,
 }
 

@@ -1,4 +1,4 @@
-//! The one place where what the translation gives becomes what the push takes.
+//! Converts translation output to the types of the push protocol.
 
 use std::sync::{Arc, LazyLock};
 
@@ -9,7 +9,7 @@ use push::Secret;
 use push::fleet::{FleetChange, Item};
 use translate::{FleetDelta, FleetName};
 
-/// The key of a resource as it travels. It shares its texts: there are keys by the hundred thousand, and a few kinds.
+/// Returns a resource's wire key. The strings are shared, because there can be 100,000s of keys.
 pub fn key(id: &ResourceId) -> Key {
     static KINDS: LazyLock<[(Kind, Arc<str>); 6]> =
         LazyLock::new(|| Kind::ALL.map(|kind| (kind, kind.as_str().into())));
@@ -17,22 +17,22 @@ pub fn key(id: &ResourceId) -> Key {
     Key { kind: kind.unwrap_or_else(|| id.kind.as_str().into()), name: id.name.shared() }
 }
 
-/// A fleet as the translation names it.
+/// Returns the name of the fleet in an agent's identity.
 pub fn fleet_name(id: &FleetId) -> FleetName {
     FleetName::new(&id.namespace, &id.name)
 }
 
-/// A resource as the push carries it.
+/// Converts a resource to its wire form.
 pub fn item(resource: Resource) -> Item {
     Item { key: key(&resource.id), secrets: resource.secrets.iter().filter_map(digest).collect(), body: resource.bytes }
 }
 
-/// A digest that is not well-formed is nobody's: the resource then lacks its secret and is not live.
+/// A malformed digest is dropped; the resource then lacks its secret and is not live.
 fn digest(digest: &SecretDigest) -> Option<Digest> {
     digest.0.parse().ok()
 }
 
-/// A step of a fleet.
+/// Converts a fleet's delta to its wire form.
 pub fn change(delta: FleetDelta) -> FleetChange {
     let change = FleetChange {
         puts: delta.puts.into_iter().map(item).collect(),

@@ -1,29 +1,28 @@
-//! Which fleets are declared, by what, and whether a class consents: what decides whether a pod may have an identity.
+//! Lists the declared fleets, which determine the pods that may enroll.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use translate::objects::{Workload, WorkloadKind};
 use translate::{FleetName, World};
 
-/// Every fleet that is declared. A fleet that is not among them is none, and its pods are nobody.
+/// All declared fleets. Pods of any other fleet are denied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Declared {
-    /// By name.
+    /// The declarations by fleet name.
     pub fleets: BTreeMap<FleetName, Declaration>,
 }
 
-/// What is declared about one fleet.
+/// The declaration of one fleet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Declaration {
-    /// The workload that its pods must belong to, in the namespace of the fleet (`ProxyFleet.spec.workload`). None: the fleet is
-    /// declared by a flag, which names no workload.
+    /// `ProxyFleet.spec.workload`, in the fleet's namespace. `None` for a fleet declared by a flag.
     pub workload: Option<Workload>,
-    /// Whether a class of ours names the fleet, or means it by having no parameters. Without consent it receives nothing.
+    /// Whether a class references the fleet, explicitly or as the default. Otherwise the fleet receives nothing.
     pub consented: bool,
 }
 
 impl Declared {
-    /// Of fleets with their workloads, and of the fleets that classes name. A name that only a class gives declares nothing.
+    /// Combines fleets with class references. A class reference alone does not declare a fleet.
     pub fn new(
         fleets: impl IntoIterator<Item = (FleetName, Option<Workload>)>,
         named_by_classes: &BTreeSet<FleetName>,
@@ -35,17 +34,17 @@ impl Declared {
         Declared { fleets: fleets.into_iter().map(declaration).collect() }
     }
 
-    /// What a world declares.
+    /// Collects the declarations in a cluster state.
     pub fn of(world: &World) -> Declared {
         Declared::new(world.fleets(), &world.fleets_named_by_classes())
     }
 
-    /// Whether a change of an object of this kind may change what is declared.
+    /// Returns whether objects of this kind affect the declarations.
     pub fn depends_on(kind: &str) -> bool {
         matches!(kind, "ProxyFleet" | "IngressClass" | "GatewayClass")
     }
 
-    /// What is declared about a fleet, if it is one.
+    /// Returns a fleet's declaration.
     pub fn get(&self, name: &FleetName) -> Option<&Declaration> {
         self.fleets.get(name)
     }

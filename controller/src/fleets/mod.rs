@@ -1,4 +1,4 @@
-//! Which fleets there are now, as everybody may look at them without waiting.
+//! Holds the desired state of every fleet.
 
 pub mod convert;
 pub mod declared;
@@ -14,27 +14,27 @@ use push::fleet::{Admission, Fleet};
 use push::grpc::SharedFleet;
 use translate::FleetName;
 
-/// All fleets of one moment.
+/// An immutable snapshot of the set of fleets.
 #[derive(Clone, Debug)]
 struct Present {
     epoch: u64,
     fleets: BTreeMap<FleetName, SharedFleet>,
-    /// The last generation of fleets that ended in this epoch: one that comes again goes on from there.
+    /// The last generation of fleets deleted in this epoch. A recreated fleet continues from there.
     ended: BTreeMap<FleetName, u64>,
 }
 
-/// The fleets. Looking is free; changes are made by one at a time, who holds the report.
+/// The set of fleets. Lookups are lock-free; the publisher serializes changes with the report lock.
 #[derive(Debug)]
 pub(crate) struct Fleets {
     present: ArcSwap<Present>,
-    /// One for all: a crowd of many fleets is as much work at once as one of a single fleet.
+    /// Shared by all fleets, so that it bounds the controller's total load.
     admission: Arc<Admission>,
-    /// Where agents of fleets wait that nobody knows yet. Once the first world is published it ends, and they come again.
+    /// Parks agents of unknown fleets until the initial sync. They then reconnect.
     unknown: SharedFleet,
 }
 
 impl Fleets {
-    /// Fleets without anything, in this epoch.
+    /// Creates empty fleets in `epoch`.
     pub(crate) fn new(names: impl IntoIterator<Item = FleetName>, epoch: u64) -> Fleets {
         let present = Present { epoch, fleets: BTreeMap::new(), ended: BTreeMap::new() };
         let admission = Arc::new(Admission::default());
@@ -50,23 +50,23 @@ impl Fleets {
         self.present.store(Arc::new(present));
     }
 
-    /// A fleet, if there is one of this name.
+    /// Returns a fleet by name.
     pub(crate) fn get(&self, name: &FleetName) -> Option<SharedFleet> {
         self.present.load().fleets.get(name).cloned()
     }
 
-    /// Every fleet.
+    /// Returns all fleets, sorted by name.
     pub(crate) fn all(&self) -> Vec<(FleetName, SharedFleet)> {
         self.present.load().fleets.iter().map(|(name, fleet)| (name.clone(), fleet.clone())).collect()
     }
 
-    /// Where an agent waits whose fleet is not known, until the first world says whether there is one.
+    /// Returns the placeholder for unknown fleets, or `None` after the initial sync.
     pub(crate) fn unknown(&self) -> Option<SharedFleet> {
         let waits = self.unknown.with(|fleet| !fleet.is_ended());
         waits.then(|| self.unknown.clone())
     }
 
-    /// Sends those away who wait for the first world.
+    /// Completes the initial sync and disconnects the parked agents.
     pub(crate) fn all_are_known(&self) {
         let ends = self.unknown.with(|fleet| {
             let ends = !fleet.is_ended();
@@ -78,12 +78,12 @@ impl Fleets {
         }
     }
 
-    /// The epoch that every fleet is in, or enters next.
+    /// Returns the current epoch.
     pub(crate) fn epoch(&self) -> u64 {
         self.present.load().epoch
     }
 
-    /// Enters a higher epoch with every fleet. A lower or equal one changes nothing.
+    /// Moves all fleets to `epoch` if it is higher than the current one.
     pub(crate) fn raise_epoch(&self, epoch: u64) {
         if epoch <= self.epoch() {
             return;
@@ -97,7 +97,7 @@ impl Fleets {
         }
     }
 
-    /// A fleet from now on, without anything, in the present epoch.
+    /// Adds an empty fleet in the current epoch.
     pub(crate) fn begin(&self, name: &FleetName) -> SharedFleet {
         let present = self.present.load();
         let generation = present.ended.get(name).copied().unwrap_or(0);
@@ -107,7 +107,7 @@ impl Fleets {
         fleet
     }
 
-    /// No fleet from now on: its agents are told, and keep what they run. Gives whether there was one.
+    /// Removes a fleet and returns whether it existed. Its agents are disconnected and keep their configuration.
     pub(crate) fn end(&self, name: &FleetName) -> bool {
         let Some(fleet) = self.get(name) else { return false };
         let version = fleet.with(|fleet| {

@@ -1,5 +1,4 @@
-//! Resources that killed a proxy: their claims stay and answer 503, in the desired configuration of the whole fleet,
-//! until their bytes change. Pure.
+//! Disables resources that crashed a proxy, so that their routes return 503 across the fleet until they change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,10 +6,10 @@ use config::{Disabled, Envelope, Kind, Name, ObjectRef, Resource, ResourceId};
 use proxy_api::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Item};
 
-/// The stable word on disabled resources.
+/// The reason code of a quarantined resource.
 pub const CODE: &str = "Quarantined";
 
-/// Replaces what is quarantined among the puts of a change.
+/// Replaces the quarantined resources in a change with their disabled form.
 pub fn withhold_in(change: &mut FleetChange, fleet: &Fleet) {
     if !fleet.quarantines() {
         return;
@@ -36,7 +35,7 @@ pub fn withhold_in(change: &mut FleetChange, fleet: &Fleet) {
     change.removes.extend(removes);
 }
 
-/// The change that takes these resources out of harm's way. What cannot even stand as claims goes away whole.
+/// Quarantines `leaves` and returns the change to publish. Resources that cannot be disabled are removed.
 pub fn quarantine(fleet: &mut Fleet, leaves: &[Digest]) -> FleetChange {
     let mut change = FleetChange::default();
     for key in fleet.quarantine(leaves) {
@@ -50,7 +49,7 @@ pub fn quarantine(fleet: &mut Fleet, leaves: &[Digest]) -> FleetChange {
     change
 }
 
-/// The resources of a fleet that are disabled because they killed a proxy, with the objects they came from.
+/// Returns the quarantined resources in a change, with their source objects.
 pub fn origins(change: &FleetChange) -> BTreeMap<String, BTreeSet<ObjectRef>> {
     let disabled = change.puts.iter().filter_map(|item| {
         let envelope = Envelope::decode(&id(&item.key)?, &item.body).ok()?;
@@ -65,7 +64,7 @@ fn id(key: &Key) -> Option<ResourceId> {
     Some(ResourceId { kind, name: Name::from_wire(&*key.name) })
 }
 
-/// The same resource as claims only; nothing when it is that already.
+/// Returns the resource with only its claims, or `None` if it is malformed or already in that form.
 fn disabled(key: &Key, body: bytes::Bytes) -> Option<Item> {
     let resource = Resource { id: id(key)?, bytes: body, secrets: Vec::new() };
     let reason = Disabled {

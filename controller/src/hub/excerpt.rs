@@ -1,4 +1,4 @@
-//! What decides the requests for one name, looked up resource by resource, so that no publication waits for the whole.
+//! Collects the configuration for one host name, locking per resource so that publishing is not blocked.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::redact::redact;
 use crate::fleets::convert;
 
 impl Hub {
-    /// The excerpt of each fleet for a name in lower case. None when a part of one changed while it was read.
+    /// Returns each fleet's excerpt for a lowercase host name, or `None` if it changed while being read.
     pub(crate) fn excerpts(&self, name: &str) -> Option<Vec<Excerpt>> {
         let domains = covering(name);
         self.fleets.all().iter().map(|(name, fleet)| self.excerpt(name, fleet, &domains)).collect()
@@ -52,7 +52,7 @@ impl Hub {
         Some(excerpt)
     }
 
-    /// Each listener, the first of the domains that it has, and the fragments that the users of that host may have.
+    /// Returns every listener, its most specific matching host and the fragments that this host may have.
     fn roots(&self, name: &FleetName, fleet: &SharedFleet, domains: &[Domain]) -> BTreeSet<ResourceId> {
         let mut roots = BTreeSet::new();
         for listener in fleet.with(|fleet| fleet.names_of(Kind::Listener.as_str())) {
@@ -74,7 +74,7 @@ impl Hub {
     }
 }
 
-/// The domains that cover a name, the most specific first.
+/// Returns the domains that match a name, most specific first.
 fn covering(name: &str) -> Vec<Domain> {
     let suffixes = || name.match_indices('.').map(|(dot, _)| &name[dot..]);
     let one_label = suffixes().take(1).map(|suffix| format!("*{suffix}"));
@@ -82,7 +82,7 @@ fn covering(name: &str) -> Vec<Domain> {
     texts.filter_map(|text| text.parse().ok()).chain([Domain::any()]).collect()
 }
 
-/// The member set of a pool, with its name.
+/// Returns the name and members of a pool's member set.
 fn members(fleet: &SharedFleet, body: &Body) -> Option<(String, Vec<String>)> {
     let Body::Pool(PoolBody { members: MemberSource::Set(set), .. }) = body else { return None };
     let set = set.to_string();
@@ -90,7 +90,7 @@ fn members(fleet: &SharedFleet, body: &Body) -> Option<(String, Vec<String>)> {
     Some((set, members.iter().map(ToString::to_string).collect()))
 }
 
-/// A resource as it may leave the controller. What cannot be read cannot be redacted, and leaves without its body.
+/// Returns a resource that is safe to expose. A body that cannot be parsed cannot be redacted, so it is dropped.
 fn shown(Loaded { id, origin, claims, state, .. }: Loaded) -> Resource {
     let reason = match state {
         State::Live(mut body) => {

@@ -1,9 +1,8 @@
-//! Takes out of a resource what may be a credential or helps to guess one. The rest still loads, and routes the same.
+//! Removes possible credentials from a resource without changing how it routes.
 
 use config::{Action, Body, HeaderChanges, HostTls, RouteAction, SecretDigest, Template};
 
-/// Header values come from ConfigMaps, where people keep tokens; so do the URLs of services that only the proxy talks to.
-/// The digest of an htpasswd file would let passwords be tried against it.
+/// Header values and internal URLs often contain tokens, and the digest of an htpasswd file allows offline guessing.
 pub(super) fn redact(body: &mut Body) {
     match body {
         Body::Listener(listener) => {

@@ -1,4 +1,5 @@
-//! From changes to publications: the engine, and the one thread that feeds it.
+//! Turns source changes into the fleets' desired state: `worker` reads, `translator` translates and `publisher`
+//! publishes.
 
 mod translator;
 mod worker;

@@ -1,4 +1,4 @@
-//! The engine, run so that a fault of its own stops nobody: the change that makes it panic is left out, and said.
+//! Isolates panics in the translation engine by skipping and reporting the change that caused them.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use translate::{Change, Delta, Engine, Object, ObjectId, Settings, World};
 
-/// What changes led to.
+/// The result of translating a batch of changes.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// The differences, in order.
+    /// The deltas to publish, in order.
     pub deltas: Vec<Delta>,
-    /// The changes that came into force.
+    /// The changes that were applied.
     pub applied: Vec<Change>,
-    /// Objects whose change the engine could not take. The version before stays in force, if there is one.
+    /// Objects whose change caused a panic. Their previous version, if any, stays active.
     pub faults: Vec<ObjectId>,
 }
 
-/// An engine that survives itself.
+/// An [`Engine`] that is rebuilt after a panic.
 #[derive(Debug)]
 pub struct Translator {
     engine: Engine,
@@ -26,10 +26,9 @@ pub struct Translator {
     pub(super) poison: Option<&'static str>,
 }
 
-/// Objects as they were; none: not there.
+/// The previous versions of changed objects; `None` for new objects.
 type Before = BTreeMap<ObjectId, Option<Arc<Object>>>;
 
-/// The object that a change is about; none for settings.
 pub fn subject(change: &Change) -> Option<ObjectId> {
     match change {
         Change::Put(object) => Some(object.id()),
@@ -39,7 +38,7 @@ pub fn subject(change: &Change) -> Option<ObjectId> {
 }
 
 impl Translator {
-    /// Over an empty world.
+    /// Creates a translator with an empty cluster state.
     pub fn new(settings: Settings) -> Translator {
         Translator {
             engine: Engine::new(settings),
@@ -48,12 +47,12 @@ impl Translator {
         }
     }
 
-    /// What is in force.
+    /// Returns the active objects.
     pub fn world(&self) -> &World {
         self.engine.world()
     }
 
-    /// Takes in changes as one step. After a fault of the engine: one by one, without those it cannot take.
+    /// Applies changes as one batch. After a panic, applies them one at a time and skips those that panic again.
     pub fn apply(&mut self, changes: Vec<Change>) -> Outcome {
         let before = self.before(&changes);
         if let Some(delta) = self.attempt(changes.clone()) {
@@ -81,7 +80,7 @@ impl Translator {
         outcome
     }
 
-    /// What the objects of these changes are now. None: there is nothing at all yet.
+    /// Returns the current versions of the changed objects, or `None` if the cluster state is empty.
     fn before(&self, changes: &[Change]) -> Option<Before> {
         let world = self.engine.world();
         if world.is_empty() {
@@ -102,7 +101,7 @@ impl Translator {
         #[cfg(test)]
         let poison = self.poison;
         let engine = &mut self.engine;
-        // After a panic the engine is thrown away, so nothing half-done is seen.
+        // The engine is discarded after a panic, so its partial state is never published.
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
             assert!(!changes.iter().filter_map(subject).any(|o| Some(&*o.key().name) == poison), "poison");
@@ -111,9 +110,9 @@ impl Translator {
         .ok()
     }
 
-    /// A new engine over the world as it was before the changes that failed. It comes to the same translation as the old
-    /// one did, since a translation depends on its world only; so its first delta says nothing new. Over nothing it waits
-    /// for the first change: what a fleet has without any object was maybe never told.
+    /// Rebuilds the engine from the state before the failed changes. Translation is deterministic, so the resulting
+    /// delta is already published and can be dropped. An empty state is not applied, because its delta (the listeners)
+    /// may not be published yet.
     fn rebuild(&mut self, before: Option<&Before>) {
         let world = self.engine.world();
         let mut engine = Engine::new(world.settings().clone());

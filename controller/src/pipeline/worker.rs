@@ -1,7 +1,6 @@
-//! The one thread that reads the source, owns the world and publishes.
+//! Runs the thread that reads the source, owns the cluster state and publishes changes.
 //!
-//! It takes in whatever has come and publishes at once. While it works, more gathers; so the window in which changes
-//! are put together grows with the load and is nothing without it.
+//! There is no debounce timer. Changes that arrive during one batch form the next, so batching grows with load.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -20,16 +19,16 @@ use crate::fleets::declared::Declared;
 use crate::hub::Hub;
 use crate::source::{Batch, Seen, Source};
 
-/// What a scan led to.
+/// The result of a rescan.
 #[derive(Clone, Debug)]
 pub enum Scan {
-    /// This is published, and holds everything that the scan saw.
+    /// These versions include everything that the scan found.
     Published(Vec<Target>),
-    /// The world, or a part of it, is held, and why.
+    /// The mass-deletion guard paused updates for this reason.
     Held(String),
 }
 
-/// What an agent of a fleet must have for everything up to a scan to be live.
+/// The versions that a fleet's agents must reach to include a scan.
 #[derive(Clone, Debug)]
 pub struct Target {
     /// The fleet.
@@ -40,34 +39,30 @@ pub struct Target {
     pub member_version: u64,
 }
 
-/// A view for people who look for a fault.
+/// A debug endpoint that the pipeline thread serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Debug {
-    /// Which objects are in force, and what is ignored.
+    /// The active objects and the ignored kinds.
     World,
-    /// What the fleets have published.
+    /// The published resources of each fleet.
     Config,
 }
 
-/// What the thread is asked to do.
+/// A request to the pipeline thread. See the methods of [`WorkerHandle`].
 #[derive(Debug)]
 pub enum Command {
-    /// Look at the whole source, and say what that led to once it is published.
     Rescan(oneshot::Sender<Scan>),
-    /// Publish everything that the source has now, and say when that is done, or why it cannot be.
     CatchUp(oneshot::Sender<Result<(), String>>),
-    /// Let what is held pass.
     Confirm(oneshot::Sender<Scan>),
-    /// Give a view.
     Debug(Debug, oneshot::Sender<Value>),
 }
 
-/// The thread is gone: the process is ending.
+/// The pipeline thread has exited because the process is shutting down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the controller is stopping")]
 pub struct Stopped;
 
-/// How others reach the thread.
+/// Sends commands to the pipeline thread.
 #[derive(Clone, Debug)]
 pub struct WorkerHandle {
     commands: Sender<Command>,
@@ -82,48 +77,47 @@ impl WorkerHandle {
         answered.await.map_err(|_| Stopped)
     }
 
-    /// Looks at the whole source and publishes what it shows.
+    /// Rereads the whole source and publishes the result.
     ///
     /// # Errors
-    /// When the process is ending.
+    /// Fails during shutdown.
     pub async fn rescan(&self) -> Result<Scan, Stopped> {
         self.ask(Command::Rescan).await
     }
 
-    /// Returns when everything that the source had at this moment is published. A part of the world that is held by the shrink
-    /// guard does not count: of that, what was in force before stays so.
+    /// Waits until the source's current state is published, except for paused deletions.
     ///
     /// # Errors
-    /// When the first world is held, and why; or when the process is ending.
+    /// Fails with the reason if the initial sync is paused, or during shutdown.
     pub async fn catch_up(&self) -> Result<(), String> {
         self.ask(Command::CatchUp).await.map_err(|error| error.to_string())?
     }
 
-    /// Publishes what is held.
+    /// Approves and publishes paused deletions.
     ///
     /// # Errors
-    /// When the process is ending.
+    /// Fails during shutdown.
     pub async fn confirm(&self) -> Result<Scan, Stopped> {
         self.ask(Command::Confirm).await
     }
 
-    /// A view for people.
+    /// Returns a debug view as JSON.
     ///
     /// # Errors
-    /// When the process is ending.
+    /// Fails during shutdown.
     pub async fn debug(&self, view: Debug) -> Result<Value, Stopped> {
         self.ask(|answer| Command::Debug(view, answer)).await
     }
 }
 
-/// Somebody who waits until everything that the source has is published.
+/// A caller that waits for the source's current state to be published.
 #[derive(Debug)]
 enum Waiting {
     Scan(oneshot::Sender<Scan>),
     CatchUp(oneshot::Sender<Result<(), String>>),
 }
 
-/// The thread's state.
+/// The state of the pipeline thread.
 #[derive(Debug)]
 pub struct Worker {
     source: Source,
@@ -133,21 +127,21 @@ pub struct Worker {
     hub: Arc<Hub>,
     commands: Receiver<Command>,
     wake: Arc<OwnedFd>,
-    /// Who wants to know of everything that the source has now, and was not asked for yet.
+    /// Callers whose rescan has not started.
     waiting: Vec<Waiting>,
-    /// Who was, with the ticket that is waited for.
+    /// Callers whose rescan has started, with its ticket.
     asked: Vec<(u64, Waiting)>,
     began: Instant,
     published: bool,
-    /// The hub was told which fleets are declared.
+    /// Whether the declared fleets have been published once.
     declared: bool,
 }
 
 impl Worker {
-    /// A worker over a source that was not looked at yet.
+    /// Creates a worker for an unread source.
     ///
     /// # Errors
-    /// When the kernel gives no descriptor to wake it by.
+    /// Fails if no eventfd can be created.
     pub fn new(
         source: impl Into<Source>,
         settings: Settings,
@@ -175,10 +169,10 @@ impl Worker {
         Ok((worker, WorkerHandle { commands: sender, wake }))
     }
 
-    /// Works until every handle is gone.
+    /// Runs until all handles are dropped.
     ///
     /// # Errors
-    /// When the kernel refuses to wait, which only a bug explains.
+    /// Fails if polling or the source fails.
     pub fn run(mut self) -> std::io::Result<()> {
         let first = self.source.begin(Instant::now());
         self.take(first, self.began);
@@ -194,7 +188,7 @@ impl Worker {
                     Err(TryRecvError::Disconnected) => return Ok(()),
                 }
             }
-            // Removals that are under way are waited for, so that a scan does not take half of them for a list's word.
+            // Let pending deletion events arrive first, or the guard would take them for a suspicious list.
             if !self.waiting.is_empty() && !self.source.is_settling() {
                 let ticket = self.ask(None);
                 self.asked.extend(self.waiting.drain(..).map(|waiting| (ticket, waiting)));
@@ -206,7 +200,7 @@ impl Worker {
         }
     }
 
-    /// Asks the source for everything that it has now, and gives the ticket.
+    /// Starts a rescan of one part or of all, and returns its ticket.
     fn ask(&mut self, part: Option<&str>) -> u64 {
         let asked = Instant::now();
         let (batch, ticket) = self.source.ask(asked, part);
@@ -214,11 +208,11 @@ impl Worker {
         ticket
     }
 
-    /// Answers those for whom everything has come.
+    /// Replies to the callers whose rescan is complete.
     fn answer(&mut self) {
         let seen = self.source.seen();
         for (_, waiting) in self.asked.extract_if(.., |(ticket, _)| *ticket <= seen).collect::<Vec<_>>() {
-            // Whoever asked may have given up.
+            // The caller may have timed out.
             match waiting {
                 Waiting::Scan(answer) => drop(answer.send(self.outcome())),
                 Waiting::CatchUp(answer) => drop(answer.send(match self.gates.is_open() {
@@ -272,7 +266,7 @@ impl Worker {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Takes in what the source tells that was asked at this moment, as one step.
+    /// Passes batches through the mass-deletion guard and publishes them together.
     fn take(&mut self, batches: impl IntoIterator<Item = Batch>, asked: Instant) {
         let now = self.now_ms();
         let (mut passed, mut versions) = (Vec::new(), Vec::new());
@@ -293,17 +287,17 @@ impl Worker {
         self.hub.set_stored(&versions, self.translator.world());
     }
 
-    /// Publishes what passed the gate; the first time also when that is nothing.
+    /// Translates and publishes changes. The initial state is published even if it is empty.
     fn publish(&mut self, passed: Vec<Change>, seen: Seen) {
         self.hub.set_held(self.gates.held());
         if !self.gates.is_open() || (passed.is_empty() && self.published) {
             return;
         }
-        // The first world is no change, and what a follower publishes reaches nobody.
+        // Push lag is meaningless for the initial sync and on a follower.
         let timed = self.published && self.hub.leads();
         if !self.published {
             self.published = true;
-            // Before anything is published, so that a controller that dies right after it remembers.
+            // Save first, so that the counts survive a crash right after publishing.
             if let Err(error) = self.memory.note(&self.gates.objects()) {
                 tracing::warn!(%error, repeats = true, "cannot remember how much is in force");
             }
@@ -329,7 +323,7 @@ impl Worker {
         }
     }
 
-    /// What is in force, without contents: no value of a Secret ever leaves the process this way.
+    /// Lists the active objects without their contents, which may be secret.
     fn world(&self) -> Value {
         let objects: Vec<Value> = self
             .translator

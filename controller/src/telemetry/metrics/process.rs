@@ -1,4 +1,4 @@
-//! What the process takes of its machine, under the names that Prometheus' own clients use.
+//! Exports the standard Prometheus process metrics for CPU and memory.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What is counted of each fleet's pushes and streams. Every series is there, at 0, for as long as its fleet is.
+//! Declares the per-fleet metrics of pushes and connections, which start at 0 and are removed with their fleet.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
@@ -9,11 +9,11 @@ use super::seconds;
 use super::table::{Series, Table};
 use crate::telemetry::timeline::{Lane, Stage};
 
-/// Upper bounds of the buckets of times, in seconds.
+/// Histogram bucket bounds in seconds.
 const TIMES: [f64; 16] =
     [0.0005, 0.001, 0.002, 0.003, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
 
-/// The codes that agents of this release refuse with. An agent may say anything: the last stands for all else.
+/// The known NACK codes. Any other code counts as `other`, so that agents cannot create series.
 const CODES: [&str; 16] = [
     "base_lost",
     "body",
@@ -33,14 +33,14 @@ const CODES: [&str; 16] = [
     "other",
 ];
 
-/// Why a served stream ends; the last stands for all else.
+/// The disconnect reasons. Any other reason counts as `other`.
 const REASONS: [&str; 8] = ["gone", "silent", "expired", "revoked", "protocol", "superseded", "not_leader", "other"];
 
 fn listed(words: &[&str]) -> String {
     format!("`{}`", words.join("`, `"))
 }
 
-/// Of all fleets.
+/// The metric families of all fleets.
 #[derive(Clone, Debug)]
 pub(crate) struct PushMetrics {
     lag: Series<Histogram, 2>,
@@ -121,7 +121,7 @@ impl PushMetrics {
         }
     }
 
-    /// Makes the series of a fleet.
+    /// Creates the series of a fleet.
     pub(crate) fn begin(&self, fleet: &str) -> FleetSeries {
         let lane = |which: Lane| {
             let lane = which.as_str();
@@ -145,7 +145,7 @@ impl PushMetrics {
         }
     }
 
-    /// Takes them away. What its sessions count after that is shown nowhere.
+    /// Removes the series of a fleet. Later updates by its sessions are not exported.
     pub(crate) fn end(&self, fleet: &str) {
         let PushMetrics { lag, stages, pushes, sizes, items, resyncs, refusals, connects, disconnects, not_admitted } =
             self;
@@ -157,7 +157,7 @@ impl PushMetrics {
     }
 }
 
-/// Of one fleet: counting makes no label and allocates nothing.
+/// The series of one fleet, resolved once so that updates do not allocate.
 #[derive(Debug)]
 pub(crate) struct FleetSeries {
     lanes: [LaneSeries; 2],
@@ -167,7 +167,7 @@ pub(crate) struct FleetSeries {
     pub(crate) not_admitted: Counter,
 }
 
-/// Counts a word of a list, or else the last of it.
+/// Increments the counter for `word`, or the last counter if `word` is unknown.
 fn count<const N: usize>(words: &[&str; N], counters: &[Counter; N], word: &str) {
     counters[words.iter().position(|known| *known == word).unwrap_or(N - 1)].inc();
 }
@@ -194,7 +194,7 @@ impl FleetSeries {
     }
 }
 
-/// Of one lane of a fleet.
+/// The series of one lane of a fleet.
 #[derive(Debug)]
 pub(crate) struct LaneSeries {
     lag: Histogram,
@@ -217,7 +217,7 @@ impl LaneSeries {
         self.lag.observe(seconds(us));
     }
 
-    /// Notes stages with their microseconds, but for those that the lane does not have.
+    /// Records stage durations in microseconds, skipping stages that the lane does not have.
     pub(crate) fn stages(&self, stages: impl IntoIterator<Item = (Stage, u64)>) {
         for (stage, us) in stages {
             if let Some(histogram) = &self.stages[stage as usize] {

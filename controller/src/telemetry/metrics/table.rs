@@ -1,4 +1,6 @@
-//! The table that metrics are declared in: what a scrape gives and what the reference page says both come from it.
+//! Provides the registry in which each module declares its own metrics.
+//!
+//! Labels must not contain arbitrary tenant input. docs/reference/metrics.md is generated from the declarations.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,20 +10,20 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder, text};
 use prometheus_client::metrics::{MetricType, TypedMetric};
 use prometheus_client::registry::{Metric, Registry};
 
-/// What is said of a metric.
+/// A metric's entry in the reference documentation.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// Its whole name; of a counter without `_total`.
+    /// The full name, without a counter's `_total` suffix.
     pub name: String,
     /// `counter`, `gauge` or `histogram`.
     pub kind: String,
     /// The names of its labels.
     pub labels: Vec<String>,
-    /// What it means.
+    /// The help text.
     pub help: String,
 }
 
-/// Every metric of the controller. A registry alone does not tell of those that have no series yet.
+/// A Prometheus registry that can also list metrics that have no series yet.
 #[derive(Debug, Default)]
 pub struct Table {
     registry: Registry,
@@ -29,12 +31,11 @@ pub struct Table {
 }
 
 impl Table {
-    /// Declares `scalws_controller_NAME` with the names of its labels, and gives it back. The name ends in its unit.
+    /// Registers and returns the metric `scalws_controller_NAME`. The name must end in its unit.
     pub fn add<M: Metric + Clone>(&mut self, name: &str, labels: &[&str], help: &str, metric: M) -> M {
         self.add_unprefixed(&format!("scalws_controller_{name}"), labels, help, metric)
     }
 
-    /// The same for a name that all programs share.
     pub(super) fn add_unprefixed<M: Metric + Clone>(
         &mut self,
         name: &str,
@@ -49,7 +50,7 @@ impl Table {
         metric
     }
 
-    /// Declares a metric whose series come and go; `new` makes one.
+    /// Registers a labeled metric. `new` creates each series.
     pub(super) fn series<M, const N: usize>(
         &mut self,
         name: &str,
@@ -67,7 +68,7 @@ impl Table {
         &self.rows
     }
 
-    /// Everything in the OpenMetrics text format.
+    /// Runs the scrape hooks and returns the OpenMetrics text. The caller must not hold the report lock.
     pub(super) fn text(&self) -> String {
         let mut out = String::new();
         if let Err(error) = text::encode(&mut out, &self.registry) {
@@ -78,7 +79,7 @@ impl Table {
     }
 }
 
-/// The series of one metric. Unlike a `Family` it can forget all that share their first label.
+/// A labeled metric. Unlike a `Family`, it can remove all series that share their first label.
 #[derive(Clone, Debug)]
 pub(super) struct Series<M, const N: usize> {
     labels: [&'static str; N],
@@ -91,7 +92,7 @@ impl<M: Clone, const N: usize> Series<M, N> {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The series with these values of the labels; it is there from now on.
+    /// Returns the series with these label values, creating it if necessary.
     pub(super) fn of(&self, values: [&str; N]) -> M {
         self.all().entry(values.map(str::to_owned)).or_insert_with(self.new).clone()
     }
@@ -107,7 +108,7 @@ impl<M: Clone, const N: usize> Series<M, N> {
 
 impl<M: EncodeMetric + TypedMetric + Clone, const N: usize> EncodeMetric for Series<M, N> {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        // A copy, so that a fleet that begins does not wait for a scrape.
+        // Encode a copy, so that a scrape does not block the creation of a fleet.
         let all = self.all().clone();
         all.iter().try_for_each(|(values, metric)| {
             let labels: Vec<_> = self.labels.into_iter().zip(values).collect();
