@@ -6,49 +6,28 @@
 //!
 //! No I/O, no clock, no randomness, and no map that shows an order other than that of its keys.
 
-mod address;
-pub mod annotations;
-mod backend;
-mod canary;
-mod caps;
-mod certificate;
-mod claims;
-mod class;
-mod emit;
+mod cluster;
+pub mod collections;
 mod engine;
-pub mod few;
 mod fleet;
+mod full;
 mod gateway;
-mod held;
-mod host;
-mod issuance;
-mod ledger;
-mod needs;
+mod ingress;
+mod model;
 pub mod objects;
-mod outcome;
-mod output;
-mod parse;
-mod paths;
-mod pem;
-mod plain;
-mod policy;
-mod pool;
-mod reached;
-mod referents;
+mod references;
 mod stages;
-mod table;
-mod tls;
-mod view;
-mod world;
+mod tenancy;
 
+pub use cluster::{BUILTIN_CLASS, Change, FleetName, FleetSettings, INGRESS_CONTROLLER, Settings, World};
+pub use collections::small as few;
 pub use engine::Engine;
-pub use fleet::default_backend_fragment;
-pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
-pub use outcome::{
+pub use fleet::{Addresses, default_backend_fragment};
+pub use full::translate;
+pub use ingress::annotations;
+pub use model::{
     BackendRef, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta, Members, Served, Severity, Translation,
     reasons,
 };
-pub use plain::translate;
-pub use pool::set_name;
-pub use reached::Addresses;
-pub use world::{BUILTIN_CLASS, Change, FleetName, FleetSettings, INGRESS_CONTROLLER, Settings, World};
+pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
+pub use references::pool::set_name;

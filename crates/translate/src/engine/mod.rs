@@ -1,23 +1,18 @@
 //! The engine: changes in, differences out, at the cost of the change.
 
-mod caps;
-mod fleets;
-mod hosts;
-mod ingress;
-mod referents;
-mod waking;
+mod ledger;
+mod readers;
+mod refcounts;
+mod units;
 
 use std::collections::BTreeSet;
 
-use crate::few::Set;
-use crate::gateway;
-use crate::ledger::Ledger;
-use crate::needs::Needs;
-use crate::outcome::{Delta, Translation};
-use crate::stages::Stages;
-use crate::table::Table;
-use crate::view::{Key, Unit};
-use crate::world::{Change, Settings, World};
+use crate::cluster::{Change, Settings, World};
+use crate::collections::{Set, Table};
+use crate::model::{Delta, Translation};
+use crate::stages::{Key, Stages, Unit};
+use ledger::Ledger;
+use refcounts::Needs;
 
 /// Keeps a world and its translation, and tells what each change makes different.
 ///
@@ -90,11 +85,7 @@ impl Engine {
         let old = self.started.then(|| self.translation());
         let world = std::mem::replace(&mut self.world, World::new(Settings::local(80, 443)));
         *self = Engine { world, started: true, ..Engine::new(Settings::local(80, 443)) };
-        for object in self.world.gateway_objects() {
-            self.ledger.draft(&object.id(), gateway::draft(object));
-        }
-        self.queue.extend(self.world.fleet_names().into_iter().map(Unit::Fleet));
-        self.queue.extend(self.world.ingress_keys().cloned().map(Unit::Parse));
+        self.enqueue_all();
         self.run();
         let whole = self.ledger.finish();
         // What was made anew is not what changed, unless there was nothing before.
@@ -105,19 +96,7 @@ impl Engine {
         // Units wake only later units, so each runs once.
         while let Some(unit) = self.queue.pop_first() {
             self.units_run += 1;
-            match &unit {
-                Unit::Fleet(name) => self.fleet(&unit, name),
-                Unit::Parse(key) => self.parse(&unit, key),
-                Unit::Caps(tenant) => self.caps(&unit, tenant),
-                Unit::Backend(key) => self.backend(&unit, key),
-                Unit::Certificate(key) => self.certificate(&unit, key),
-                Unit::Files(key) => self.files(&unit, key),
-                Unit::Tls(key) => self.tls(&unit, key),
-                Unit::Host(_, key) => self.host(&unit, key),
-                Unit::Alias(key) => self.alias(&unit, key),
-                Unit::Output(key) | Unit::Canary(key) => self.output(&unit, key),
-                Unit::FleetOutput(name) => self.fleet_output(&unit, name),
-            }
+            self.run_unit(&unit);
             debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
         }
         self.needs.settle(&self.stages, &mut self.ledger);

@@ -7,9 +7,9 @@ use config::{
     ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, Traces, UnknownName,
 };
 
-use super::Rules;
+use crate::cluster::FleetSettings;
+use crate::ingress::rules::Rules;
 use crate::objects::{AccessLog, ForwardedSettings, Hsts, IngressSettings, TlsVersion};
-use crate::world::FleetSettings;
 
 /// The listener without TLS and the one with. They are open even while nothing is served.
 pub(super) fn listeners(

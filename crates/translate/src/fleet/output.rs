@@ -6,15 +6,15 @@ use std::sync::Arc;
 use config::{Action, CertificateName, ForwardAction, Resource, RouteAction, Share, Traces};
 
 use super::listeners::{listeners, unknown_name};
-use super::{FleetState, Rules, Unmatched, draft};
-use crate::annotations::Server;
-use crate::certificate::CertificateState;
-use crate::held::Held;
-use crate::objects::NamespacedName;
-use crate::outcome::{BackendRef, Draft, Finding, reasons};
-use crate::view::{Key, View};
-use crate::world::FleetName;
-use crate::{policy, pool};
+use super::{Unmatched, draft};
+use crate::cluster::FleetName;
+use crate::ingress::policies;
+use crate::ingress::rules::{FleetView, Rules};
+use crate::model::{BackendRef, Draft, Finding, Held, reasons};
+use crate::objects::{NamespacedName, ProxyFleet};
+use crate::references::backend;
+use crate::references::certificate::CertificateState;
+use crate::references::pool::{self, Server};
 
 /// What a fleet has without any Ingress.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,37 +25,35 @@ pub(crate) struct FleetOutput {
     pub(crate) backend: Option<BackendRef>,
 }
 
-/// The Secret and the Service that [`output`] reads.
-pub(crate) fn referents(name: &FleetName, state: Option<&FleetState>) -> Vec<Key> {
-    let Some(rules) = state.and_then(FleetState::rules) else { return Vec::new() };
-    let service = rules.default_backend.iter().map(|(service, _)| Key::Backend(service.clone()));
-    service.chain(secret(name, rules).map(Key::Certificate)).collect()
-}
-
-fn secret(name: &FleetName, rules: &Rules) -> Option<NamespacedName> {
+pub(crate) fn default_certificate(name: &FleetName, rules: &Rules) -> Option<NamespacedName> {
     rules.settings.tls.default_certificate.as_ref().map(|secret| NamespacedName::new(&name.namespace, secret))
 }
 
 /// What a fleet has, if it is one, and what is said about its ProxyFleet, if it has one.
-pub(crate) fn output(view: &View<'_>, name: &FleetName) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
-    let Some(FleetState::Usable(ports, rules)) = view.fleet_state(name) else {
-        return (None, draft(view, name, Vec::new(), BTreeSet::new()));
+pub(crate) fn output(
+    view: &dyn FleetView,
+    name: &FleetName,
+    object: Option<&ProxyFleet>,
+    consented: bool,
+) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
+    let draft = |findings, ids| Some(draft(view, name, object?, consented, findings, ids));
+    let Some((ports, rules)) = view.fleet(name).zip(view.rules(name)) else {
+        return (None, draft(Vec::new(), BTreeSet::new()));
     };
     let mut work = Work { view, name, rules, held: Held::default(), backend: None, findings: Vec::new() };
     work.bad_settings();
     // The right to make a ProxyFleet is no right to a key: a class must consent.
-    let (certificate, route) =
-        if view.is_named_by_a_class(name) { (work.certificate(), work.route()) } else { (None, None) };
+    let (certificate, route) = if consented { (work.certificate(), work.route()) } else { (None, None) };
     let listeners = listeners(ports, rules, certificate, work.traces());
     let Work { held, backend, findings, .. } = work;
     let unmatched = Unmatched { ports: *ports, handshake: unknown_name(&rules.settings), route };
     let ids = listeners.iter().map(|listener| listener.id.clone()).chain(held.ids()).chain(unmatched.ids(name));
-    let draft = draft(view, name, findings, ids.collect());
+    let draft = draft(findings, ids.collect());
     (Some(FleetOutput { listeners, unmatched, held, backend }), draft)
 }
 
 struct Work<'a> {
-    view: &'a View<'a>,
+    view: &'a dyn FleetView,
     name: &'a FleetName,
     rules: &'a Rules,
     held: Held,
@@ -77,7 +75,7 @@ impl Work<'_> {
 
     /// A listener names only a certificate that is there, so that no handshake fails for a Secret.
     fn certificate(&mut self) -> Option<CertificateName> {
-        let secret = secret(self.name, self.rules)?;
+        let secret = default_certificate(self.name, self.rules)?;
         let (reason, why) = match self.view.certificate(&secret) {
             CertificateState::Missing => (reasons::SECRET_MISSING, "does not exist".to_owned()),
             CertificateState::Invalid(why) => (reasons::CERTIFICATE_INVALID, format!("cannot be used: {why}")),
@@ -95,7 +93,7 @@ impl Work<'_> {
     /// To the default backend, under the access control of the fleet.
     fn route(&mut self) -> Option<RouteAction> {
         let (service, number) = self.rules.default_backend.as_ref().filter(|_| self.rules.closed.is_none())?;
-        let found = crate::backend::default_port(self.view.backend(service), *number).map_err(|(reason, why)| {
+        let found = backend::default_port(self.view.backend(service), *number).map_err(|(reason, why)| {
             let message = format!("Service {service} {why}; what no rule matches gets 404");
             self.findings.push(Finding::warning(reason, "spec.ingress.defaultBackend", message));
         });
@@ -103,7 +101,7 @@ impl Work<'_> {
         let name = pool::of_service(&mut self.held, service, shape, port, &pool::Way::default());
         self.backend = Some(BackendRef { namespace: name.namespace.clone(), service: name.service.clone(), port });
         let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
-        for policy in policy::of_route(self.rules, &self.rules.plain.access, &crate::referents::NONE, false) {
+        for policy in policies::of_route(&self.rules.policies, &self.rules.plain.access, None, false) {
             self.held.extend(&policy.held);
             route.policies.push(policy.name.clone());
         }

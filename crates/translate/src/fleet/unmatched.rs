@@ -5,10 +5,9 @@ use config::{
     ObjectRef, OrderKey, PathMatch, Resource, ResourceId, RouteAction, UnknownName,
 };
 
-use crate::claims::HostKey;
-use crate::emit;
+use crate::cluster::{FleetName, FleetSettings};
+use crate::model::{HostKey, host_ids};
 use crate::objects::{NO_TIME, ObjectId};
-use crate::world::{FleetName, FleetSettings};
 
 /// The part of a fleet's settings that shows in the resources of its hosts.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,7 +53,7 @@ impl Unmatched {
             return Vec::new();
         }
         let tls = HostTls::Terminate { certificates: Vec::new(), fallback: self.handshake, client_auth: None };
-        let hosts = emit::host_ids(host, &self.ports).into_iter().zip([None, Some(tls)]).map(|(id, tls)| {
+        let hosts = host_ids(host, &self.ports).into_iter().zip([None, Some(tls)]).map(|(id, tls)| {
             let body = HostBody { owner: host.fleet.namespace.to_string(), tls };
             Envelope::with_body(id, vec![origin(&host.fleet)], None, &Body::Host(body))
         });

@@ -1,7 +1,9 @@
 //! The checks of an API server that matter here (Kubernetes API reference; `pkg/apis/*/validation`).
 
-use super::decode::Fault;
 use super::{AddressType, Backend, EndpointSlice, Ingress, IngressClass, NamespacedName, ProxyFleet, Service};
+
+/// What a check found wrong: field, value, why.
+pub(super) type Fault = (String, String, String);
 
 fn fault(field: impl Into<String>, value: impl Into<String>, why: &str) -> Result<(), Fault> {
     Err((field.into(), format!("{:?}", value.into()), why.to_owned()))

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zeroize::Zeroize;
 
-use super::check;
+use super::check::{self, Fault};
 use super::gateway::Whole;
 use super::{GatewayObjectSpec, NamespacedName, Object, ObjectMeta, ProxyFleet, Secret, SecretBytes};
 
@@ -73,9 +73,6 @@ const GATEWAY_VERSIONS: &[&str] = &[
     "gateway.networking.k8s.io/v1alpha3",
     "gateway.networking.k8s.io/v1alpha2",
 ];
-
-/// What a check found wrong: field, value, why.
-pub(super) type Fault = (String, String, String);
 
 /// The beginning of a text of somebody's, with control characters escaped: it goes to terminals and logs.
 fn shown(text: &str, characters: usize) -> String {

@@ -242,3 +242,14 @@ pub struct Caps {
     /// Bytes of the ConfigMaps that its Ingresses name.
     pub config_map_bytes: u32,
 }
+
+/// A setting that cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BadSetting {
+    /// Its path, from `spec`.
+    pub field: String,
+    /// What is wrong, and what would be right.
+    pub why: String,
+    /// It was to keep somebody out, so nothing may be served without it.
+    pub guards: bool,
+}

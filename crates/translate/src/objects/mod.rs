@@ -27,7 +27,7 @@ pub use ingress::{
     Backend, ClassParameters, HttpPath, HttpRule, Ingress, IngressClass, IngressClassSpec, IngressSpec, IngressTls,
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
-pub use ingress_settings::{Caps, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
+pub use ingress_settings::{BadSetting, Caps, GlobalAuth, IngressSettings, Namespaces, RouteDefaults, Tenancy};
 pub use listener_settings::{
     AccessLog, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts, PublicPorts, TlsSettings, TlsVersion, Tracing,
 };
@@ -41,7 +41,7 @@ pub use service::{
     AddressType, Endpoint, EndpointConditions, EndpointPort, EndpointSlice, IntOrString, LoadBalancerIngress,
     LoadBalancerStatus, Service, ServicePort, ServiceSpec, ServiceStatus, TargetRef,
 };
-pub use settings_check::{BadSetting, remove_bad_settings};
+pub use settings_check::remove_bad_settings;
 pub use settings_reference::settings_markdown;
 
 /// One object of the cluster.
@@ -173,3 +173,6 @@ impl fmt::Debug for ObjectId {
 
 /// An object that many may hold.
 pub type SharedObject = Arc<Object>;
+
+/// The most findings of one object; an object with ten thousand faults is mended by its first ones.
+pub(crate) const FINDINGS_MAX: usize = 100;

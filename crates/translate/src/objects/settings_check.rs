@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::definition::settings_schema;
 use super::settings_schema::RULES;
-use crate::outcome::FINDINGS_MAX;
+use super::{BadSetting, FINDINGS_MAX};
 
 /// Settings whose default may let in whom the fleet's owner meant to keep out, and their names in ingress-nginx. Without the
 /// last three every client has the address of the load balancer, which allow lists often hold.
@@ -27,17 +27,6 @@ const GUARDS: [&str; 11] = [
 ];
 
 static SCHEMA: LazyLock<Value> = LazyLock::new(settings_schema);
-
-/// A setting that cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BadSetting {
-    /// Its path, from `spec`.
-    pub field: String,
-    /// What is wrong, and what would be right.
-    pub why: String,
-    /// It was to keep somebody out, so nothing may be served without it.
-    pub guards: bool,
-}
 
 /// Takes out of `spec.ingress` what its schema refuses or does not know, and tells of it, guards first.
 pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {

@@ -1,0 +1,41 @@
+//! The engine indexes which units read each key.
+
+use super::Engine;
+use crate::stages::{Key, Unit};
+
+impl Engine {
+    /// Declares what a unit of no Ingress reads, or forgets the unit if it has no more work.
+    pub(super) fn declare_while(&mut self, unit: &Unit, exists: bool) {
+        let refs = if exists { unit.refs(&self.world, &self.stages) } else { Vec::new() };
+        self.declare(unit, refs);
+        if !exists {
+            self.host_reads.remove(unit);
+        }
+    }
+
+    /// Replaces what a unit declares to read. Services and Secrets are read only while somebody asks for them.
+    pub(super) fn declare(&mut self, unit: &Unit, mut keys: Vec<Key>) {
+        keys.retain(|key| key.is_indexed_for(unit));
+        let reads = self.reads(unit);
+        if **reads == *keys {
+            return;
+        }
+        let old = std::mem::replace(reads, keys.as_slice().into());
+        for key in old.iter().filter(|key| keys.binary_search(key).is_err()) {
+            if let Some(units) = self.dependents.get_mut(key) {
+                units.remove(unit);
+                if units.is_empty() {
+                    self.dependents.remove(key);
+                    self.queue.extend(key.source());
+                }
+            }
+        }
+        for key in keys.iter().filter(|key| old.binary_search(key).is_err()) {
+            let units = self.dependents.or_default(key);
+            if units.is_empty() {
+                self.queue.extend(key.source());
+            }
+            units.insert(unit.clone(), ());
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The two units of a fleet: the first of all, and the last.
+
+use crate::cluster::FleetName;
+use crate::engine::Engine;
+use crate::fleet::{self, FleetOutput, FleetState, Unmatched};
+use crate::model::HostKey;
+use crate::objects::ObjectId;
+use crate::stages::{Key, Unit, View};
+
+impl Engine {
+    pub(super) fn fleet(&mut self, unit: &Unit, name: &FleetName) {
+        let view = View::new(&self.world, &self.stages, unit);
+        let new = fleet::state(self.world.settings(), name, view.proxy_fleet(name));
+        let old = match &new {
+            Some(new) => self.stages.fleets.insert(name.clone(), new.clone()),
+            None => self.stages.fleets.remove(name),
+        };
+        let last = Unit::FleetOutput(name.clone());
+        self.declare_while(&last, new.is_some());
+        self.queue.insert(last);
+        if old == new {
+            return;
+        }
+        match new {
+            Some(FleetState::Usable(..)) => self.ledger.fleet(name),
+            Some(FleetState::Refused) | None => self.ledger.end_fleet(name),
+        }
+        self.touch(&Key::Fleet(name.clone()));
+    }
+
+    pub(super) fn fleet_output(&mut self, unit: &Unit, name: &FleetName) {
+        let (new, draft) = View::new(&self.world, &self.stages, unit).fleet_output(name);
+        self.ledger.draft(&ObjectId::new("ProxyFleet", name.key().clone()), draft);
+        let old = match &new {
+            Some(new) => self.stages.fleet_outputs.insert(name.clone(), new.clone()),
+            None => self.stages.fleet_outputs.remove(name),
+        };
+        if old == new {
+            return;
+        }
+        for (output, more) in [(&new, true), (&old, false)] {
+            let Some(FleetOutput { held, backend, .. }) = output else { continue };
+            self.needs.hold(name, held, more);
+            backend.iter().for_each(|backend| self.needs.backend(backend, more));
+        }
+        for listener in old.iter().flat_map(|old| &old.listeners) {
+            self.ledger.resource(name, &listener.id, None);
+        }
+        let Some(new) = new else { return };
+        for listener in &new.listeners {
+            self.ledger.resource(name, &listener.id, Some(listener.clone()));
+        }
+        let old = old.map(|old| old.unmatched);
+        if old.as_ref() != Some(&new.unmatched) {
+            self.emit_unmatched(name, old.as_ref(), &new.unmatched);
+        }
+    }
+
+    /// Only a default backend concerns other hosts than the catch-all.
+    fn emit_unmatched(&mut self, name: &FleetName, old: Option<&Unmatched>, new: &Unmatched) {
+        for id in old.iter().flat_map(|old| old.ids(name)) {
+            self.ledger.resource(name, &id, None);
+        }
+        let mut hosts = vec![HostKey::any(name)];
+        if new.route.is_some() || old.is_some_and(|old| old.route.is_some()) {
+            hosts.extend(self.stages.names().filter(|key| key.fleet == *name).cloned());
+        }
+        for key in hosts {
+            self.ledger.resource(name, &fleet::default_backend_fragment(name, &key.domain), None);
+            self.emit_host(&key);
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The indexes of claims, and the units of a host and of a further name.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::engine::Engine;
+use crate::fleet;
+use crate::ingress::claims::Registration;
+use crate::ingress::hosts::{self, HostState, alias};
+use crate::ingress::parse::Parsed;
+use crate::ingress::tls::TlsChoices;
+use crate::model::{HostKey, host_ids};
+use crate::objects::NamespacedName;
+use crate::stages::{Key, Unit, View, emit};
+
+impl Engine {
+    /// Brings the indexes of claims up to date with one Ingress.
+    pub(super) fn register(&mut self, key: &NamespacedName) {
+        let Some(ingress) = self.stages.ingresses.get_mut(key) else { return };
+        let new = ingress.parsed.clone().map(|parsed| (parsed, ingress.tls.clone()));
+        if ingress.registered == new {
+            return;
+        }
+        let registration = |of: &Option<(Arc<Parsed>, Option<Arc<TlsChoices>>)>| {
+            let made = of.as_ref().map(|(parsed, tls)| Registration::new(parsed, tls.as_deref()));
+            made.unwrap_or_default()
+        };
+        let (old, new) = (registration(&std::mem::replace(&mut ingress.registered, new.clone())), registration(&new));
+        let mut hosts = BTreeSet::new();
+        for (host, claim) in &old.hosts {
+            if new.hosts.get(host) != Some(claim) {
+                self.stages.claims.remove_host(host, &claim.0);
+                self.stages.requests.remove(host, &claim.0.claimant);
+                hosts.insert(host.clone());
+            }
+        }
+        for (host, claim) in &new.hosts {
+            if old.hosts.get(host) != Some(claim) {
+                self.stages.claims.add_host(host, &claim.0);
+                claim.1.iter().for_each(|wishes| self.stages.requests.add(host, &claim.0.claimant, wishes));
+                hosts.insert(host.clone());
+            }
+        }
+        for host in hosts {
+            self.touch(&Key::Claims(host));
+        }
+        for (slot, contender) in old.slots.iter().filter(|slot| new.slots.binary_search(slot).is_err()) {
+            if self.stages.paths.remove_path(slot, contender) {
+                self.touch(&Key::Path(slot.clone()));
+            }
+        }
+        for (slot, contender) in new.slots.iter().filter(|slot| old.slots.binary_search(slot).is_err()) {
+            if self.stages.paths.add_path(slot.clone(), contender.clone()) {
+                self.touch(&Key::Path(slot.clone()));
+            }
+        }
+    }
+
+    pub(super) fn host(&mut self, unit: &Unit, key: &HostKey) {
+        let claimed = self.stages.claims.host(key).is_some();
+        self.declare_while(unit, claimed);
+        let new = if claimed { hosts::decide(&View::new(&self.world, &self.stages, unit), key) } else { None };
+        let old = self.stages.hosts.get(key).cloned();
+        if old.as_deref() == new.as_ref() {
+            return;
+        }
+        for (name, applicant) in old.iter().flat_map(|state| state.applications(key)) {
+            self.stages.applicants.or_default(&name).remove(&applicant);
+            self.touch(&Key::Applicants(name));
+        }
+        for (name, applicant) in new.iter().flat_map(|state| state.applications(key)) {
+            self.stages.applicants.or_default(&name).insert(applicant, ());
+            self.touch(&Key::Applicants(name));
+        }
+        let served = self.stages.served(key).cloned();
+        match new {
+            Some(new) => drop(self.stages.hosts.insert(key.clone(), Arc::new(new))),
+            None => drop(self.stages.hosts.remove(key)),
+        }
+        self.serve(key, served.as_deref());
+        self.touch(&Key::Host(key.clone()));
+    }
+
+    pub(super) fn alias(&mut self, unit: &Unit, key: &HostKey) {
+        let asked = self.stages.applicants.get(key).is_some_and(|applicants| !applicants.is_empty());
+        self.declare_while(unit, asked);
+        if !asked {
+            self.stages.applicants.remove(key);
+        }
+        let new = alias::decide(&View::new(&self.world, &self.stages, unit), key);
+        if self.stages.aliases.get(key) == new.as_ref() {
+            return;
+        }
+        let served = self.stages.served(key).cloned();
+        match new {
+            Some(new) => drop(self.stages.aliases.insert(key.clone(), new)),
+            None => drop(self.stages.aliases.remove(key)),
+        }
+        self.serve(key, served.as_deref());
+        self.touch(&Key::Alias(key.clone()));
+    }
+
+    /// Replaces the resources of a name, and what they hold.
+    fn serve(&mut self, key: &HostKey, old: Option<&HostState>) {
+        if let Some(new) = self.stages.served(key) {
+            self.needs.hold(&key.fleet, &new.held(), true);
+        }
+        if let Some(old) = old {
+            self.needs.hold(&key.fleet, &old.held(), false);
+            let route = self.stages.unmatched(&key.fleet).and_then(|unmatched| unmatched.route.as_ref());
+            let last = route.map(|_| fleet::default_backend_fragment(&key.fleet, &key.domain));
+            for id in host_ids(key, &old.listeners).into_iter().chain(last) {
+                self.ledger.resource(&key.fleet, &id, None);
+            }
+        }
+        self.emit_host(key);
+    }
+
+    /// A host that is passed through comes here again when its Ingress has found the pool.
+    pub(super) fn emit_host(&mut self, key: &HostKey) {
+        for resource in emit::host(&self.stages, key) {
+            let id = resource.id.clone();
+            self.ledger.resource(&key.fleet, &id, Some(resource));
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! This is the only part of the engine that knows object kinds: it runs each unit and stores its result.
+
+mod caps;
+mod fleets;
+mod hosts;
+mod ingress;
+mod invalidate;
+mod references;
+
+use super::Engine;
+use crate::gateway;
+use crate::stages::Unit;
+
+impl Engine {
+    /// Queues every unit that depends only on an object.
+    pub(super) fn enqueue_all(&mut self) {
+        for object in self.world.gateway_objects() {
+            self.ledger.draft(&object.id(), gateway::draft(object));
+        }
+        self.queue.extend(self.world.fleet_names().into_iter().map(Unit::Fleet));
+        self.queue.extend(self.world.ingress_keys().cloned().map(Unit::Parse));
+    }
+
+    pub(super) fn run_unit(&mut self, unit: &Unit) {
+        match unit {
+            Unit::Fleet(name) => self.fleet(unit, name),
+            Unit::Parse(key) => self.parse(unit, key),
+            Unit::Caps(tenant) => self.caps(unit, tenant),
+            Unit::Backend(key) => self.backend(unit, key),
+            Unit::Certificate(key) => self.certificate(unit, key),
+            Unit::Files(key) => self.files(unit, key),
+            Unit::Tls(key) => self.tls(unit, key),
+            Unit::Host(_, key) => self.host(unit, key),
+            Unit::Alias(key) => self.alias(unit, key),
+            Unit::Output(key) | Unit::Canary(key) => self.output(unit, key),
+            Unit::FleetOutput(name) => self.fleet_output(unit, name),
+        }
+    }
+}

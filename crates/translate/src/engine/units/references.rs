@@ -1,0 +1,56 @@
+//! The units of the objects that Ingresses name.
+
+use crate::engine::Engine;
+use crate::objects::NamespacedName;
+use crate::references::certificate;
+use crate::references::files::Files;
+use crate::stages::{Key, Unit, View};
+
+impl Engine {
+    pub(super) fn backend(&mut self, unit: &Unit, key: &NamespacedName) {
+        if !self.dependents.contains_key(&Key::Backend(key.clone())) {
+            if self.stages.backends.remove(key).is_some() {
+                self.needs.service_changed(key);
+            }
+            return;
+        }
+        let new = View::new(&self.world, &self.stages, unit).read_backend(key);
+        let old = self.stages.backends.insert(key.clone(), new.clone());
+        if old.as_ref() != Some(&new) {
+            self.needs.service_changed(key);
+        }
+        // Ingresses look at the shape alone: endpoints that come and go wake none of them.
+        if old.is_none_or(|old| old.shape != new.shape) {
+            self.touch(&Key::Backend(key.clone()));
+        }
+    }
+
+    pub(super) fn files(&mut self, unit: &Unit, key: &NamespacedName) {
+        let product = Key::Files(key.clone());
+        let secret = View::new(&self.world, &self.stages, unit).secret(key);
+        let new = secret.filter(|_| self.dependents.contains_key(&product)).map(Files::read);
+        if self.stages.files.get(key) != new.as_ref() {
+            match new {
+                Some(new) => self.stages.files.insert(key.clone(), new),
+                None => self.stages.files.remove(key),
+            };
+            self.touch(&product);
+        }
+    }
+
+    pub(super) fn certificate(&mut self, unit: &Unit, key: &NamespacedName) {
+        if !self.dependents.contains_key(&Key::Certificate(key.clone())) {
+            if self.stages.certificates.remove(key).is_some() {
+                self.needs.secret_changed(key);
+            }
+            return;
+        }
+        let new = certificate::read(View::new(&self.world, &self.stages, unit).secret(key));
+        let old = self.stages.certificates.insert(key.clone(), new.clone());
+        if old.as_ref() != Some(&new) {
+            self.needs.secret_changed(key);
+            self.touch(&Key::Certificate(key.clone()));
+            self.touch(&Key::Coverage(key.clone()));
+        }
+    }
+}

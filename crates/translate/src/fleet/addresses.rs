@@ -1,0 +1,106 @@
+//! Where fleets are reached from outside: the addresses for the status of what they serve. No configuration depends on them.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use crate::cluster::{FleetName, World};
+use crate::objects::{NamespacedName, ProxyFleet, Service};
+
+/// IP addresses and DNS names, sorted, each once; or why the Service that should have some has none.
+pub type Addresses = Result<Vec<String>, String>;
+
+impl World {
+    /// The addresses of every ProxyFleet. They change only with ProxyFleets and Services.
+    pub fn addresses(&self) -> BTreeMap<FleetName, Addresses> {
+        let of = |name| self.proxy_fleet(&name).map(|fleet| (name, self.addresses_of(fleet)));
+        self.fleet_names().into_iter().filter_map(of).collect()
+    }
+
+    fn addresses_of(&self, fleet: &ProxyFleet) -> Addresses {
+        let (Some(name), []) = (&fleet.spec.service_name, &*fleet.spec.addresses) else {
+            return Ok(canonical(&fleet.spec.addresses));
+        };
+        let name = NamespacedName::new(fleet.metadata.namespace(), name);
+        let (what, way_out) = match self.service(&name).map(of_service) {
+            Some(addresses) if !addresses.is_empty() => return Ok(addresses),
+            Some(_) => ("has no address yet", "see its events"),
+            None => ("does not exist", "create it"),
+        };
+        Err(format!("Service {name} {what}, so Ingresses get no address; {way_out}, or give spec.addresses"))
+    }
+}
+
+fn of_service(Service { spec, status, .. }: &Service) -> Vec<String> {
+    match spec.kind.as_str() {
+        "ExternalName" => canonical([&spec.external_name]),
+        // Never its cluster IP while the load balancer is being made: that would get into public DNS.
+        "LoadBalancer" => {
+            let points = status.load_balancer.ingress.iter().flat_map(|point| [&point.ip, &point.hostname]);
+            canonical(points.chain(&spec.external_ips))
+        }
+        _ if !spec.external_ips.is_empty() => canonical(&spec.external_ips),
+        _ if spec.cluster_ip == "None" => Vec::new(),
+        _ => canonical(spec.cluster_ips.iter().chain([&spec.cluster_ip])),
+    }
+}
+
+/// As an API server takes them, and in an order that does not depend on that of their source.
+fn canonical<'a>(addresses: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+    let one = |text: &String| match text.parse::<IpAddr>() {
+        Ok(ip) => ip.to_canonical().to_string(),
+        Err(_) => text.trim_end_matches('.').to_owned(),
+    };
+    let mut addresses: Vec<_> = addresses.into_iter().map(one).filter(|text| !text.is_empty()).collect();
+    addresses.sort();
+    addresses.dedup();
+    addresses
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{Change, Object, Settings};
+
+    fn addresses(given: &[&str], mut spec: Value, balancer: &Value) -> Addresses {
+        spec["ports"] = json!([{ "port": 80 }]);
+        let metadata = json!({ "namespace": "proxies", "name": "edge" });
+        let service = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec,
+            "status": { "loadBalancer": { "ingress": balancer } },
+        });
+        let fleet = json!({
+            "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": metadata,
+            "spec": { "workload": { "kind": "DaemonSet", "name": "edge" }, "serviceName": "edge", "addresses": given },
+        });
+        let mut world = World::new(Settings::local(80, 443));
+        for object in [service, fleet] {
+            world.apply(&Change::Put(Object::from_value(object).map_err(|error| error.to_string())?.into()));
+        }
+        world.addresses().remove(&FleetName::new("proxies", "edge")).unwrap()
+    }
+
+    #[test]
+    fn each_type_of_service_gives_what_it_is_reached_by() {
+        let balancer = json!([{ "hostname": "lb.example.com" }, { "ip": "192.0.2.2" }]);
+        for (spec, expected) in [
+            (json!({ "type": "LoadBalancer", "externalIPs": ["192.0.2.1"] }), "192.0.2.1 192.0.2.2 lb.example.com"),
+            (json!({ "type": "NodePort", "clusterIP": "10.0.0.1", "externalIPs": ["192.0.2.1"] }), "192.0.2.1"),
+            (json!({ "clusterIP": "10.0.0.1", "clusterIPs": ["10.0.0.1", "fd00::1"] }), "10.0.0.1 fd00::1"),
+            (json!({ "type": "ExternalName", "externalName": "edge.example.com." }), "edge.example.com"),
+        ] {
+            assert_eq!(addresses(&[], spec, &balancer).unwrap().join(" "), expected);
+        }
+        for spec in [json!({ "type": "LoadBalancer", "clusterIP": "10.0.0.1" }), json!({ "clusterIP": "None" })] {
+            assert!(addresses(&[], spec, &Value::Null).unwrap_err().contains("proxies/edge has no address"));
+        }
+    }
+
+    #[test]
+    fn given_addresses_win_and_must_be_addresses() {
+        let given = |given| addresses(&[given], json!({ "clusterIP": "10.0.0.1" }), &Value::Null);
+        assert_eq!(given("2001:DB8:0::1").unwrap(), ["2001:db8::1"]);
+        assert!(given("http://edge").unwrap_err().contains("spec.addresses[0]"));
+    }
+}

@@ -1,0 +1,99 @@
+//! In a namespace with caps, between parsing and all else: which of its Ingresses are admitted (ADR 0060).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use config::Domain;
+
+use super::annotations::{Annotations, Refusal};
+use super::hosts::Purpose;
+use super::parse::Parsed;
+use super::rules::FleetView;
+use crate::collections::Map;
+use crate::model::{Finding, reasons};
+use crate::objects::{Caps, NamespacedName};
+use crate::tenancy::caps::{self, Quota, Tenant, Usage};
+
+/// What the Ingresses of a tenant ask for, by [`Parsed::age`].
+pub(crate) type Demands = Map<(i64, NamespacedName), Arc<Parsed>>;
+
+pub(crate) fn tenant(parsed: &Parsed) -> Option<Tenant> {
+    Some(Tenant { fleet: parsed.fleet.clone()?, namespace: Arc::from(&*parsed.key.namespace) })
+}
+
+/// Returns the tenant of an Ingress if any cap applies to it.
+pub(crate) fn capped_tenant(view: &dyn FleetView, parsed: &Parsed) -> Option<Tenant> {
+    let caps = caps::of(&view.rules(parsed.fleet.as_ref()?)?.settings.tenancy, &parsed.key.namespace);
+    if caps == Caps::default() { None } else { tenant(parsed) }
+}
+
+/// The ConfigMaps that an Ingress names.
+pub(crate) fn config_maps(parsed: &Parsed) -> impl Iterator<Item = NamespacedName> {
+    let Annotations { access, routing, .. } = &*parsed.annotations;
+    access.external.iter().flat_map(|external| &external.headers).chain(&routing.custom_headers).cloned()
+}
+
+/// Every Ingress of a tenant as the later stages see it. They are admitted oldest first, each if it still fits.
+pub(crate) fn admit(view: &dyn FleetView, tenant: &Tenant, demands: &Demands) -> Vec<Arc<Parsed>> {
+    let caps =
+        view.rules(&tenant.fleet).map(|rules| caps::of(&rules.settings.tenancy, &tenant.namespace)).unwrap_or_default();
+    let mut quota = Quota::default();
+    let verdicts: Vec<_> = demands.values().map(|parsed| (parsed, charge(&mut quota, view, parsed, caps))).collect();
+    let admitted = verdicts.iter().filter(|(_, verdict)| verdict.is_ok());
+    let served: BTreeSet<&Domain> =
+        admitted.flat_map(|(parsed, _)| parsed.domains.keys()).chain(quota.used.hosts).collect();
+    let seen = verdicts.iter().map(|(parsed, verdict)| match verdict {
+        Ok(()) => Arc::clone(parsed),
+        Err(why) => Arc::new(refused(parsed, why, &served)),
+    });
+    seen.collect()
+}
+
+/// It keeps its claims where its requests would else go to another Ingress of the tenant, and no others.
+fn refused(asked: &Parsed, why: &str, served: &BTreeSet<&Domain>) -> Parsed {
+    let mut parsed = asked.clone();
+    for host in asked.hosts() {
+        if !served.contains(&host.domain) && !host.parent().is_some_and(|wildcard| served.contains(&wildcard.domain)) {
+            parsed.domains.remove(&host.domain);
+        }
+    }
+    parsed.domains.iter_mut().for_each(|(_, claim)| claim.names = Box::default());
+    let message = format!(
+        "{why}, and older Ingresses come first; remove some, or ask the fleet's owner to raise it in spec.ingress.tenancy"
+    );
+    parsed.findings.push(Finding::warning(reasons::CAP_EXCEEDED, "spec", message));
+    Arc::make_mut(&mut parsed.annotations).refusals.push(Refusal { annotation: String::new(), why: why.to_owned() });
+    parsed
+}
+
+/// One text for each pool that an Ingress asks for. No Service is read, so none that comes or goes changes a verdict.
+fn pools(parsed: &Parsed) -> BTreeSet<String> {
+    let Annotations { access, upstream, .. } = &*parsed.annotations;
+    let way = format!("{:?}", (upstream.protocol, &upstream.tls, upstream.unverified, upstream.service_upstream));
+    let routes = parsed.routes();
+    let backends = routes.filter_map(|route| route.service.as_ref());
+    let servers = access
+        .external
+        .iter()
+        .flat_map(|external| &external.server)
+        .chain(upstream.mirror.iter().map(|mirror| &mirror.server));
+    let mut pools: BTreeSet<String> = backends.map(|(service, port)| format!("{service} {port} {way}")).collect();
+    pools.extend(servers.map(|server| format!("{server:?}")));
+    pools.extend(upstream.default_backend.iter().map(ToString::to_string));
+    pools
+}
+
+/// Counts an Ingress against the quota. The error names the cap that it would exceed.
+fn charge<'a>(quota: &mut Quota<'a>, view: &dyn FleetView, parsed: &'a Parsed, caps: Caps) -> Result<(), String> {
+    let (mut hosts, mut routes) = (BTreeSet::new(), parsed.shadows.len());
+    for (domain, claim) in parsed.domains.iter().filter(|(_, claim)| !claim.weak) {
+        hosts.extend(claim.names.iter().map(|(name, _)| name).chain([domain]));
+        routes +=
+            claim.routes.len() * (1 + claim.names.iter().filter(|(_, purpose)| *purpose == Purpose::Alias).count());
+    }
+    let pools = if caps.pools == 0 { BTreeSet::new() } else { pools(parsed) };
+    let usage = Usage { hosts, routes, pools, config_maps: config_maps(parsed).collect() };
+    quota.add(view, usage, caps).map_err(|(what, cap)| {
+        format!("with this Ingress, namespace {} would be above its cap ({what}: {cap})", parsed.key.namespace)
+    })
+}

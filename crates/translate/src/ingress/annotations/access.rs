@@ -1,0 +1,234 @@
+//! Annotations that say who may use an Ingress, how often, and from which origins.
+
+use std::collections::BTreeMap;
+
+use config::{ClientVerify, Cors, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template, UrlTemplate};
+
+use super::grammar::Networks;
+use super::reader::Given;
+use super::table::{self as a, Annotation};
+use crate::objects::{GlobalAuth, IngressSettings, NamespacedName, Texts};
+use crate::references::pool::Server;
+
+/// What the Ingress itself says; the fleet's lists and its authentication are not in it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Access {
+    /// In place of the fleet's default, as `deny` is.
+    pub(crate) allow: Option<Vec<Network>>,
+    pub(crate) deny: Option<Vec<Network>>,
+    pub(crate) basic: Option<Basic>,
+    pub(crate) external: Option<External>,
+    /// Whether the fleet's external authentication, if it has one, must be passed too.
+    pub(crate) global_auth: bool,
+    pub(crate) satisfy: Satisfy,
+    /// For its hosts.
+    pub(crate) client_certificates: Option<ClientCertificates>,
+    pub(crate) limits: Option<Limits>,
+    pub(crate) cors: Option<Cors>,
+}
+
+/// Users with passwords.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Basic {
+    pub(crate) secret: NamespacedName,
+    /// Each key of the Secret is a user. Otherwise its key `auth` is an htpasswd file.
+    pub(crate) is_map: bool,
+    pub(crate) realm: String,
+}
+
+/// A service that decides.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct External {
+    /// None: the host of the request itself.
+    pub(crate) server: Option<Server>,
+    /// Whole but for its pool and the headers of the ConfigMap.
+    pub(crate) auth: ExternalAuth,
+    /// A ConfigMap with more headers for the service.
+    pub(crate) headers: Option<NamespacedName>,
+}
+
+/// Client certificates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ClientCertificates {
+    /// With `ca.crt`, and maybe `ca.crl`.
+    pub(crate) secret: NamespacedName,
+    pub(crate) verify: ClientVerify,
+    pub(crate) depth: Option<u8>,
+    pub(crate) subject: Option<String>,
+}
+
+impl Access {
+    pub(super) fn read(given: &mut Given<'_>) -> Access {
+        let external = external(given);
+        Access {
+            allow: either(given, &a::ALLOWLIST_SOURCE_RANGE, &a::WHITELIST_SOURCE_RANGE),
+            deny: given.take(&a::DENYLIST_SOURCE_RANGE),
+            basic: basic(given),
+            global_auth: global_auth(given, external.is_some()),
+            external,
+            satisfy: given.take(&a::SATISFY).unwrap_or_default(),
+            client_certificates: client_certificates(given),
+            limits: limits(given),
+            cors: cors(given),
+        }
+    }
+
+    /// Whether a client must show something that only a proxy which ends TLS can see.
+    pub(crate) fn asks_for_credentials(&self) -> bool {
+        self.basic.is_some() || self.external.is_some() || self.client_certificates.is_some()
+    }
+
+    /// Whether it has every access control of another, and no way around them that the other lacks.
+    pub(crate) fn includes(&self, other: &Access) -> bool {
+        fn has<T: PartialEq>(own: &Option<T>, other: &Option<T>, and_no_more: bool) -> bool {
+            own == other || (other.is_none() && !and_no_more)
+        }
+        let asks = other.allow.is_some() || other.basic.is_some() || other.external.is_some();
+        let any = asks && self.satisfy == Satisfy::Any;
+        !other.keeps_out()
+            || (has(&self.deny, &other.deny, false)
+                && has(&self.client_certificates, &other.client_certificates, false)
+                && has(&self.allow, &other.allow, any)
+                && has(&self.basic, &other.basic, any)
+                && has(&self.external, &other.external, any)
+                && (!any || other.satisfy == Satisfy::Any))
+    }
+
+    /// Whether anybody is kept out. An allow list of all addresses, as ACME solvers have it, keeps nobody out.
+    pub(crate) fn keeps_out(&self) -> bool {
+        let narrow = |allow: &Vec<Network>| allow.iter().filter(|network| network.is_all()).count() < 2;
+        self.asks_for_credentials() || self.deny.is_some() || self.allow.as_ref().is_some_and(narrow)
+    }
+}
+
+impl External {
+    /// That of a fleet, by the rules of the annotations.
+    pub(crate) fn global(global: &GlobalAuth) -> Result<External, String> {
+        let settings = IngressSettings::default();
+        let texts = [
+            (a::AUTH_URL.entry.name, global.url.clone()),
+            (a::AUTH_METHOD.entry.name, global.method.clone()),
+            (a::AUTH_SIGNIN.entry.name, global.signin.clone()),
+            (a::AUTH_SIGNIN_REDIRECT_PARAM.entry.name, global.signin_redirect_param.clone()),
+            (a::AUTH_RESPONSE_HEADERS.entry.name, global.response_headers.join(",")),
+        ];
+        let texts = texts.map(|(name, text)| (format!("{}/{name}", settings.annotations_prefix), text));
+        let texts = Texts::from(BTreeMap::from(texts));
+        let mut given = Given::new(&texts, "", &settings);
+        let read = external(&mut given);
+        let faults: Vec<String> = given.finish().0.into_iter().map(|refusal| refusal.why).collect();
+        read.filter(|_| faults.is_empty()).ok_or_else(|| faults.join("; "))
+    }
+}
+
+/// A list that has two names; the newer counts.
+fn either(given: &mut Given<'_>, newer: &Annotation<Networks>, older: &Annotation<Networks>) -> Option<Vec<Network>> {
+    let (first, second) = (given.take(newer), given.take(older));
+    if first.is_some() && second.is_some() && first != second {
+        given.ignore(older, &format!("{} says something else, and counts", newer.entry.name));
+    }
+    first.or(second)
+}
+
+fn basic(given: &mut Given<'_>) -> Option<Basic> {
+    given.take(&a::AUTH_TYPE)?;
+    if !given.has(&a::AUTH_SECRET) {
+        given.refuse(&a::AUTH_TYPE, "there are no users; name their Secret in auth-secret");
+    }
+    Some(Basic {
+        is_map: given.take(&a::AUTH_SECRET_TYPE).unwrap_or(false),
+        realm: given.take(&a::AUTH_REALM).unwrap_or_default(),
+        secret: given.object(&a::AUTH_SECRET)?,
+    })
+}
+
+fn external(given: &mut Given<'_>) -> Option<External> {
+    let (server, target) = given.take(&a::AUTH_URL)?;
+    let parameter = given.take(&a::AUTH_SIGNIN_REDIRECT_PARAM).unwrap_or_else(|| "rd".to_owned());
+    let redirect = given.take(&a::AUTH_REQUEST_REDIRECT).map(|to| ("x-auth-request-redirect".to_owned(), to));
+    let auth = ExternalAuth {
+        pool: None,
+        host: server.as_ref().map(|server| server.host.clone()),
+        target,
+        method: given.take(&a::AUTH_METHOD).unwrap_or_default(),
+        request_headers: redirect.into_iter().collect(),
+        response_headers: given.take(&a::AUTH_RESPONSE_HEADERS).unwrap_or_default(),
+        signin: given.take(&a::AUTH_SIGNIN).map(|url| with_way_back(url, &parameter)),
+        always_set_cookie: given.on(&a::AUTH_ALWAYS_SET_COOKIE),
+    };
+    Some(External { server, auth, headers: given.object(&a::AUTH_PROXY_SET_HEADERS) })
+}
+
+/// The sign-in page is told where the client wanted to go, unless its URL says so already.
+fn with_way_back(mut url: UrlTemplate, parameter: &str) -> UrlTemplate {
+    let has = |part: &str| url.target.0.iter().any(|piece| matches!(piece, Piece::Text(text) if text.contains(part)));
+    if !has(&format!("?{parameter}=")) && !has(&format!("&{parameter}=")) {
+        let joint = if has("?") { '&' } else { '?' };
+        url.target.push(Piece::Text(format!("{joint}{parameter}=")));
+        url.target.0.extend(Template::own_origin().0);
+        url.target.push(Piece::Escaped(Template(vec![Piece::Target])));
+    }
+    url
+}
+
+fn global_auth(given: &mut Given<'_>, has_its_own: bool) -> bool {
+    let wanted = given.take(&a::ENABLE_GLOBAL_AUTH).unwrap_or(true);
+    if given.settings.tenancy.global_auth_opt_out.contains(given.namespace) {
+        return wanted && !has_its_own;
+    }
+    if !wanted && given.settings.global_auth.is_some() {
+        given.ignore(
+            &a::ENABLE_GLOBAL_AUTH,
+            "the fleet's owner must list this namespace in spec.ingress.tenancy.globalAuthOptOut",
+        );
+    }
+    true
+}
+
+fn client_certificates(given: &mut Given<'_>) -> Option<ClientCertificates> {
+    let secret = given.object(&a::AUTH_TLS_SECRET)?;
+    let verify = given.take(&a::AUTH_TLS_VERIFY_CLIENT).unwrap_or(Some(ClientVerify::Required));
+    let depth = given.take(&a::AUTH_TLS_VERIFY_DEPTH).filter(|depth| *depth > 1);
+    let subject = given.take(&a::AUTH_TLS_MATCH_CN);
+    if subject.is_some() && matches!(verify, None | Some(ClientVerify::ReportOnly)) {
+        let why =
+            "anybody can write the subject of a certificate that is not verified; set auth-tls-verify-client to on";
+        given.refuse(&a::AUTH_TLS_MATCH_CN, why);
+        return None;
+    }
+    Some(ClientCertificates { secret, verify: verify?, depth, subject })
+}
+
+fn limits(given: &mut Given<'_>) -> Option<Limits> {
+    let multiplier = given.take(&a::LIMIT_BURST_MULTIPLIER).unwrap_or(5);
+    let mut rate = |annotation, seconds| {
+        let requests: u32 = given.take(annotation).filter(|requests| *requests > 0)?;
+        Some(Rate { requests, seconds, burst: requests.saturating_mul(multiplier) })
+    };
+    let rates: Vec<Rate> = [rate(&a::LIMIT_RPS, 1), rate(&a::LIMIT_RPM, 60)].into_iter().flatten().collect();
+    let concurrent = given.take(&a::LIMIT_CONNECTIONS).filter(|most| *most > 0);
+    let exempt = either(given, &a::LIMIT_ALLOWLIST, &a::LIMIT_WHITELIST).unwrap_or_default();
+    let any = !rates.is_empty() || concurrent.is_some();
+    any.then_some(Limits { rates, concurrent, exempt, status: given.settings.limit_status })
+}
+
+fn cors(given: &mut Given<'_>) -> Option<Cors> {
+    if !given.on(&a::ENABLE_CORS) {
+        return None;
+    }
+    let mut list =
+        |annotation: &Annotation<_>| given.take(annotation).unwrap_or_else(|| annotation.entry.default.to_owned());
+    Some(Cors {
+        methods: list(&a::CORS_ALLOW_METHODS),
+        headers: list(&a::CORS_ALLOW_HEADERS),
+        expose: given.take(&a::CORS_EXPOSE_HEADERS),
+        max_age: given.take(&a::CORS_MAX_AGE).unwrap_or(1_728_000),
+        // The defaults of these two are the laxest values: a slip of the pen must not lead to them.
+        credentials: given.take(&a::CORS_ALLOW_CREDENTIALS).unwrap_or(!given.has(&a::CORS_ALLOW_CREDENTIALS)),
+        origins: if given.has(&a::CORS_ALLOW_ORIGIN) {
+            given.take(&a::CORS_ALLOW_ORIGIN)?
+        } else {
+            vec!["*".to_owned()]
+        },
+    })
+}

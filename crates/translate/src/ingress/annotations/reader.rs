@@ -1,0 +1,227 @@
+//! The annotations that an Ingress has, while they are read: the one place that says what a bad, idle or unknown one leads to.
+
+use std::collections::BTreeMap;
+
+use super::Refusal;
+use super::grammar::{Bool, Grammar, NAMES_MAX, Reference};
+use super::table::{Annotation, Entry, OnBad, Treatment, entries, entry};
+use crate::model::{Finding, reasons};
+use crate::objects::{FINDINGS_MAX, IngressSettings, NamespacedName, Texts};
+
+/// The most characters of a name or value in a message.
+const SHOWN_MAX: usize = 120;
+/// Prefixes of controllers whose annotations are easily taken for those of ingress-nginx.
+const RELATIVES: [&str; 2] = ["nginx.org/", "nginx.com/"];
+/// The prefix of ingress-nginx before 0.9.
+const OLD_PREFIX: &str = "ingress.kubernetes.io/";
+
+/// The annotations that nobody has taken yet, and what is to be said about the others.
+pub(super) struct Given<'a> {
+    pub(super) namespace: &'a str,
+    pub(super) settings: &'a IngressSettings,
+    texts: &'a Texts,
+    /// By name without prefix.
+    all: BTreeMap<&'a str, &'a str>,
+    taken: Vec<&'static str>,
+    refusals: Vec<Refusal>,
+    findings: Vec<Finding>,
+}
+
+impl<'a> Given<'a> {
+    pub(super) fn new(texts: &'a Texts, namespace: &'a str, settings: &'a IngressSettings) -> Given<'a> {
+        let prefix = settings.annotations_prefix.as_str();
+        let all = texts.iter().filter_map(|(name, text)| Some((name.strip_prefix(prefix)?.strip_prefix('/')?, text)));
+        Given {
+            namespace,
+            settings,
+            texts,
+            all: all.collect(),
+            taken: Vec::new(),
+            refusals: Vec::new(),
+            findings: Vec::new(),
+        }
+    }
+
+    /// Whether the Ingress has the annotation with any value.
+    pub(super) fn has<G>(&self, annotation: &Annotation<G>) -> bool {
+        self.text(&annotation.entry).is_some()
+    }
+
+    /// An empty value is as none, but where that would switch a protection off.
+    fn text(&self, entry: &Entry) -> Option<&'a str> {
+        let guards = matches!(entry.treatment, Treatment::Honoured(OnBad::Guard));
+        self.all.get(entry.name).copied().filter(|text| guards || !text.trim_ascii().is_empty())
+    }
+
+    /// The value, if there is one and it can be read. If it cannot, that is said.
+    pub(super) fn take<G: Grammar>(&mut self, annotation: &Annotation<G>) -> Option<G::Value> {
+        let entry = &annotation.entry;
+        let text = self.text(entry)?;
+        self.taken.push(entry.name);
+        let fault = match G::read(text) {
+            Ok(value) => return Some(value),
+            Err(fault) if fault.is_empty() => fault,
+            Err(fault) => format!(" ({})", config::text::sanitize(&fault, 2 * SHOWN_MAX)),
+        };
+        let (value, allowed, example) = (shown(text), G::CLASS.allowed, G::CLASS.example);
+        let why = format!("{value} cannot be used{fault}: allowed is {allowed}, for example {example:?}");
+        match entry.treatment {
+            Treatment::Honoured(OnBad::Default) => {
+                self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; the default is used"))
+            }
+            Treatment::Honoured(OnBad::Off) => {
+                self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; the feature is off"))
+            }
+            _ => self.refuse_name(entry.name, why),
+        }
+        None
+    }
+
+    /// Those entries of a list that can be read by themselves.
+    pub(super) fn good_entries<G: Grammar<Value = Vec<T>>, T>(&self, annotation: &Annotation<G>) -> Vec<T> {
+        let texts = self.text(&annotation.entry).unwrap_or_default().split([',', ' ']).filter(|one| !one.is_empty());
+        texts.take(NAMES_MAX).filter_map(|one| G::read(one).ok()).flatten().collect()
+    }
+
+    /// A switch that is off unless it is given.
+    pub(super) fn on(&mut self, annotation: &Annotation<Bool>) -> bool {
+        self.take(annotation).unwrap_or(false)
+    }
+
+    /// A Secret or ConfigMap. One of another namespace refuses the Ingress: its owner has not agreed.
+    pub(super) fn object(&mut self, annotation: &Annotation<Reference>) -> Option<NamespacedName> {
+        let (namespace, name) = self.take(annotation)?;
+        if let Some(other) = namespace.filter(|namespace| namespace != self.namespace) {
+            self.refuse(annotation, &format!("{other}/{name} is in another namespace; copy it to {}", self.namespace));
+            return None;
+        }
+        Some(NamespacedName::new(self.namespace, name))
+    }
+
+    pub(super) fn refuse<G>(&mut self, annotation: &Annotation<G>, why: &str) {
+        self.refuse_name(annotation.entry.name, why.to_owned());
+    }
+
+    /// Says that a good value has no effect.
+    pub(super) fn ignore<G>(&mut self, annotation: &Annotation<G>, why: &str) {
+        self.ignore_name(annotation.entry.name, why);
+    }
+
+    fn ignore_name(&mut self, name: &str, why: &str) {
+        self.warn(reasons::ANNOTATION_IGNORED, name, &format!("it has no effect: {why}"));
+    }
+
+    fn full(&self, name: &str) -> String {
+        format!("{}/{}", self.settings.annotations_prefix, config::text::sanitize(name, SHOWN_MAX))
+    }
+
+    fn refuse_name(&mut self, name: &str, why: String) {
+        if self.refusals.len() < FINDINGS_MAX {
+            self.refusals.push(Refusal { annotation: self.full(name), why });
+        }
+    }
+
+    fn warn(&mut self, reason: &'static str, name: &str, what: &str) {
+        self.say(Finding::warning, reason, &self.full(name), what);
+    }
+
+    fn say(&mut self, make: fn(&'static str, String, String) -> Finding, reason: &'static str, full: &str, what: &str) {
+        if self.findings.len() < FINDINGS_MAX {
+            self.findings.push(make(reason, format!("metadata.annotations[{full}]"), format!("{full}: {what}")));
+        }
+    }
+
+    /// Judges every annotation that nobody took.
+    pub(super) fn finish(mut self) -> (Vec<Refusal>, Vec<Finding>) {
+        let left: Vec<&str> = self.all.keys().copied().filter(|name| !self.taken.contains(name)).collect();
+        for name in left {
+            match entry(name) {
+                Some(entry) => self.idle(entry),
+                None => self.unknown(name),
+            }
+        }
+        self.relatives();
+        (self.refusals, self.findings)
+    }
+
+    fn idle(&mut self, entry: &Entry) {
+        let Some(text) = self.text(entry) else { return };
+        let switched_off = text == "off" || Bool::read(text) == Ok(false);
+        match entry.treatment {
+            Treatment::Harmless => {
+                let what = format!("it is not needed here: {}", entry.meaning);
+                self.say(Finding::note, reasons::ANNOTATION_IGNORED, &self.full(entry.name), &what);
+            }
+            _ if switched_off => {}
+            Treatment::Ignored => self.ignore_name(entry.name, entry.meaning),
+            Treatment::Snippet if self.settings.tenancy.ignore_snippets.contains(self.namespace) => {
+                self.ignore_name(entry.name, entry.meaning);
+            }
+            // The value is never shown: snippets often hold credentials.
+            Treatment::Snippet | Treatment::Refused => self.refuse_name(entry.name, entry.meaning.to_owned()),
+            // What it needs is there, but switched off or complained about already.
+            Treatment::Honoured(_) if super::entry(entry.needs).is_some_and(|lead| self.text(lead).is_some()) => {}
+            Treatment::Honoured(_) if entry.name.starts_with("auth-") => {
+                self.refuse_name(
+                    entry.name,
+                    format!("it protects nothing without {}; add that, or remove this", entry.needs),
+                );
+            }
+            Treatment::Honoured(_) => self.ignore_name(entry.name, &format!("it needs {}", entry.needs)),
+        }
+    }
+
+    fn unknown(&mut self, name: &str) {
+        if self.findings.len() >= FINDINGS_MAX && !self.refusals.is_empty() {
+            return;
+        }
+        let spelled = name.to_ascii_lowercase().replace('_', "-");
+        let distances = entries().filter(|entry| entry.name.len().abs_diff(spelled.len()) <= 2);
+        let distances = distances.map(|entry| (strsim::osa_distance(&spelled, entry.name), entry));
+        let meant = distances.filter(|(distance, _)| *distance <= 2).min_by_key(|(distance, _)| *distance);
+        let hint = match meant {
+            Some((_, entry)) => format!("did you mean {}?", entry.name),
+            None if spelled.contains("websocket") => "WebSocket works without any".to_owned(),
+            None => "see docs/reference/annotations.md".to_owned(),
+        };
+        if controls_access(&spelled) || meant.is_some_and(|(_, entry)| controls_access(entry.name)) {
+            self.refuse_name(
+                name,
+                format!("there is no such annotation, and it looks like access control that would be lost ({hint})"),
+            );
+        } else {
+            self.warn(reasons::ANNOTATION_UNKNOWN, name, &format!("unknown annotation, it has no effect; {hint}"));
+        }
+    }
+
+    /// ingress-nginx does not read these either, so nothing changes for who comes from it.
+    fn relatives(&mut self) {
+        let prefix = &self.settings.annotations_prefix;
+        let mut names = self.texts.iter().map(|(name, _)| name).filter(|name| !name.starts_with(prefix));
+        // Charts often write an annotation under both prefixes.
+        let doubled = |name: &str| name.strip_prefix(OLD_PREFIX).is_some_and(|name| self.all.contains_key(name));
+        if let Some(name) = names.find(|name| is_of_a_relative(name) && !doubled(name)) {
+            let what = format!("annotations with this prefix have no effect; those that count begin with {prefix}/");
+            self.say(Finding::note, reasons::ANNOTATION_UNKNOWN, &config::text::sanitize(name, SHOWN_MAX), &what);
+        }
+    }
+}
+
+/// Whether a whole name is of a controller that is easily taken for ingress-nginx.
+pub(super) fn is_of_a_relative(name: &str) -> bool {
+    RELATIVES.iter().any(|prefix| name.starts_with(prefix)) || name.strip_prefix(OLD_PREFIX).and_then(entry).is_some()
+}
+
+fn controls_access(name: &str) -> bool {
+    let beginnings = ["auth-", "whitelist", "allowlist", "denylist", "blocklist", "blacklist", "satisfy"];
+    beginnings.iter().any(|beginning| name.starts_with(beginning)) || name.contains("source-range")
+}
+
+/// A value for a message: quoted, escaped, short, and without the parts of a URL where credentials stand.
+fn shown(text: &str) -> String {
+    let front = text.split_inclusive(['?', '\n']).next().unwrap_or_default();
+    let (before, kept) = front.rsplit_once('@').map_or(("", front), |(_, kept)| ("…@", kept));
+    let short: String = kept.chars().take(SHOWN_MAX).collect();
+    let whole = short.len() == kept.len() && front.len() == text.len();
+    format!("{:?}", format!("{before}{short}{}", if whole { "" } else { "…" }))
+}

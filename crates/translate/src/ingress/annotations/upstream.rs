@@ -1,0 +1,215 @@
+//! Annotations that say how requests get to the backend.
+
+use config::limits::{RESPONSE_HEAD_BYTES_MAX, RETRIES_MAX};
+use config::{
+    Affinity, BODY_BYTES_DEFAULT, Balancing, ForwardOptions, Replace, Retry, Template, Timeouts, TlsVersions,
+    UpstreamProtocol,
+};
+
+use super::access::Access;
+use super::grammar::{Conditions, Grammar};
+use super::reader::Given;
+use super::table as a;
+use super::variables::HostText;
+use crate::objects::NamespacedName;
+use crate::references::pool::Server;
+
+/// The head of an answer that every route takes, in bytes.
+const RESPONSE_HEAD_BYTES: u32 = 64 << 10;
+
+/// How requests get to the backend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Upstream {
+    pub(crate) protocol: UpstreamProtocol,
+    pub(crate) tls: Option<UpstreamTls>,
+    /// No certificate is verified, be it of the backend, the authentication service or the mirror. The fleet's owner allows it.
+    pub(crate) unverified: bool,
+    /// To the cluster IP of the Service, not to its endpoints.
+    pub(crate) service_upstream: bool,
+    pub(crate) host: Option<HostText>,
+    pub(crate) timeouts: Timeouts,
+    pub(crate) retries: u8,
+    /// Whole but for what depends on a path or names a pool. An empty path of a cookie stands for that of the route.
+    pub(crate) options: ForwardOptions,
+    pub(crate) mirror: Option<Mirror>,
+    /// The Service for error pages, and for requests while the backend has no endpoint.
+    pub(crate) default_backend: Option<NamespacedName>,
+    /// That of the fleet, and its port if that is not the first; only if there are error pages to make.
+    pub(crate) fleet_backend: Option<(NamespacedName, Option<u16>)>,
+    /// Statuses whose answers come from the default backend.
+    pub(crate) error_statuses: Vec<u16>,
+    /// Only when the proxy made them.
+    pub(crate) only_own_errors: bool,
+}
+
+/// TLS to the backend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UpstreamTls {
+    /// With `ca.crt`, or `tls.crt` and `tls.key`, or all three.
+    pub(crate) secret: Option<NamespacedName>,
+    pub(crate) name: Option<String>,
+    pub(crate) depth: Option<u8>,
+    pub(crate) without_sni: bool,
+    pub(crate) versions: TlsVersions,
+}
+
+/// Where copies of requests go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Mirror {
+    pub(crate) server: Server,
+    /// In place of that of the server.
+    pub(crate) host: Option<HostText>,
+    pub(crate) target: Template,
+    pub(crate) without_body: bool,
+}
+
+impl Upstream {
+    pub(super) fn read(given: &mut Given<'_>, access: &Access) -> Upstream {
+        let defaults = &given.settings.defaults;
+        let (protocol, has_tls) = given.take(&a::BACKEND_PROTOCOL).unwrap_or_default();
+        given.take(&a::PROXY_HTTP_VERSION);
+        let mirror = mirror(given);
+        let auth_server = access.external.iter().flat_map(|external| &external.server);
+        let any_tls =
+            has_tls || auth_server.chain(mirror.iter().map(|mirror| &mirror.server)).any(|server| server.https);
+        // 0 tries are as many as there may be.
+        let tries = given.take(&a::PROXY_NEXT_UPSTREAM_TRIES).unwrap_or(defaults.proxy_next_upstream_tries);
+        Upstream {
+            protocol,
+            tls: has_tls.then(|| tls(given)),
+            unverified: any_tls && unverified(given),
+            service_upstream: given.take(&a::SERVICE_UPSTREAM).unwrap_or(defaults.service_upstream),
+            host: given.take(&a::UPSTREAM_VHOST),
+            timeouts: timeouts(given),
+            retries: u8::try_from(tries.wrapping_sub(1)).unwrap_or(RETRIES_MAX).min(RETRIES_MAX),
+            options: options(given, protocol),
+            mirror,
+            default_backend: given.take(&a::DEFAULT_BACKEND).map(|name| NamespacedName::new(given.namespace, name)),
+            fleet_backend: None,
+            error_statuses: given.take(&a::CUSTOM_HTTP_ERRORS).unwrap_or_else(|| defaults.custom_http_errors.clone()),
+            only_own_errors: given.on(&a::DISABLE_PROXY_INTERCEPT_ERRORS),
+        }
+    }
+
+    /// Takes note of the default backend of the fleet.
+    pub(crate) fn fall_back_on(&mut self, backend: Option<&(NamespacedName, Option<u16>)>) {
+        self.fleet_backend = backend.filter(|_| !self.error_statuses.is_empty()).cloned();
+    }
+
+    /// The Services that may make its error pages.
+    pub(crate) fn error_services(&self) -> impl Iterator<Item = NamespacedName> {
+        self.default_backend.iter().chain(self.fleet_backend.iter().map(|(name, _)| name)).cloned()
+    }
+}
+
+fn tls(given: &mut Given<'_>) -> UpstreamTls {
+    UpstreamTls {
+        secret: given.object(&a::PROXY_SSL_SECRET),
+        name: given.take(&a::PROXY_SSL_NAME),
+        depth: given.take(&a::PROXY_SSL_VERIFY_DEPTH).map(|depth| depth.max(1)),
+        without_sni: given.take(&a::PROXY_SSL_SERVER_NAME) == Some(false),
+        versions: given.take(&a::PROXY_SSL_PROTOCOLS).unwrap_or_default(),
+    }
+}
+
+fn unverified(given: &mut Given<'_>) -> bool {
+    let asked = given.take(&a::PROXY_SSL_VERIFY) == Some(false);
+    let allowed = given.settings.tenancy.unverified_backends.contains(given.namespace);
+    if asked && !allowed {
+        let why = "the certificate is verified; name its authority in proxy-ssl-secret, or have the fleet's owner list this \
+                   namespace in spec.ingress.tenancy.unverifiedBackends";
+        given.ignore(&a::PROXY_SSL_VERIFY, why);
+    }
+    asked && allowed
+}
+
+fn timeouts(given: &mut Given<'_>) -> Timeouts {
+    let defaults = &given.settings.defaults;
+    let connect = given.take(&a::PROXY_CONNECT_TIMEOUT).unwrap_or(defaults.proxy_connect_timeout).min(75);
+    let read = given.take(&a::PROXY_READ_TIMEOUT).unwrap_or(defaults.proxy_read_timeout);
+    let send = given.take(&a::PROXY_SEND_TIMEOUT).unwrap_or(defaults.proxy_send_timeout);
+    let unless = |seconds: u32, usual: u32| (seconds != usual).then(|| milliseconds(seconds));
+    Timeouts {
+        connect_ms: unless(connect, 5),
+        idle_ms: unless(read, 60),
+        send_ms: unless(send, read),
+        request_ms: None,
+    }
+}
+
+fn milliseconds(seconds: u32) -> u64 {
+    (u64::from(seconds) * 1000).min(config::limits::TIMEOUT_MS_MAX)
+}
+
+fn options(given: &mut Given<'_>, protocol: UpstreamProtocol) -> ForwardOptions {
+    let defaults = &given.settings.defaults;
+    let body_bytes = given.take(&a::PROXY_BODY_SIZE).unwrap_or(defaults.proxy_body_size);
+    let head_bytes = given.take(&a::PROXY_BUFFER_SIZE).map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
+    let buffers_request = given.take(&a::PROXY_REQUEST_BUFFERING).unwrap_or(defaults.proxy_request_buffering);
+    ForwardOptions {
+        body_bytes: (body_bytes != BODY_BYTES_DEFAULT).then_some(body_bytes),
+        // A client of gRPC may wait for an answer before it ends its request.
+        stream_request: !buffers_request || protocol == UpstreamProtocol::H2,
+        buffer_response: given.take(&a::PROXY_BUFFERING).unwrap_or(defaults.proxy_buffering),
+        response_head_bytes: head_bytes
+            .filter(|bytes| *bytes > RESPONSE_HEAD_BYTES)
+            .map(|bytes| bytes.min(RESPONSE_HEAD_BYTES_MAX)),
+        pass_client_certificate: given.has(&a::AUTH_TLS_SECRET) && given.on(&a::AUTH_TLS_PASS_CERTIFICATE_TO_UPSTREAM),
+        retry: retry(given),
+        balancing: balancing(given),
+        location: location(given),
+        cookie_domain: given.take(&a::PROXY_COOKIE_DOMAIN).flatten(),
+        cookie_path: given.take(&a::PROXY_COOKIE_PATH).flatten(),
+        ..ForwardOptions::default()
+    }
+}
+
+fn retry(given: &mut Given<'_>) -> Retry {
+    let defaults = &given.settings.defaults;
+    let usual = || Conditions::read(&defaults.proxy_next_upstream.join(" ")).unwrap_or_default();
+    let within = given.take(&a::PROXY_NEXT_UPSTREAM_TIMEOUT).unwrap_or(defaults.proxy_next_upstream_timeout);
+    Retry { within_ms: milliseconds(within), ..given.take(&a::PROXY_NEXT_UPSTREAM).unwrap_or_else(usual) }
+}
+
+fn location(given: &mut Given<'_>) -> Option<Replace> {
+    let from = given.take(&a::PROXY_REDIRECT_FROM)??;
+    if !given.has(&a::PROXY_REDIRECT_TO) {
+        given.ignore(&a::PROXY_REDIRECT_FROM, "it needs proxy-redirect-to");
+    }
+    Some(Replace { from, to: given.take(&a::PROXY_REDIRECT_TO).filter(|to| to.literal() != Some("off"))? })
+}
+
+/// Affinity comes before hashing, and that before `load-balance`.
+fn balancing(given: &mut Given<'_>) -> Balancing {
+    let round_robin = given.take(&a::LOAD_BALANCE).unwrap_or(given.settings.defaults.round_robin);
+    match (affinity(given), given.take(&a::UPSTREAM_HASH_BY)) {
+        (Some(affinity), _) => Balancing::Cookie(Box::new(affinity)),
+        (None, Some(key)) => Balancing::Hash(key),
+        (None, None) if round_robin => Balancing::RoundRobin,
+        (None, None) => Balancing::LeastLoaded,
+    }
+}
+
+fn affinity(given: &mut Given<'_>) -> Option<Affinity> {
+    given.take(&a::AFFINITY)?;
+    Some(Affinity {
+        name: given.take(&a::SESSION_COOKIE_NAME).unwrap_or_else(|| a::SESSION_COOKIE_NAME.entry.default.to_owned()),
+        path: given.take(&a::SESSION_COOKIE_PATH).unwrap_or_default(),
+        domain: given.take(&a::SESSION_COOKIE_DOMAIN),
+        max_age: given.take(&a::SESSION_COOKIE_MAX_AGE),
+        expires: given.take(&a::SESSION_COOKIE_EXPIRES),
+        same_site: given.take(&a::SESSION_COOKIE_SAMESITE),
+        secure: given.on(&a::SESSION_COOKIE_SECURE),
+        persistent: given.take(&a::AFFINITY_MODE).unwrap_or(false),
+        change_on_failure: given.on(&a::SESSION_COOKIE_CHANGE_ON_FAILURE),
+    })
+}
+
+fn mirror(given: &mut Given<'_>) -> Option<Mirror> {
+    let (server, target) = given.take(&a::MIRROR_TARGET)?;
+    if server.is_none() {
+        given.refuse(&a::MIRROR_TARGET, "a mirror at $host would mirror its own copies; name another host");
+    }
+    let without_body = given.take(&a::MIRROR_REQUEST_BODY) == Some(false);
+    Some(Mirror { server: server?, host: given.take(&a::MIRROR_HOST), target, without_body })
+}

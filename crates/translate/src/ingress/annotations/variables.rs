@@ -1,0 +1,267 @@
+//! The classes of values with variables of nginx in them. The variables are a closed list, and each becomes a typed piece.
+
+use config::{Piece, Replace, Template, UrlTemplate, text};
+
+use super::grammar::{Class, Grammar, Read, classes, host_name, line, only};
+use crate::references::pool::{self, Server};
+
+/// The most pieces of a value; some are added later.
+const PIECES_MAX: usize = config::limits::PIECES_MAX / 2;
+
+/// The most bytes of a Host with its variables. Filled with the longest names, it is still the value of a header.
+const HOST_BYTES_MAX: usize = 300;
+
+/// The variables, for people.
+pub(super) const VARIABLES: &str = "`$1` to `$9`, `$scheme`, `$pass_access_scheme`, `$host`, `$http_host`, `$best_http_host`, \
+    `$server_name` (as `$host`), `$request_method`, `$request_uri`, `$escaped_request_uri`, `$uri`, `$is_args`, `$args`, `$query_string`, `$remote_addr`, \
+    `$binary_remote_addr`, `$http_NAME`, `$cookie_NAME` and `$arg_NAME`";
+
+classes! {
+    Url("URL", "an http(s) URL or a path, with variables", "https://example.com/new$request_uri") -> UrlTemplate = url;
+    ServiceUrl("SERVICE", "an http(s) URL whose host is a name or $host, with variables after it", "http://auth.sso.svc.cluster.local/check")
+        -> (Option<Server>, Template) = service_url;
+    Target("TARGET", "a path, with or without query, or an http(s) URL, with variables", "/$2") -> Rewrite = rewrite;
+    Path("CAP", "a path, with variables", "/app") -> Template = path;
+    Key("VAR", "text without spaces, with variables", "$request_uri") -> Template = |text| template(line(text)?);
+    Authority("AUTHORITY", "host[:port], with $host, $http_host, $service_name, $service_port, $namespace, $ingress_name", "app.internal")
+        -> HostText = HostText::read;
+    Prefix("PREFIX", "off, default, or the beginning of a URL without variables", "http://backend/") -> Option<String> = prefix;
+    Replacement("TO", "text without spaces, with variables other than $1 to $9", "https://$host/") -> Template = replacement;
+    Pair("PAIR", "off, or what is replaced and what by with a space between them, no ~expression", "/ /app") -> Option<Replace> = pair;
+}
+
+/// What the variables stand for that a route fixes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Names<'a> {
+    pub(crate) namespace: &'a str,
+    pub(crate) ingress: &'a str,
+    pub(crate) service: &'a str,
+    pub(crate) port: u16,
+}
+
+/// A Host for the upstream, checked. It may differ from route to route.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct HostText(String);
+
+impl HostText {
+    fn read(text: &str) -> Read<HostText> {
+        let host = HostText(only(text.len() <= HOST_BYTES_MAX, line(text)?)?.to_owned());
+        let sample = host.fill(Names { namespace: "a", ingress: "a", service: "a", port: 1 })?;
+        check_authority(&sample).map(|()| host)
+    }
+
+    /// The Host of one route.
+    pub(crate) fn template(&self, names: Names<'_>) -> Template {
+        // It was filled when it was read, and no name can make that fail.
+        self.fill(names).unwrap_or_default()
+    }
+
+    fn fill(&self, names: Names<'_>) -> Read<Template> {
+        pieces(&self.0, |name| {
+            Some(vec![Piece::Text(match name {
+                "namespace" => names.namespace.to_owned(),
+                "ingress_name" => names.ingress.to_owned(),
+                "service_name" => names.service.to_owned(),
+                "service_port" => names.port.to_string(),
+                _ => return variable(name),
+            })])
+        })
+    }
+}
+
+/// What `rewrite-target` says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Rewrite {
+    /// The upstream gets this path, and this query if one is given.
+    Forward { path: Template, query: Option<Template> },
+    /// The client is sent there, with 302.
+    Redirect(UrlTemplate),
+}
+
+fn variable(name: &str) -> Option<Vec<Piece>> {
+    Some(vec![match name {
+        "scheme" | "pass_access_scheme" => Piece::Scheme,
+        "host" | "server_name" => Piece::Host,
+        "http_host" | "best_http_host" => return Some(vec![Piece::Host, Piece::Port]),
+        "request_method" => Piece::Method,
+        "request_uri" => Piece::Target,
+        "escaped_request_uri" => Piece::Escaped(Template(vec![Piece::Target])),
+        "uri" => Piece::Path,
+        "is_args" => Piece::IfQuery("?".to_owned()),
+        "args" | "query_string" => Piece::Query,
+        "remote_addr" | "binary_remote_addr" => Piece::ClientAddress,
+        _ => match name.split_once('_').filter(|(_, rest)| (1..=128).contains(&rest.len())) {
+            Some(("http", header)) => Piece::Header(header.to_ascii_lowercase().replace('_', "-")),
+            Some(("cookie", cookie)) => Piece::Cookie(cookie.to_owned()),
+            Some(("arg", parameter)) => Piece::Parameter(parameter.to_owned()),
+            _ => Piece::Group(name.parse().ok().filter(|group| (1..=9).contains(group))?),
+        },
+    }])
+}
+
+/// Cuts a text at `$name`, `${name}` and `$1`.
+fn pieces(mut text: &str, variable: impl Fn(&str) -> Option<Vec<Piece>>) -> Read<Template> {
+    let mut out = Template::default();
+    while let Some((before, after)) = text.split_once('$') {
+        out.push(Piece::Text(before.to_owned()));
+        let inner = after.strip_prefix('{');
+        let rest = inner.unwrap_or(after);
+        let word = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
+        let (name, rest) = rest.split_at(if rest.starts_with(|c: char| c.is_ascii_digit()) { 1 } else { word });
+        let meant =
+            variable(name).ok_or_else(|| format!("${} is not one of the variables", text::sanitize(name, 64)))?;
+        meant.into_iter().for_each(|piece| out.push(piece));
+        text = if inner.is_some() { rest.strip_prefix('}').ok_or_else(String::new)? } else { rest };
+    }
+    out.push(Piece::Text(text.to_owned()));
+    if out.0.len() > PIECES_MAX { Err("it has too many variables".to_owned()) } else { Ok(out) }
+}
+
+/// The value of a header, with variables.
+pub(crate) fn header_template(text: &str) -> Read<Template> {
+    pieces(line(text)?, variable)
+}
+
+/// Variables between characters of a URL (RFC 3986 section 2). `;` and `'` are none, as in ingress-nginx.
+fn template(text: &str) -> Read<Template> {
+    let template = pieces(text, variable)?;
+    for piece in &template.0 {
+        let Piece::Text(text) = piece else { continue };
+        if let Some(c) = text.chars().find(|c| !c.is_ascii_alphanumeric() && !"-._~:/?#[]@!&()*+,=%|^".contains(*c)) {
+            return Err(format!("{c:?} must be percent-encoded"));
+        }
+        if !text.split('%').skip(1).all(|rest| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2) {
+            return Err("a '%' is not followed by two hexadecimal digits".to_owned());
+        }
+    }
+    Ok(template)
+}
+
+/// A template up to the first of some characters in its texts or the first piece that `ends`, and from there on.
+fn cut(template: Template, at: &[char], ends: fn(&Piece) -> bool) -> (Template, Template) {
+    let (mut front, mut back) = (Template::default(), Template::default());
+    for piece in template.0 {
+        match piece {
+            piece if !back.0.is_empty() || ends(&piece) => back.push(piece),
+            Piece::Text(mut text) => {
+                back.push(Piece::Text(text.split_off(text.find(at).unwrap_or(text.len()))));
+                front.push(Piece::Text(text));
+            }
+            piece => front.push(piece),
+        }
+    }
+    (front, back)
+}
+
+/// Whatever host a request is for, the pieces make an authority.
+fn check_authority(authority: &Template) -> Read<()> {
+    let sample = authority.0.iter().map(|piece| match piece {
+        Piece::Text(text) => Ok(text.as_str()),
+        Piece::Host => Ok("a"),
+        Piece::Port => Ok(":1"),
+        _ => Err("clients must not choose the host".to_owned()),
+    });
+    let sample = sample.collect::<Read<String>>()?.to_ascii_lowercase();
+    text::sent_authority(&sample).map_err(|_| "its host or port is none".to_owned())
+}
+
+/// Scheme, authority and the rest; none if the text does not begin with a scheme of HTTP.
+fn absolute(text: &str) -> Read<Option<(Piece, Template, Template)>> {
+    let (scheme, rest) = match text.split_once("://") {
+        Some((scheme @ ("http" | "https"), rest)) => (Piece::Text(scheme.to_owned()), rest),
+        Some(("$scheme" | "${scheme}" | "$pass_access_scheme", rest)) => (Piece::Scheme, rest),
+        _ => return Ok(None),
+    };
+    let begins_target =
+        |piece: &Piece| matches!(piece, Piece::Target | Piece::Path | Piece::Group(_) | Piece::IfQuery(_));
+    let (authority, target) = cut(template(rest)?, &['/', '?', '#'], begins_target);
+    Ok(Some((scheme, authority, target)))
+}
+
+fn url(text: &str) -> Read<UrlTemplate> {
+    let text = line(text)?;
+    let Some((scheme, authority, target)) = absolute(text)? else {
+        return Ok(UrlTemplate { origin: Template::default(), target: path(text)? });
+    };
+    check_authority(&authority)?;
+    let mut origin = Template::default();
+    [scheme, Piece::Text("://".to_owned())].into_iter().chain(authority.0).for_each(|piece| origin.push(piece));
+    Ok(UrlTemplate { origin, target })
+}
+
+/// No server: the host of the request itself.
+fn service_url(text: &str) -> Read<(Option<Server>, Template)> {
+    let text = line(text)?;
+    let (scheme, authority, target) = absolute(only(!text.contains('#'), text)?)?.ok_or_else(String::new)?;
+    let server = match (scheme, authority.0.as_slice()) {
+        (_, [Piece::Host] | [Piece::Host, Piece::Port]) => None,
+        (Piece::Text(scheme), [Piece::Text(authority)]) => {
+            let https = scheme == "https";
+            let (host, port) = match authority.split_once(':') {
+                Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0).ok_or_else(String::new)?),
+                None => (authority.as_str(), pool::usual_port(https)),
+            };
+            Some(Server { https, host: host_name(host)?, port })
+        }
+        _ => return Err("clients must not choose the server".to_owned()),
+    };
+    Ok((server, target))
+}
+
+fn path(text: &str) -> Read<Template> {
+    let text = line(text)?;
+    template(only(text.starts_with('/') && !text.starts_with("//"), text)?)
+}
+
+/// As the directive `rewrite` of nginx: the request's query follows that of the target, unless the target ends with `?`.
+fn rewrite(text: &str) -> Read<Rewrite> {
+    let written = line(text)?;
+    let text = written.strip_suffix('?').unwrap_or(written);
+    let keeps_query = text == written && !text.contains("request_uri") && !text.contains("$args");
+    let with_query = |mut template: Template| {
+        if keeps_query {
+            template.0.extend([Piece::IfQuery(if text.contains('?') { "&" } else { "?" }.to_owned()), Piece::Query]);
+        }
+        template
+    };
+    if absolute(text)?.is_some() {
+        let UrlTemplate { origin, target } = url(text)?;
+        let (target, fragment) = cut(target, &['#'], |_| false);
+        let mut target = with_query(target);
+        fragment.0.into_iter().for_each(|piece| target.push(piece));
+        return Ok(Rewrite::Redirect(UrlTemplate { origin, target }));
+    }
+    let (path, query) = text.split_once('?').map_or((text, None), |(path, query)| (path, Some(query)));
+    if text.contains('#')
+        || config::normalize(&format!("/{path}")).is_err()
+        || path.split('/').any(|s| s == "." || s == "..")
+    {
+        return Err("no request has a fragment, dot segments or control characters".to_owned());
+    }
+    // The query stays by itself, so it is not put into the path as well.
+    let path = template(path.strip_suffix("$is_args$args").unwrap_or(path))?;
+    let path =
+        Template(path.0.into_iter().map(|piece| if piece == Piece::Target { Piece::Path } else { piece }).collect());
+    let query = match query {
+        Some(query) => Some(with_query(template(query)?)),
+        None => (text != written).then(Template::default),
+    };
+    Ok(Rewrite::Forward { path, query })
+}
+
+fn prefix(text: &str) -> Read<Option<String>> {
+    let text = line(text)?;
+    let literal = !text.starts_with('~') && template(text)?.literal().is_some();
+    only(literal, (text != "off" && text != "default").then(|| text.to_owned()))
+}
+
+fn replacement(text: &str) -> Read<Template> {
+    let to = template(line(text)?)?;
+    only(!to.0.iter().any(|piece| matches!(piece, Piece::Group(_))), to)
+}
+
+fn pair(text: &str) -> Read<Option<Replace>> {
+    let text = line(text)?;
+    let Some((from, to)) = text.split_once(' ') else { return only(text == "off", None) };
+    Ok(Some(Replace { from: prefix(from)?.ok_or_else(String::new)?, to: replacement(to)? }))
+}

@@ -1,0 +1,101 @@
+//! What a route does with the requests that it gets.
+
+use config::{Action, HeaderChanges, RouteAction, ToHttps};
+
+use super::Work;
+use super::site::Site;
+use crate::ingress::annotations::Rewrite;
+use crate::ingress::hosts::HostState;
+use crate::ingress::parse::Route;
+use crate::ingress::path_claims::PathKind;
+use crate::ingress::policies;
+use crate::model::{Finding, reasons};
+
+/// The most bytes of all actions of an Ingress. Each route has a copy of what the annotations say, so a small object could
+/// otherwise fill every transfer of its fleet.
+const ACTION_BYTES_MAX: usize = 8 << 20;
+
+/// So many routes of an Ingress are not measured.
+const UNMEASURED: usize = 64;
+
+/// What the routes of an Ingress have taken so far.
+#[derive(Default)]
+pub(super) struct Room {
+    routes: usize,
+    bytes: usize,
+}
+
+impl Work<'_> {
+    /// Only a route that `wins` its path takes a canary.
+    pub(super) fn route(&mut self, site: Site<'_>, route: &Route, wins: bool) -> RouteAction {
+        if self.room.bytes > ACTION_BYTES_MAX {
+            self.lost = true;
+            let message = "its paths times its annotations and headers are more than 8 MiB, so the last paths answer 503; \
+                           use several Ingresses";
+            self.say(Finding::warning(reasons::TOO_LARGE, "spec.rules", message));
+            return RouteAction::of(Action::Respond(503));
+        }
+        let action = RouteAction { action: self.action(site, route, wins), ..self.guard(route, site.host) };
+        self.room.routes += 1;
+        if self.room.routes > UNMEASURED {
+            self.room.bytes += serde_json::to_vec(&action).map_or(0, |bytes| bytes.len());
+        }
+        action
+    }
+
+    fn action(&mut self, site: Site<'_>, route: &Route, wins: bool) -> Action {
+        let routing = &self.parsed.annotations.routing;
+        // A default backend gets paths as they are, and hosts that nobody names are not an Ingress's to redirect.
+        let is_path = route.kind != PathKind::Default;
+        let rewrite = routing.rewrite(route.written()).filter(|_| is_path);
+        match (routing.redirect.as_ref().filter(|_| is_path || !site.name.is_any()), rewrite) {
+            (Some((status, url)), _) => Action::RedirectTo { status: *status, url: url.clone() },
+            (None, Some(Rewrite::Redirect(url))) => Action::RedirectTo { status: 302, url: url.clone() },
+            // What cannot be forwarded keeps its claim: a request must never fall through to a wider path.
+            (None, _) => {
+                self.forward(route, rewrite, wins.then_some(site)).map_or(Action::Respond(503), Action::Forward)
+            }
+        }
+    }
+
+    /// What holds for a route whatever it does. The action is 503.
+    pub(super) fn guard(&mut self, route: &Route, host: &HostState) -> RouteAction {
+        let mut guard = RouteAction::of(Action::Respond(503));
+        let Some(rules) = self.rules else { return guard };
+        let routing = &self.parsed.annotations.routing;
+        let below = |paths: &[String]| paths.iter().any(|path| lies_below(route, host, path));
+        let redirect = routing.force_ssl_redirect || (routing.ssl_redirect && host.tls.is_some());
+        guard.to_https = (redirect && !below(&rules.settings.no_redirect_paths)).then_some(ToHttps {
+            status: rules.settings.redirect_code,
+            port: rules.https_port,
+            trim_slash: !routing.preserve_trailing_slash,
+        });
+        let exempt = below(&rules.settings.no_auth_paths);
+        let own = if exempt { &self.referents.policy_without_auth } else { &self.referents.policy };
+        for policy in policies::of_route(&rules.policies, &self.parsed.annotations.access, own.as_ref(), exempt) {
+            self.held.extend(&policy.held);
+            guard.policies.push(policy.name.clone());
+        }
+        guard.response_headers = changes(&self.referents.response_headers);
+        guard.recording = routing.recording.clone();
+        guard
+    }
+}
+
+/// Whether all that a route matches, and forwards, is at or below a path. An expression may match or be rewritten to anything.
+fn lies_below(route: &Route, host: &HostState, path: &str) -> bool {
+    if path == "/" {
+        return true;
+    }
+    let (own, above) = (config::compared(&route.path), config::compared(path.trim_end_matches('/')));
+    let rest = own.strip_prefix(&*above).filter(|_| route.expression.is_none() && !above.is_empty());
+    // In regex mode `/open` matches `/opener` too; `/open/` does not.
+    let ends_there = host.modes().regex.is_none() || route.written().ends_with('/');
+    rest.is_some_and(|rest| rest.starts_with('/') || (rest.is_empty() && ends_there))
+}
+
+/// An empty value removes the header, as in nginx.
+fn changes(headers: &[(String, String)]) -> HeaderChanges {
+    let (empty, set): (Vec<_>, _) = headers.iter().cloned().partition(|(_, value)| value.is_empty());
+    HeaderChanges { remove: empty.into_iter().map(|(name, _)| name).collect(), set, add: Vec::new() }
+}

@@ -1,0 +1,121 @@
+//! From the backend that a route names to the port of a Service, or to the reason why there is none.
+
+use std::sync::Arc;
+
+use super::Work;
+use crate::ingress::parse::Route;
+use crate::model::{BackendRef, Finding, reasons};
+use crate::objects::NamespacedName;
+use crate::references::address;
+use crate::references::backend::{Shape, Target, default_port};
+
+impl Work<'_> {
+    /// If there is none, that is said.
+    pub(super) fn backend(&mut self, route: &Route) -> Option<Target> {
+        let found = self.find(route).map_err(|finding| {
+            self.say(Finding { message: format!("{}; {}", finding.message, self.consequence()), ..finding });
+        });
+        self.lost |= found.is_err();
+        found.ok()
+    }
+
+    /// Who makes the error pages, and whether the Ingress itself names that Service.
+    pub(super) fn error_backend(&mut self) -> Option<(Target, bool)> {
+        let upstream = &self.parsed.annotations.upstream;
+        if !upstream.error_statuses.is_empty() && upstream.error_services().next().is_none() {
+            let what = "it has no effect: nobody makes the error pages; name a Service in default-backend";
+            self.about("custom-http-errors", Finding::warning, reasons::ANNOTATION_IGNORED, what);
+        }
+        let own = upstream.default_backend.as_ref().and_then(|name| self.pages("default-backend", name, None));
+        own.map(|target| (target, true)).or_else(|| {
+            let (name, port) = upstream.fleet_backend.as_ref()?;
+            Some((self.pages("custom-http-errors", name, *port)?, false))
+        })
+    }
+
+    /// A port of a Service with error pages; the first if none is named.
+    fn pages(&mut self, annotation: &str, name: &NamespacedName, number: Option<u16>) -> Option<Target> {
+        let found = default_port(self.view.backend(name), number).map_err(|(reason, why)| {
+            self.about(
+                annotation,
+                Finding::warning,
+                reason,
+                &format!("Service {name} {why}, so it makes no error pages"),
+            );
+        });
+        let (shape, port) = found.ok()?;
+        self.refers_to(name, port);
+        Some(Target { service: name.clone(), shape: Arc::clone(shape), port })
+    }
+
+    fn refers_to(&mut self, name: &NamespacedName, port: u16) {
+        self.backends.insert(BackendRef {
+            namespace: name.namespace.to_string(),
+            service: name.name.to_string(),
+            port,
+        });
+    }
+
+    fn find(&mut self, route: &Route) -> Result<Target, Finding> {
+        let Some((name, wanted)) = &route.service else {
+            let message = "a backend that is no Service is not supported";
+            return Err(Finding::warning(
+                reasons::RESOURCE_BACKEND,
+                format!("{}.resource", route.backend_field()),
+                message,
+            ));
+        };
+        let field = || format!("{}.service.name", route.backend_field());
+        let Some(shape) = self.view.backend(name) else {
+            let message = format!("Service {name} does not exist");
+            return Err(Finding::warning(reasons::SERVICE_NOT_FOUND, field(), message));
+        };
+        let port_field = || format!("{}.service.port", route.backend_field());
+        let Some(found) = shape.find(wanted) else {
+            let ports: Vec<String> = shape.ports.iter().map(describe).collect();
+            let message = format!("Service {name} has no TCP port {wanted} (it has: {})", ports.join(", "));
+            return Err(Finding::warning(reasons::PORT_NOT_FOUND, port_field(), message));
+        };
+        if found.by_target {
+            let message = format!(
+                "Service {name} has no port {wanted}; port {} is used, because its target port is {wanted}",
+                found.port
+            );
+            self.say(Finding::note(reasons::PORT_BY_TARGET, port_field(), message));
+        }
+        self.refers_to(name, found.port);
+        if let Some(external) = &shape.external
+            && let Some(why) = address::refused_name(external)
+        {
+            let message = format!("Service {name} points to {external:?}, which is refused: {why}");
+            return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
+        }
+        self.endpoints(name, shape, found.port, port_field);
+        Ok(Target { service: name.clone(), shape: Arc::clone(shape), port: found.port })
+    }
+
+    fn endpoints(&mut self, name: &NamespacedName, shape: &Shape, port: u16, field: impl Fn() -> String) {
+        if let Some(left_out) = shape.left_out.get(&port) {
+            let listed: Vec<String> =
+                left_out.iter().take(3).map(|(address, why)| format!("{address} ({why})")).collect();
+            let more = if left_out.len() > 3 { format!(" and {} more", left_out.len() - 3) } else { String::new() };
+            let message = format!("endpoints of Service {name} are left out: {}{more}", listed.join(", "));
+            self.say(Finding::warning(reasons::ENDPOINT_REFUSED, field(), message));
+        }
+        if shape.mismatched.contains(&port) {
+            let message = format!(
+                "no EndpointSlice of Service {name} has a TCP port with the name of its port {port}; it has no endpoints"
+            );
+            self.say(Finding::warning(reasons::ENDPOINT_PORT_MISMATCH, field(), message));
+        }
+    }
+}
+
+fn describe(port: &crate::objects::ServicePort) -> String {
+    let protocol = if port.is_tcp() { "" } else { " (not TCP)" };
+    if port.name.is_empty() {
+        format!("{}{protocol}", port.port)
+    } else {
+        format!("{} {}{protocol}", port.name, port.port)
+    }
+}

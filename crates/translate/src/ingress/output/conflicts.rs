@@ -1,0 +1,143 @@
+//! What an Ingress is told when another one has what it asks for.
+
+use config::Domain;
+
+use super::Work;
+use super::site::Site;
+use crate::ingress::hosts::HostState;
+use crate::ingress::parse::{ACME, DomainClaim, Route};
+use crate::ingress::path_claims::PathKind;
+use crate::model::{Claimant, Finding, reasons, shorten};
+
+/// A route that has a place on its host.
+pub(super) struct Seat<'a> {
+    pub(super) route: &'a Route,
+    /// Another route has its path, and comes before it.
+    pub(super) lost: bool,
+}
+
+impl Work<'_> {
+    pub(super) fn conflict(&mut self, domain: &Domain, host: &HostState, claim: &DomainClaim) {
+        let by = match &host.covered_by {
+            Some(wildcard) => format!("{wildcard}, which covers it,"),
+            None => "it".to_owned(),
+        };
+        let what = if domain.is_any() { "the catch-all of all hosts".to_owned() } else { format!("host {domain}") };
+        let message = format!(
+            "{what} belongs to namespace {}, because Ingress {} claims {by} and is older or comes first by name; \
+             use another host, or move this Ingress to that namespace",
+            host.namespace(),
+            host.owner.ingress
+        );
+        if claim.weak {
+            // Nobody asked for all hosts here, so nothing that was asked for is missing.
+            self.say(Finding::note(reasons::HOST_CONFLICT, claim.field.to_string(), message));
+        } else {
+            self.lost = true;
+            self.say(Finding::warning(reasons::HOST_CONFLICT, claim.field.to_string(), message));
+        }
+    }
+
+    pub(super) fn certificate_conflict(&mut self, site: Site<'_>) {
+        let (domain, chosen) = (site.name, site.host.tls.as_ref());
+        let own = self.view.tls(&self.parsed.key).and_then(|tls| tls.certificates.get(domain));
+        if own.is_some_and(|own| !own.is_empty() && chosen.is_none_or(|chosen| *own != chosen.certificates)) {
+            let message = match chosen.and_then(|chosen| chosen.source.as_ref()) {
+                _ if site.guest => format!(
+                    "the certificate is not used: host {domain} has those of its owner, Ingress {}",
+                    site.host.owner.ingress
+                ),
+                Some(source) if self.parsed.has_rule(site.claim) || !site.host.has_rule => {
+                    format!("host {domain} is served with the certificate of the older Ingress {source}")
+                }
+                _ => format!(
+                    "the certificate is not used for {domain}: other Ingresses have the rules for that host; name it in one of them"
+                ),
+            };
+            self.say(Finding::warning(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
+        }
+        if let Some(wildcard) = chosen.and_then(|chosen| chosen.inherited.as_ref()) {
+            let message = format!(
+                "plain http of {domain} is redirected, because {wildcard} has TLS; set ssl-redirect to false to keep it"
+            );
+            self.say(Finding::note(reasons::REDIRECTED, "spec.tls", message));
+        }
+        if chosen.is_none() && self.redirects_blindly() {
+            let message = format!(
+                "force-ssl-redirect holds for {domain}, which has no TLS here; behind a load balancer that ends TLS it redirects \
+                 for ever, until that is in spec.ingress.forwarded.trustedProxies of the ProxyFleet"
+            );
+            self.say(Finding::note(reasons::REDIRECTED, "spec.tls", message));
+        }
+    }
+
+    /// Whether plain http is redirected, and no peer is believed that the client used https.
+    fn redirects_blindly(&self) -> bool {
+        let settings = self.rules.map(|rules| &rules.settings).filter(|settings| settings.proxy_protocol.is_empty());
+        self.parsed.annotations.routing.force_ssl_redirect
+            && settings.is_some_and(|s| s.forwarded.trusted_proxies.is_empty() || s.forwarded.address_only)
+    }
+
+    /// The routes that get a match. Of the owner all do: the router finds the winner of a path by the order keys, so the
+    /// fragments of the others need not change.
+    pub(super) fn seats<'c>(&mut self, site: Site<'c>, served: bool) -> Vec<Seat<'c>> {
+        let mut seats = Vec::with_capacity(site.claim.routes.len());
+        for route in &site.claim.routes {
+            let conflict = self.contest(site, route).or_else(|| self.trespass(site, route));
+            if conflict.is_none() || !site.guest {
+                seats.push(Seat { route, lost: conflict.is_some() });
+            }
+            let Some(why) = conflict.filter(|_| served) else { continue };
+            let what = match route.kind {
+                PathKind::Exact => format!("exact path {:?}", shorten(&route.path)),
+                PathKind::Prefix => format!("path {:?}", shorten(&route.path)),
+                PathKind::Default => "the default backend".to_owned(),
+            };
+            let finding = if site.claim.weak { Finding::note } else { Finding::warning };
+            self.lost |= !site.claim.weak;
+            self.say(finding(
+                reasons::PATH_CONFLICT,
+                route.field.to_string(),
+                format!("{what} of host {} {why}", site.name),
+            ));
+        }
+        seats
+    }
+
+    /// Why a route does not have its path. One with a fault has none to lose.
+    fn contest(&self, site: Site<'_>, route: &Route) -> Option<String> {
+        let winner = self
+            .view
+            .path_winner(&route.slot(site.key.clone()), site.host.namespace())
+            .filter(|_| route.fault.is_none())?;
+        let other = &winner.claimant.ingress;
+        if *other == self.parsed.key {
+            (winner.number != route.number).then(|| "is given twice; the first one is used".to_owned())
+        } else if site.guest && *other.namespace == *site.host.namespace() {
+            Some(format!("is taken by Ingress {other}, whose namespace owns the host"))
+        } else {
+            Some(format!("is taken by Ingress {other}, which is older or comes first by name"))
+        }
+    }
+
+    /// Why a guest may not have a path that nobody else has (ADR 0060).
+    fn trespass(&self, site: Site<'_>, route: &Route) -> Option<String> {
+        if !site.guest {
+            return None;
+        }
+        let (path, own, owner) = (route.beginning(), self.parsed.claimant(site.claim), &site.host.owner.ingress);
+        let comes_first = |other: &Claimant| {
+            other.ingress.namespace == owner.namespace
+                || (other.ingress.namespace != own.ingress.namespace && *other < own)
+        };
+        if let Some((above, other)) = site.host.modes().guarded_above(&path).find(|(_, other)| comes_first(other)) {
+            let (above, other) = (shorten(above), &other.ingress);
+            return Some(format!(
+                "is below {above:?} of Ingress {other}, which has access control or is refused; use another path"
+            ));
+        }
+        let takes_challenges = path.starts_with(ACME) || (path != "/" && ACME.starts_with(&path));
+        takes_challenges
+            .then(|| format!("would take the ACME challenges of its owner, Ingress {owner}; use another path"))
+    }
+}

@@ -1,0 +1,155 @@
+//! How a route forwards: its pool, what changes on the way, and who else gets the request.
+
+use config::{
+    BackendTls, Balancing, ErrorPages, ForwardAction, Mirror, PathRewrite, Piece, PoolName, Share, Template, text,
+};
+
+use super::Work;
+use super::site::Site;
+use crate::ingress::annotations::{Names, Rewrite};
+use crate::ingress::parse::Route;
+use crate::ingress::path_claims::PathKind;
+use crate::model::{Finding, reasons, shorten};
+use crate::references::backend::Target;
+use crate::references::pool::{self, Way};
+
+impl<'a> Work<'a> {
+    /// None: nobody can answer. `won` is where the route has its path.
+    pub(super) fn forward(
+        &mut self,
+        route: &Route,
+        rewrite: Option<&Rewrite>,
+        won: Option<Site<'_>>,
+    ) -> Option<ForwardAction> {
+        let upstream = &self.parsed.annotations.upstream;
+        let target = self.backend(route);
+        let names = self.names(route, target.as_ref());
+        let host = upstream.host.as_ref().map(|host| host.template(names));
+        let error_pages = self.error_pages(route, names);
+        let canary = won.and_then(|site| self.canary(site, route, target.as_ref(), host.as_ref()));
+        let share = match &target {
+            Some(target) => Share::Pool { name: self.pool(target, host.as_ref()), weight: 1 },
+            None if error_pages.is_some() || canary.is_some() => Share::Status { status: 503, weight: 1 },
+            None => return None,
+        };
+        let mut forward = ForwardAction::to(vec![share]);
+        (forward.timeouts, forward.retries) = (upstream.timeouts.clone(), upstream.retries);
+        *forward.options = upstream.options.clone();
+        forward.options.error_pages = error_pages;
+        forward.options.canary = canary;
+        forward.options.mirror = self.mirror(names);
+        cookie_path(route, &mut forward.options.balancing);
+        self.rewrite(route, rewrite, &mut forward);
+        if let Some(host) = host {
+            match host.literal().filter(|host| text::sent_authority(host).is_ok()) {
+                Some(host) => forward.host = Some(host.to_owned()),
+                None => forward.options.computed_headers.push(("host".to_owned(), host)),
+            }
+        }
+        Some(forward)
+    }
+
+    fn names<'r>(&self, route: &'r Route, target: Option<&Target>) -> Names<'r>
+    where
+        'a: 'r,
+    {
+        let (service, written) = route.service.as_ref().map_or(("", 0), |(name, port)| (&name.name, port.number));
+        let key = &self.parsed.key;
+        Names { namespace: &key.namespace, ingress: &key.name, service, port: target.map_or(written, |to| to.port) }
+    }
+
+    /// The pool by which this Ingress reaches a Service that it asks for this Host.
+    pub(super) fn pool(&mut self, target: &Target, host: Option<&Template>) -> PoolName {
+        let upstream = &self.parsed.annotations.upstream;
+        let mut way = Way { protocol: upstream.protocol, cluster_ip: upstream.service_upstream, ..Way::default() };
+        if let Some(tls) = &upstream.tls {
+            way.tls = Some(BackendTls {
+                server_name: tls.name.clone().unwrap_or_else(|| server_name(target, host)),
+                ca_bundle: None,
+                depth: tls.depth,
+                insecure_skip_verify: upstream.unverified,
+                without_sni: tls.without_sni,
+                client_certificate: self.referents.backend_certificate.clone(),
+                versions: tls.versions,
+            });
+            let secret = tls.secret.as_ref().map(|secret| &*secret.name);
+            way.authorities = secret.zip(self.referents.backend_authorities.as_ref());
+        }
+        pool::of_service(&mut self.held, &target.service, &target.shape, target.port, &way)
+    }
+
+    fn rewrite(&mut self, route: &Route, rewrite: Option<&Rewrite>, forward: &mut ForwardAction) {
+        let prefix = &self.parsed.annotations.routing.forwarded_prefix;
+        let Some(Rewrite::Forward { path, query }) = rewrite else {
+            if prefix.is_some() && route.kind != PathKind::Default {
+                let what =
+                    format!("it has no effect on {:?}, which is its own rewrite-target", shorten(route.written()));
+                self.about("x-forwarded-prefix", Finding::warning, reasons::ANNOTATION_IGNORED, &what);
+            }
+            return;
+        };
+        forward.path = Some(PathRewrite::Template(path.clone()));
+        forward.options.query = query.clone();
+        forward.options.computed_headers.extend(prefix.clone().map(|prefix| ("x-forwarded-prefix".to_owned(), prefix)));
+        let keeps_some = path.0.iter().any(|piece| !matches!(piece, Piece::Text(_) | Piece::Group(_)));
+        if !keeps_some && !route.written().contains(['(', '$']) {
+            let written = shorten(route.written());
+            let what = format!(
+                "all that begins with {written:?} goes to one and the same path; to keep the rest, write the path {:?} and \
+                 end the target with /$2",
+                format!("{}(/|$)(.*)", written.trim_end_matches('/'))
+            );
+            self.about("rewrite-target", Finding::note, reasons::PATH_REPLACED, &what);
+        }
+    }
+
+    fn mirror(&mut self, names: Names<'_>) -> Option<Box<Mirror>> {
+        let upstream = &self.parsed.annotations.upstream;
+        let mirror = upstream.mirror.as_ref()?;
+        let own_host = || Template::text(mirror.server.authority());
+        Some(Box::new(Mirror {
+            pool: pool::of_server(&mut self.held, names.namespace, &mirror.server, upstream.unverified),
+            host: mirror.host.as_ref().map_or_else(own_host, |host| host.template(names)),
+            target: mirror.target.clone(),
+            without_body: mirror.without_body,
+        }))
+    }
+
+    fn error_pages(&mut self, route: &Route, names: Names<'_>) -> Option<Box<ErrorPages>> {
+        let upstream = &self.parsed.annotations.upstream;
+        let (target, is_its_own) = self.error_backend()?;
+        let port = route.service.as_ref().map(|(_, port)| port.to_string()).unwrap_or_default();
+        let headers = [
+            ("x-namespace", names.namespace),
+            ("x-ingress-name", names.ingress),
+            ("x-service-name", names.service),
+            ("x-service-port", &port),
+        ];
+        let headers = headers.into_iter().filter(|(_, value)| text::header_value(value).is_ok());
+        Some(Box::new(ErrorPages {
+            pool: pool::of_service(&mut self.held, &target.service, &target.shape, target.port, &Way::default()),
+            statuses: upstream.error_statuses.clone(),
+            only_own: upstream.only_own_errors,
+            when_empty: is_its_own,
+            headers: headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+        }))
+    }
+}
+
+/// A browser sends a cookie back only below its path, and knows no expressions.
+pub(super) fn cookie_path(route: &Route, balancing: &mut Balancing) {
+    if let Balancing::Cookie(cookie) = balancing
+        && cookie.path.is_empty()
+    {
+        let path = &*route.path;
+        let fits = !path.contains(';') && text::sent_path(path).is_ok() && text::header_value(path).is_ok();
+        cookie.path = if fits && route.expression.is_none() { path } else { "/" }.to_owned();
+    }
+}
+
+/// The name that is verified where `proxy-ssl-name` gives none. Never one that a client chooses.
+fn server_name(Target { service, shape, .. }: &Target, host: Option<&Template>) -> String {
+    let host = host.and_then(Template::literal).and_then(|host| host.split(':').next()).map(str::to_ascii_lowercase);
+    let named = host.filter(|host| text::server_name(host).is_ok()).or_else(|| shape.external.clone());
+    named.unwrap_or_else(|| format!("{}.{}.svc", service.name, service.namespace))
+}

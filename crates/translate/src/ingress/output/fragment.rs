@@ -1,0 +1,207 @@
+//! The fragment of an Ingress on one host: what it claims there, with or without a body.
+
+use config::{
+    Action, Body, Claims, ClientVerify, Disabled, Envelope, FragmentBody, FragmentName, Kind, ListenerName, Match,
+    PathMatch, Piece, Resource, ResourceId, RouteAction, State, Template, UrlTemplate,
+};
+
+use super::Work;
+use super::conflicts::Seat;
+use super::order::{self, Placing};
+use super::site::Site;
+use crate::ingress::parse::Route;
+use crate::ingress::{object_ref, regex};
+use crate::model::{Finding, reasons, shorten};
+
+/// From these sizes on it is checked whether a fragment still loads; below them it always does.
+const LARGE_BYTES: usize = 256 << 10;
+const LARGE_ROUTES: usize = 1_000;
+
+/// So many canaries are named in the origin of a fragment.
+const CANARIES_NAMED: usize = 16;
+
+/// The longest path that is claimed as it is written instead of one that is too long to travel, in bytes.
+const CLAIMABLE_BYTES: usize = 4 << 10;
+
+impl Work<'_> {
+    pub(super) fn fragment(&mut self, site: Site<'_>, seats: &[Seat<'_>], disabled: Option<&Disabled>) {
+        let (claimant, modes) = (self.parsed.claimant(site.claim), site.host.modes());
+        let mut whole = true;
+        if modes.passthrough.as_ref() == Some(&self.parsed.key) {
+            let passed = self.passthrough(site);
+            // Without it TLS ends at the proxy, which none of its backends expects.
+            whole = passed.is_some();
+            self.passed.extend(passed.map(|passed| (site.name.clone(), passed)));
+        }
+        let (mut matches, mut actions) = (Vec::new(), Vec::new());
+        for &Seat { route, lost } in seats {
+            let at = Placing { claimant: &claimant, mode: modes.regex.as_ref(), guest: site.guest, lost };
+            let (own, sound) = self.matches(site, route, at);
+            let fence = self.mistaken(route, at);
+            if disabled.is_none() {
+                let mut action = self.route(site, route, sound && whole && !lost);
+                action.tls_only = needs_certificate(site) && !route.solves_acme();
+                if !sound || !whole {
+                    self.lost = true;
+                    action.action = Action::Respond(503);
+                }
+                actions.extend(std::iter::repeat_n(action, own.len()));
+                actions.extend(fence.iter().map(|_| RouteAction::of(Action::Respond(503))));
+            }
+            matches.extend(own.into_iter().chain(fence));
+        }
+        if let Some((_, url)) =
+            modes.app_root.as_ref().filter(|(source, _)| *source == self.parsed.key && disabled.is_none())
+        {
+            let action = Action::RedirectTo { status: 302, url: url.clone() };
+            actions.push(RouteAction {
+                action,
+                tls_only: needs_certificate(site),
+                ..self.guard(&Route::root(), site.host)
+            });
+            matches.push(order::exact_root(&claimant));
+        }
+        if !matches.is_empty() {
+            self.put(site, matches, actions, disabled);
+        }
+    }
+
+    /// The fragment of a `www` twin. It tells nothing but the name of the host, so it asks for nothing.
+    pub(super) fn twin(&mut self, site: Site<'_>, disabled: Option<&Disabled>) {
+        let Some(rules) = self.rules else { return };
+        let origin = Template(vec![Piece::Scheme, Piece::Text(format!("://{}", site.key.domain)), Piece::Port]);
+        let url = UrlTemplate { origin, target: Template(vec![Piece::Target]) };
+        let action = RouteAction::of(Action::RedirectTo { status: rules.settings.redirect_code, url });
+        self.put(site, vec![order::whole_host(&self.parsed.claimant(site.claim))], vec![action], disabled);
+    }
+
+    /// The matches of a route, and whether they are what is written. Else they stand in for it.
+    fn matches(&mut self, site: Site<'_>, route: &Route, at: Placing<'_>) -> (Vec<Match>, bool) {
+        let mut matches = order::matches(route, at);
+        let mut fault = route.fault.as_ref().map(|why| {
+            format!(
+                "no request can match it: {}; what is below {:?} answers 503 where no other path claims it",
+                shorten(why),
+                shorten(&route.path)
+            )
+        });
+        for one in &mut matches {
+            if let Err(why) = config::check_match(one) {
+                fault = Some(format!("{}; what is below it answers 503", shorten(&why)));
+                // The nearest path above it that can be claimed, with the same key.
+                one.path = PathMatch::Prefix(claimable(&route.path));
+            }
+        }
+        let (reason, message) = match fault {
+            // What stands in is wider than what is written, and a guest has no right to that.
+            Some(_) if site.guest => {
+                matches.clear();
+                (
+                    reasons::PATH_INVALID,
+                    format!(
+                        "{:?} is too long, or no request can match it; write another path",
+                        shorten(route.written())
+                    ),
+                )
+            }
+            Some(message) => (reasons::PATH_INVALID, message),
+            None if route.expression.is_some() && at.mode.is_none() => {
+                let (host, owner) = (&site.key.domain, site.host.namespace());
+                let message = format!(
+                    "it answers 503: only namespace {owner} can put its host {host} into regex mode; remove use-regex and rewrite-target"
+                );
+                (reasons::PATH_CONFLICT, message)
+            }
+            None => return (matches, true),
+        };
+        self.say(Finding::warning(reason, format!("{}.path", route.field), message));
+        (matches, false)
+    }
+
+    /// Tells of a path that looks like an expression and is none. In regex mode ingress-nginx took it for one, so what it
+    /// protected there must not go to a wider path here: the match that comes back answers 503.
+    fn mistaken(&mut self, route: &Route, at: Placing<'_>) -> Option<Match> {
+        if route.expression.is_some() || !regex::looks_like_one(route.written()) {
+            return None;
+        }
+        let guarded = self.parsed.annotations.access.keeps_out() || self.refusals().next().is_some();
+        let fenced = guarded && at.mode.is_some() && !at.guest;
+        let message = format!(
+            "{:?} is matched as text{}; set the annotation use-regex to \"true\" if it is a regular expression, or write a plain prefix",
+            shorten(route.written()),
+            if fenced { ", and other paths that begin like it answer 503" } else { "" }
+        );
+        self.say(Finding::warning(reasons::PATH_LITERAL, format!("{}.path", route.field), message));
+        fenced.then(|| order::fence(route, at))
+    }
+
+    fn put(&mut self, site: Site<'_>, matches: Vec<Match>, actions: Vec<RouteAction>, disabled: Option<&Disabled>) {
+        let source = object_ref(&self.parsed.key);
+        let name = FragmentName { source: source.clone(), domain: site.name.clone() };
+        let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
+        let many = matches.len() >= LARGE_ROUTES;
+        let claims = Some(claims(site, matches));
+        let mut origin: Vec<_> =
+            std::mem::take(&mut self.canaries).into_iter().take(CANARIES_NAMED).chain([source]).collect();
+        origin.sort();
+        let mut resource = match disabled {
+            Some(reason) => Envelope::without_body(id.clone(), origin, claims, reason.clone()),
+            None => Envelope::with_body(id.clone(), origin, claims, &Body::Fragment(FragmentBody { actions })),
+        };
+        if many || resource.bytes.len() >= LARGE_BYTES {
+            resource = self.within_bounds(resource, site);
+        }
+        self.resources.insert(id.clone());
+        self.fragments.insert(id, resource);
+    }
+
+    /// What would not load is disabled, so that the rest of the configuration does. Only very large Ingresses come here.
+    fn within_bounds(&mut self, resource: Resource, site: Site<'_>) -> Resource {
+        let (why, loadable) = match config::load(resource.id.clone(), &resource.bytes) {
+            Ok(loaded) => match loaded.state {
+                State::NotLive { message, .. } => (message, loaded.claims),
+                State::Live(_) | State::Disabled(_) => return resource,
+            },
+            Err(error) => (error.to_string(), None),
+        };
+        self.lost = true;
+        self.answers.iter_mut().for_each(|(_, answers)| answers.retain(|(_, name), _| name != site.name));
+        let message = format!(
+            "too many or too long paths on this host, so all of them answer 503; use several Ingresses ({})",
+            shorten(&why)
+        );
+        self.say(Finding::warning(reasons::TOO_LARGE, site.claim.field.to_string(), message.clone()));
+        let everything = (!site.guest).then(|| order::whole_host(&self.parsed.claimant(site.claim)));
+        let claims = loadable.unwrap_or_else(|| claims(site, everything.into_iter().collect()));
+        let reason = Disabled { code: "TooLarge".to_owned(), message };
+        Envelope::without_body(resource.id, vec![object_ref(&self.parsed.key)], Some(claims), reason)
+    }
+}
+
+fn claims(site: Site<'_>, matches: Vec<Match>) -> Claims {
+    let mut listeners = [site.host.listeners.http_port, site.host.listeners.https_port].map(ListenerName::tcp).to_vec();
+    listeners.sort();
+    listeners.dedup();
+    Claims { listeners, host: site.name.clone(), matches }
+}
+
+/// Whether the host lets no client in without a certificate.
+fn needs_certificate(site: Site<'_>) -> bool {
+    site.host
+        .modes()
+        .client_auth
+        .iter()
+        .any(|(_, auth, _)| auth.verify == ClientVerify::Required || auth.subject.is_some())
+}
+
+/// The longest path above one that cannot be claimed: cut at a slash, so that it covers it.
+fn claimable(path: &str) -> String {
+    let mut end = path.len().min(CLAIMABLE_BYTES);
+    while !path.is_char_boundary(end) {
+        end -= 1;
+    }
+    match path[..end].rfind('/') {
+        Some(slash) if slash > 0 && path.starts_with('/') => path[..slash].trim_end_matches('/').to_owned(),
+        _ => "/".to_owned(),
+    }
+}

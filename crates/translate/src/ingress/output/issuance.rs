@@ -1,0 +1,21 @@
+//! The hosts of an Ingress for which a certificate could be issued automatically.
+
+use config::Domain;
+
+use super::OutputView;
+use crate::ingress::parse::Parsed;
+use crate::model::HostKey;
+use crate::objects::NamespacedName;
+
+/// Hosts that `spec.tls` names with a Secret that is not there, each with that Secret. Only those that its namespace owns and
+/// has no other certificate for: nobody gets a certificate for the host of another.
+pub(crate) fn candidates(view: &dyn OutputView, parsed: &Parsed) -> Box<[(Domain, NamespacedName)]> {
+    let (Some(fleet), Some(tls)) = (&parsed.fleet, view.tls(&parsed.key)) else { return Box::default() };
+    let lacks_one = |domain: &Domain| {
+        view.host(&HostKey { fleet: fleet.clone(), domain: domain.clone() }).is_some_and(|host| {
+            host.namespace() == &*parsed.key.namespace
+                && host.tls.as_ref().is_some_and(|tls| tls.certificates.is_empty())
+        })
+    };
+    tls.missing.iter().filter(|(domain, _)| lacks_one(domain)).cloned().collect()
+}

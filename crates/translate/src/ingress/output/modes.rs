@@ -1,0 +1,170 @@
+//! What the modes of a host mean for one Ingress: whether it can be served there, and what it is told.
+
+use config::{Disabled, HostTls, UpstreamProtocol};
+
+use super::Work;
+use super::site::Site;
+use crate::ingress::annotations::Refusal;
+use crate::ingress::path_claims::PathKind;
+use crate::ingress::policies;
+use crate::model::{Finding, reasons, shorten};
+use crate::objects::NamespacedName;
+use crate::references::pool;
+
+impl Work<'_> {
+    /// Whether the TLS of its hosts is what protects the Ingress. Its default backend then takes no other host by the way.
+    pub(super) fn needs_its_hosts(&self) -> bool {
+        let annotations = &self.parsed.annotations;
+        let mut hosts = self.parsed.hosts().filter_map(|key| self.view.host(&key));
+        annotations.routing.passthrough
+            || annotations.access.client_certificates.is_some()
+            || hosts.any(|host| host.namespace() == &*self.parsed.key.namespace && host.modes().client_auth.is_some())
+    }
+
+    /// Why the Ingress is not served on a host.
+    pub(super) fn disabled(&mut self, site: Site<'_>) -> Option<Disabled> {
+        if let Some(Refusal { annotation, why }) = self.refusals().next() {
+            let message = if annotation.is_empty() { why.clone() } else { format!("{annotation}: {why}") };
+            return Some(Disabled { code: "AnnotationRefused".to_owned(), message });
+        }
+        let why = self.against_passthrough(site).or_else(|| self.against_client_auth(site));
+        let why = why.filter(|_| self.parsed.has_rule(site.claim))?;
+        let message = format!("not served on host {}, where its paths answer 503: {why}", site.name);
+        (self.lost, self.barred) = (true, true);
+        self.say(Finding::warning(reasons::TLS_MODE_CONFLICT, site.claim.field.to_string(), message.clone()));
+        Some(Disabled { code: reasons::TLS_MODE_CONFLICT.to_owned(), message })
+    }
+
+    fn against_passthrough(&self, site: Site<'_>) -> Option<String> {
+        let (modes, annotations) = (site.host.modes(), &self.parsed.annotations);
+        let why = match (&modes.passthrough, &modes.passthrough_barred_by) {
+            (Some(passing), _) if *passing == self.parsed.key => return None,
+            (Some(passing), _) if annotations.routing.passthrough || annotations.access.keeps_out() => {
+                format!(
+                    "ssl-passthrough of Ingress {passing} takes all its TLS, past this Ingress and its access control; use another host"
+                )
+            }
+            _ if !annotations.routing.passthrough => return None,
+            _ if site.guest => format!(
+                "ssl-passthrough is for the owner of the host, Ingress {}; use another host",
+                site.host.owner.ingress
+            ),
+            (_, Some(guarded)) if site.claim.root().is_some() => {
+                format!(
+                    "ssl-passthrough would lead past the older Ingress {guarded}, which has access control or is refused; use another host"
+                )
+            }
+            _ => {
+                "ssl-passthrough needs a named host, and the path / or a default backend; write such a rule".to_owned()
+            }
+        };
+        Some(why)
+    }
+
+    fn against_client_auth(&self, site: Site<'_>) -> Option<String> {
+        // Who came later may never have been public, and must not become so. Who was there before is not broken by a newcomer.
+        if let Some(older) =
+            site.host.modes().broken_client_auth.as_ref().filter(|broken| broken.created < self.parsed.created)
+        {
+            return Some(format!(
+                "the older Ingress {} asks for client certificates for the whole host, and that cannot be honoured; mend its \
+                 auth-tls-secret",
+                older.ingress
+            ));
+        }
+        let (own, _) = self.referents.client_auth.as_ref()?;
+        let decides = match &site.host.modes().client_auth {
+            Some((_, auth, _)) if auth == own => return None,
+            Some((source, ..)) => source,
+            None => &site.host.owner.ingress,
+        };
+        Some(format!(
+            "client certificates hold for a whole host, and Ingress {decides}, which decides them, says otherwise; give both the \
+             same auth-tls-secret and other auth-tls-* annotations, or use another host"
+        ))
+    }
+
+    /// Where the TLS of a host goes that this Ingress passes through. None: its backend is not there.
+    pub(super) fn passthrough(&mut self, site: Site<'_>) -> Option<HostTls> {
+        let annotations = &self.parsed.annotations;
+        let target = self.backend(site.claim.root()?)?;
+        let way = pool::Way {
+            protocol: UpstreamProtocol::Raw,
+            cluster_ip: annotations.upstream.service_upstream,
+            ..pool::Way::default()
+        };
+        let pool = pool::of_service(&mut self.held, &target.service, &target.shape, target.port, &way);
+        let mut policies = Vec::new();
+        for policy in
+            policies::of_route(&self.rules?.policies, &annotations.access, self.referents.policy.as_ref(), false)
+        {
+            self.held.extend(&policy.held);
+            policies.push(policy.name.clone());
+        }
+        Some(HostTls::Passthrough { pool, policies })
+    }
+
+    /// Says what others have decided for the host.
+    pub(super) fn tell_modes(&mut self, site: Site<'_>) {
+        if site.claim.weak || !self.parsed.has_rule(site.claim) {
+            return;
+        }
+        let (modes, name, field) = (site.host.modes(), site.name, || site.claim.field.to_string());
+        if let Some(mode) = modes.regex.as_ref().filter(|mode| mode.cause != self.parsed.key)
+            && site.claim.routes.iter().any(|route| route.expression.is_none() && route.kind != PathKind::Default)
+        {
+            let message = format!(
+                "Ingress {} has use-regex or rewrite-target, so all paths of host {name} match by their beginning and in any case, \
+                 whatever their pathType, and the longest text comes first",
+                mode.cause
+            );
+            self.say(Finding::note(reasons::REGEX_MODE, field(), message));
+        }
+        if let Some((source, ..)) = modes.client_auth.as_ref().filter(|_| self.referents.client_auth.is_none()) {
+            let message = format!(
+                "all paths of host {name} ask for client certificates, because of auth-tls-secret of Ingress {source}"
+            );
+            self.say(Finding::note(reasons::CLIENT_CERTIFICATES, field(), message));
+        }
+        if let Some(source) = modes.broken_client_auth.as_ref().map(|claimant| &claimant.ingress) {
+            let message = format!(
+                "host {name} is served without client certificates, because auth-tls-secret of Ingress {source} cannot be honoured; \
+                 mend that, and repeat it here if these paths need it"
+            );
+            self.say(Finding::warning(reasons::CLIENT_CERTIFICATES, field(), message));
+        }
+        if let Some(passing) = &modes.passthrough {
+            self.tell_passthrough(site, passing);
+        }
+        self.tell_app_root(site);
+    }
+
+    fn tell_passthrough(&mut self, site: Site<'_>, passing: &NamespacedName) {
+        let root = site.claim.root().filter(|_| *passing == self.parsed.key);
+        if root.is_some() && self.parsed.annotations.access.limits.is_some() {
+            let what = "the limit-* annotations hold for plain http alone, since requests within TLS are not seen; limit in the backend";
+            self.about("ssl-passthrough", Finding::warning, reasons::PASSTHROUGH, what);
+        }
+        for route in site.claim.routes.iter().filter(|route| root.is_none_or(|root| root.service != route.service)) {
+            let message = format!(
+                "path {:?} has no effect over TLS: ssl-passthrough of Ingress {passing} sends all of host {} to the backend of /; use another host for it",
+                shorten(route.written()),
+                site.name
+            );
+            self.lost = true;
+            self.say(Finding::warning(reasons::PASSTHROUGH, route.field.to_string(), message));
+        }
+    }
+
+    fn tell_app_root(&mut self, site: Site<'_>) {
+        let Some(own) = &self.parsed.annotations.routing.app_root else { return };
+        let decides = match &site.host.modes().app_root {
+            Some((_, url)) if url == own => return,
+            Some((source, _)) => source,
+            None => &site.host.owner.ingress,
+        };
+        let what =
+            format!("it has no effect: Ingress {decides} decides where / of host {} leads; remove it here", site.name);
+        self.about("app-root", Finding::warning, reasons::PATH_CONFLICT, &what);
+    }
+}

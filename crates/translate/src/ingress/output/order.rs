@@ -1,0 +1,160 @@
+//! The matches of a route, and their places among all of a host.
+
+use config::limits::RANK_NUMBERS_MAX;
+use config::{Match, OrderKey, PathMatch};
+
+use crate::ingress::hosts::RegexMode;
+use crate::ingress::parse::Route;
+use crate::ingress::path_claims::PathKind;
+use crate::ingress::regex::{Expression, beginning, pcre};
+use crate::model::Claimant;
+
+/// The first number of a rank; the greatest is tried first.
+enum Tier {
+    DefaultBackend,
+    Path,
+    Exact,
+    AppRoot,
+}
+
+/// In regex mode, the order among the matches of one text; the greatest is tried first.
+enum Among {
+    /// What an exact path takes beside itself.
+    Widened,
+    /// What is below a prefix that is written with its slash.
+    Below,
+    Prefix,
+    /// In place of an expression that is not served.
+    StandIn,
+    Exact,
+}
+
+/// What the place of a route depends on beside itself.
+#[derive(Clone, Copy)]
+pub(crate) struct Placing<'a> {
+    pub(crate) claimant: &'a Claimant,
+    pub(crate) mode: Option<&'a RegexMode>,
+    /// Another namespace owns the host.
+    pub(crate) guest: bool,
+    /// Another route has the path.
+    pub(crate) lost: bool,
+}
+
+type Ranked = (PathMatch, Vec<u32>);
+
+/// The matches of a route: one, or in regex mode two.
+pub(crate) fn matches(route: &Route, at: Placing<'_>) -> Vec<Match> {
+    let place = |ranked| keyed(ranked, at.claimant, route.number);
+    // By the text that the router compares: no spelling makes a path longer (Ingress API "multiple matches").
+    let by_length = |tier: Tier| vec![tier as u32, number(config::compared(&route.path).len())];
+    match (route.kind, &route.expression, at.mode) {
+        (PathKind::Default, ..) => {
+            vec![place((
+                PathMatch::Prefix("/".to_owned()),
+                vec![Tier::DefaultBackend as u32, u32::from(!at.claimant.weak)],
+            ))]
+        }
+        (_, Some(expression), _) => of_expression(route, expression, at).into_iter().map(place).collect(),
+        (_, None, Some(_)) => of_text(route, at).into_iter().map(place).collect(),
+        (PathKind::Exact, None, None) => {
+            vec![place((PathMatch::Exact(route.path.to_string()), by_length(Tier::Exact)))]
+        }
+        (PathKind::Prefix, None, None) => {
+            vec![place((PathMatch::Prefix(route.path.to_string()), by_length(Tier::Path)))]
+        }
+    }
+}
+
+/// Exactly `/`, before everything else.
+pub(crate) fn exact_root(claimant: &Claimant) -> Match {
+    keyed((PathMatch::Exact("/".to_owned()), vec![Tier::AppRoot as u32]), claimant, 0)
+}
+
+/// What would stand in for a path if it were an expression.
+pub(crate) fn fence(route: &Route, at: Placing<'_>) -> Match {
+    keyed(stand_in(route, &beginning(route.written()), at), at.claimant, route.number)
+}
+
+/// The prefix `/`.
+pub(crate) fn whole_host(claimant: &Claimant) -> Match {
+    keyed((PathMatch::Prefix("/".to_owned()), vec![Tier::Path as u32, 1]), claimant, 0)
+}
+
+fn keyed((path, rank): Ranked, claimant: &Claimant, number: u32) -> Match {
+    let tie = (claimant.ingress.namespace.to_string(), claimant.ingress.name.to_string(), number);
+    let key = OrderKey { rank, created: claimant.created, tie };
+    Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }
+}
+
+/// A path that did not ask for regex mode keeps every request that it has without it.
+fn of_text(route: &Route, at: Placing<'_>) -> Vec<Ranked> {
+    let text = format!("(?i){}", pcre::literal(&route.path));
+    let path = config::decoded(&route.path);
+    if route.kind == PathKind::Exact {
+        return exact(text, &path, at);
+    }
+    // Its slash must not lift a path above the older one that it has lost to.
+    if route.written().ends_with('/') && path != b"/" && route.fault.is_none() && !at.lost {
+        return vec![
+            (PathMatch::Regex(format!("{text}/")), rank(&[&path[..], b"/"].concat(), Among::Below, at)),
+            (PathMatch::Regex(format!("{text}$")), rank(&path, Among::Prefix, at)),
+        ];
+    }
+    vec![(PathMatch::Regex(text), rank(&path, Among::Prefix, at))]
+}
+
+/// An exact path is open at its end like every other, but there it yields to a prefix of the same text.
+fn exact(text: String, path: &[u8], at: Placing<'_>) -> Vec<Ranked> {
+    vec![
+        (PathMatch::Regex(format!("{text}$")), rank(path, Among::Exact, at)),
+        (PathMatch::Regex(text), rank(path, Among::Widened, at)),
+    ]
+}
+
+fn of_expression(route: &Route, expression: &Expression, at: Placing<'_>) -> Vec<Ranked> {
+    // A guest takes nothing from the owner by making an expression longer.
+    let path = if at.guest { expression.beginning.as_bytes() } else { route.path.as_bytes() };
+    match (&expression.text, at.mode) {
+        (Ok(text), Some(_)) if route.kind == PathKind::Exact => exact(text.clone(), path, at),
+        (Ok(text), Some(_)) => {
+            let mut rank = rank(path, Among::Prefix, at);
+            // Among the expressions of guests that begin alike, the longer is still the first.
+            rank.extend(at.guest.then(|| number(route.path.len())));
+            vec![(PathMatch::Regex(text.clone()), rank)]
+        }
+        _ => vec![stand_in(route, &expression.beginning, at)],
+    }
+}
+
+/// The beginning of an expression, at the place of that text, so that longer paths below it stay their owners'. It is
+/// lifted only as far as needed to come before the wider expressions that the whole would have come before.
+fn stand_in(route: &Route, beginning: &str, at: Placing<'_>) -> Ranked {
+    // It may end within an escape.
+    let text = beginning.split('%').next().unwrap_or(beginning);
+    let rank = match at.mode.map(|mode| mode.longest_above(beginning).min(route.path.len())) {
+        // That of a guest: just behind a prefix of this text, which may be the owner's.
+        None => vec![Tier::Path as u32, number(text.trim_end_matches('/').len().saturating_sub(1)), 1],
+        Some(length) if length >= text.len() && !at.guest => vec![Tier::Path as u32, number(length), u32::MAX],
+        Some(_) => rank(text.as_bytes(), Among::StandIn, at),
+    };
+    (PathMatch::Regex(format!("(?i){}", pcre::literal(text))), rank)
+}
+
+/// The order of ingress-nginx: the longer text first, then the greater, as far as a rank has room for it. A guest comes
+/// after every path of the owner that is as long.
+fn rank(text: &[u8], among: Among, at: Placing<'_>) -> Vec<u32> {
+    if at.guest {
+        let length = text.iter().rposition(|byte| *byte != b'/').map_or(1, |last| last + 1);
+        return vec![Tier::Path as u32, number(length), 0, among as u32];
+    }
+    let words = text.chunks(4).map(|four| four.iter().fold(0, |word, byte| (word << 8) | u32::from(*byte)));
+    [Tier::Path as u32, number(text.len())]
+        .into_iter()
+        .chain(words.take(RANK_NUMBERS_MAX - 3))
+        .chain([among as u32])
+        .collect()
+}
+
+fn number(length: usize) -> u32 {
+    u32::try_from(length).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,80 @@
+//! What annotations change about the claims of an Ingress: further names, and expressions that refuse it.
+
+use std::sync::Arc;
+
+use config::Domain;
+
+use super::{Field, Parsed};
+use crate::ingress::annotations::Refusal;
+use crate::ingress::hosts::{NAMES_MAX, Purpose};
+use crate::model::{Finding, reasons, shorten};
+use crate::objects::Texts;
+
+impl Parsed {
+    /// An expression that cannot be built refuses the Ingress: nobody knows which requests it was meant for.
+    pub(super) fn refuse_unbuilt(&mut self, texts: &Texts, prefix: &str) {
+        let mut routes = self.domains.values().flat_map(|claim| &claim.routes);
+        let Some((route, why)) =
+            routes.find_map(|route| Some((route, route.expression.as_ref()?.text.as_ref().err()?)))
+        else {
+            return;
+        };
+        let why = format!(
+            "it makes a regular expression of {}.path, {:?}, and {why}; write a valid one without lookaround and backreferences",
+            route.field,
+            shorten(&route.path)
+        );
+        let rewrite = format!("{prefix}/rewrite-target");
+        let annotation =
+            if texts.iter().any(|(name, _)| *name == *rewrite) { rewrite } else { format!("{prefix}/use-regex") };
+        Arc::make_mut(&mut self.annotations).refusals.push(Refusal { annotation, why });
+    }
+
+    /// Each host gets its `www` twin, and the first by name the aliases, as in ingress-nginx.
+    pub(super) fn name_hosts(&mut self, prefix: &str) {
+        let annotations = Arc::clone(&self.annotations);
+        let routing = &annotations.routing;
+        if routing.canary.is_some() || (!routing.from_to_www && routing.aliases.is_empty()) {
+            return;
+        }
+        let ruled =
+            self.domains.iter().filter(|(domain, claim)| matches!(claim.field, Field::Host(_)) && !domain.is_any());
+        let hosts: Vec<Domain> = ruled.map(|(domain, _)| domain.clone()).collect();
+        if routing.from_to_www && (hosts.is_empty() || hosts.iter().any(|host| twin(host).is_none())) {
+            self.ignore(prefix, "from-to-www-redirect", "only an exact host has a twin; write a rule with one");
+        }
+        if !routing.aliases.is_empty() && hosts.is_empty() {
+            self.ignore(prefix, "server-alias", "there is no host to give more names to; write a rule with one");
+        }
+        // One too many, so that it is told.
+        let mut aliases = routing
+            .aliases
+            .iter()
+            .filter(|alias| hosts.binary_search(alias).is_err() && !alias.is_any())
+            .take(NAMES_MAX + 1);
+        for host in &hosts {
+            let twin = twin(host).filter(|_| routing.from_to_www).map(|twin| (twin, Purpose::Twin));
+            let mut names: Vec<_> = aliases.by_ref().map(|alias| (alias.clone(), Purpose::Alias)).chain(twin).collect();
+            names.sort();
+            names.dedup_by(|(later, _), (first, _)| later == first);
+            for (name, _) in &names {
+                // It stands in `spec.tls` for its certificate, not to be a host of its own.
+                if let Some(claim) =
+                    self.domains.get_mut(name).filter(|claim| matches!(claim.field, Field::TlsHost(..)))
+                {
+                    claim.routes.clear();
+                }
+            }
+            self.domains.or_default(host.clone()).names = names.into();
+        }
+    }
+
+    fn ignore(&mut self, prefix: &str, name: &str, why: &str) {
+        let field = format!("metadata.annotations[{prefix}/{name}]");
+        self.findings.push(Finding::warning(reasons::ANNOTATION_IGNORED, field, format!("{prefix}/{name}: {why}")));
+    }
+}
+
+fn twin(host: &Domain) -> Option<Domain> {
+    host.as_str().strip_prefix("www.").map_or_else(|| format!("www.{host}").parse(), str::parse).ok()
+}

@@ -1,0 +1,266 @@
+//! First stage: one Ingress to what it asks for, whoever else asks for the same.
+
+mod annotated;
+mod domains;
+
+use std::fmt;
+use std::sync::Arc;
+
+use config::Domain;
+
+use super::annotations::{self, Annotations};
+use super::class::{self, Class, ClassView};
+use super::hosts::Purpose;
+use super::path_claims::{Contender, PathKind, PathSlot};
+use super::regex::Expression;
+use crate::cluster::FleetName;
+use crate::collections::Map;
+use crate::model::{Claimant, Finding, HostKey, reasons};
+use crate::objects::{IngressSettings, NamespacedName, PortRef};
+
+/// Where an ACME server looks for the answer to its challenge (RFC 8555 section 8.3).
+pub(crate) const ACME: &str = "/.well-known/acme-challenge";
+
+/// What an Ingress of ours asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Parsed {
+    pub(crate) key: NamespacedName,
+    pub(crate) created: i64,
+    /// It answers ACME challenges and does nothing else.
+    is_solver: bool,
+    /// The fleet; none when the class names one that does not exist.
+    pub(crate) fleet: Option<FleetName>,
+    /// What it claims.
+    pub(crate) domains: Map<Domain, DomainClaim>,
+    /// The routes of a canary, which claims nothing.
+    pub(crate) shadows: Box<[(Domain, Route)]>,
+    /// The entries of `spec.tls`.
+    pub(crate) tls: Vec<TlsEntry>,
+    pub(crate) annotations: Arc<Annotations>,
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// One host that an Ingress claims.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DomainClaim {
+    /// See [`Claimant::weak`].
+    pub(crate) weak: bool,
+    pub(crate) wants_tls: bool,
+    /// The field that names it first.
+    pub(crate) field: Field,
+    pub(crate) routes: Vec<Route>,
+    /// The further names that it asks for, sorted.
+    pub(crate) names: Box<[(Domain, Purpose)]>,
+}
+
+/// A field of an Ingress. Most are never told to anybody, so the text is made when it is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Field {
+    #[default]
+    None,
+    /// The host of a rule.
+    Host(usize),
+    /// A path of a rule.
+    Path(usize, usize),
+    /// A host of an entry of `spec.tls`.
+    TlsHost(usize, usize),
+    DefaultBackend,
+}
+
+impl fmt::Display for Field {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Field::None => Ok(()),
+            Field::Host(rule) => write!(f, "spec.rules[{rule}].host"),
+            Field::Path(rule, path) => write!(f, "spec.rules[{rule}].http.paths[{path}]"),
+            Field::TlsHost(entry, host) => write!(f, "spec.tls[{entry}].hosts[{host}]"),
+            Field::DefaultBackend => f.write_str("spec.defaultBackend"),
+        }
+    }
+}
+
+/// One path of one host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Route {
+    pub(crate) kind: PathKind,
+    /// What is claimed: the path without the slashes at the end of a prefix, or what stands in for one with a fault.
+    pub(crate) path: Box<str>,
+    /// See [`Route::written`]. None: the same as `path`.
+    written: Option<Box<str>>,
+    /// If what is written is a regular expression.
+    pub(crate) expression: Option<Arc<Expression>>,
+    /// Why no request can have the path that is written. The route answers 503.
+    pub(crate) fault: Option<Box<str>>,
+    /// Its number within the Ingress. A route with a fault comes after all others, so that it takes no path from them.
+    pub(crate) number: u32,
+    /// The Service that requests go to, and its port. None: the backend is no Service.
+    pub(crate) service: Option<(NamespacedName, PortRef)>,
+    /// The field that it comes from.
+    pub(crate) field: Field,
+}
+
+/// One entry of `spec.tls`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TlsEntry {
+    pub(crate) hosts: Box<[Domain]>,
+    pub(crate) secret: Option<NamespacedName>,
+}
+
+impl Parsed {
+    pub(crate) fn claimant(&self, claim: &DomainClaim) -> Claimant {
+        Claimant { weak: claim.weak, created: self.created, ingress: self.key.clone() }
+    }
+
+    /// The smallest is the oldest.
+    pub(crate) fn age(&self) -> (i64, NamespacedName) {
+        (self.created, self.key.clone())
+    }
+
+    /// See [`crate::host::Offer::has_rule`].
+    pub(crate) fn has_rule(&self, claim: &DomainClaim) -> bool {
+        !self.is_solver && (matches!(claim.field, Field::Host(_)) || !claim.routes.is_empty())
+    }
+
+    /// The hosts that it claims.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = HostKey> {
+        self.fleet.iter().flat_map(|fleet| {
+            self.domains.keys().map(|domain| HostKey { fleet: fleet.clone(), domain: domain.clone() })
+        })
+    }
+
+    /// The paths that it claims.
+    pub(crate) fn slots(&self) -> impl Iterator<Item = (PathSlot, Contender)> {
+        self.fleet.iter().flat_map(move |fleet| {
+            self.domains.iter().flat_map(move |(domain, claim)| {
+                claim.routes.iter().map(move |route| {
+                    let host = HostKey { fleet: fleet.clone(), domain: domain.clone() };
+                    (route.slot(host), Contender { claimant: self.claimant(claim), number: route.number })
+                })
+            })
+        })
+    }
+
+    /// Its routes on all hosts, be it a canary or not.
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Route> {
+        self.domains.values().flat_map(|claim| &claim.routes).chain(self.shadows.iter().map(|(_, route)| route))
+    }
+
+    /// The Services that it may send requests to.
+    pub(crate) fn services(&self) -> impl Iterator<Item = NamespacedName> {
+        let served = self.fleet.is_some() && self.annotations.refusals.is_empty();
+        let routes = self.routes().filter(move |_| served);
+        let backends = routes.filter_map(|route| Some(route.service.as_ref()?.0.clone()));
+        backends.chain(self.annotations.upstream.error_services())
+    }
+
+    /// The Secrets that its certificates come from. They are always of its own namespace.
+    pub(crate) fn secrets(&self) -> impl Iterator<Item = NamespacedName> {
+        self.tls.iter().filter_map(|entry| entry.secret.clone())
+    }
+}
+
+impl Route {
+    /// Exactly `/`, without a backend.
+    pub(crate) fn root() -> Route {
+        let (kind, path, field) = (PathKind::Exact, "/".into(), Field::None);
+        Route { kind, path, written: None, expression: None, fault: None, number: 0, service: None, field }
+    }
+
+    /// The path as it is written; `/` if none is.
+    pub(crate) fn written(&self) -> &str {
+        self.written.as_deref().unwrap_or(&self.path)
+    }
+
+    /// The field of its backend.
+    pub(crate) fn backend_field(&self) -> String {
+        match self.field {
+            Field::Path(..) => format!("{}.backend", self.field),
+            field => field.to_string(),
+        }
+    }
+
+    pub(crate) fn slot(&self, host: HostKey) -> PathSlot {
+        PathSlot { host, kind: self.kind, path: config::compared(&self.path).into_owned() }
+    }
+
+    /// What every path that it matches begins with, in lower case.
+    pub(crate) fn beginning(&self) -> String {
+        self.expression
+            .as_ref()
+            .map_or_else(|| config::compared(&self.path).to_ascii_lowercase(), |one| one.beginning.clone())
+    }
+
+    /// Whether it takes nothing but ACME challenges.
+    pub(crate) fn solves_acme(&self) -> bool {
+        self.expression.is_none()
+            && self.path.strip_prefix(ACME).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+}
+
+impl DomainClaim {
+    /// The route of `/`; a default backend if no path is that.
+    pub(crate) fn root(&self) -> Option<&Route> {
+        self.routes.iter().find(|route| &*route.path == "/" && route.fault.is_none())
+    }
+}
+
+/// Reads an Ingress. None: it is not ours.
+pub(crate) fn parse(view: &dyn ClassView, key: &NamespacedName) -> Option<Parsed> {
+    let ingress = view.ingress(key)?;
+    let mut findings = Vec::new();
+    let fleet = match class::resolve(view, ingress) {
+        Class::NotOurs => return None,
+        Class::Fleet(name) => Some(name),
+        Class::NoFleet(message) => {
+            findings.push(Finding::warning(reasons::REJECTED, "spec.ingressClassName", message));
+            None
+        }
+    };
+    let texts = &ingress.metadata.annotations;
+    let rules = fleet.as_ref().and_then(|fleet| view.rules(fleet));
+    let annotations = match rules {
+        Some(rules) => rules.annotations(texts, &key.namespace),
+        None => Arc::new(annotations::read(texts, &key.namespace, &IngressSettings::default())),
+    };
+    let mut domains = domains::domains(ingress, &annotations.routing, &mut findings);
+    let mut shadows = Vec::new();
+    if annotations.routing.canary.is_some() {
+        for (domain, claim) in std::mem::take(&mut domains).iter().filter(|(_, claim)| !claim.weak) {
+            shadows.extend(claim.routes.iter().map(|route| (domain.clone(), route.clone())));
+        }
+    }
+    let tls = ingress.spec.tls.iter().map(|entry| TlsEntry {
+        hosts: hosts(&entry.hosts),
+        secret: entry
+            .secret_name
+            .as_ref()
+            .filter(|name| !name.is_empty())
+            .map(|name| NamespacedName::new(&key.namespace, name)),
+    });
+    let solves = |claim: &DomainClaim| !claim.routes.is_empty() && claim.routes.iter().all(Route::solves_acme);
+    let decides_tls = annotations.routing.passthrough || annotations.access.client_certificates.is_some();
+    let mut parsed = Parsed {
+        is_solver: !decides_tls && domains.values().all(solves),
+        key: key.clone(),
+        created: ingress.metadata.creation_timestamp,
+        fleet,
+        domains,
+        shadows: shadows.into(),
+        tls: tls.collect(),
+        annotations,
+        findings,
+    };
+    if let Some(rules) = rules {
+        parsed.refuse_unbuilt(texts, &rules.settings.annotations_prefix);
+        parsed.name_hosts(&rules.settings.annotations_prefix);
+    }
+    Some(parsed)
+}
+
+/// Hosts, each once.
+fn hosts(texts: &[String]) -> Box<[Domain]> {
+    let mut hosts: Vec<Domain> = texts.iter().filter_map(|host| host.parse().ok()).collect();
+    hosts.sort_unstable();
+    hosts.dedup();
+    hosts.into()
+}

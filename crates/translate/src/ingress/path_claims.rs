@@ -1,0 +1,75 @@
+//! This index decides which Ingress gets a path when several claim it.
+
+use crate::collections::{Map, Set, Table};
+use crate::model::{Claimant, HostKey};
+
+/// A path of a host: two matches with one slot can never both win.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct PathSlot {
+    pub(crate) host: HostKey,
+    pub(crate) kind: PathKind,
+    pub(crate) path: String,
+}
+
+/// How a path is matched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) enum PathKind {
+    Exact,
+    Prefix,
+    /// What a default backend fills in.
+    Default,
+}
+
+/// A match that wants a path.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Contender {
+    pub(crate) claimant: Claimant,
+    /// The number of the match within its Ingress.
+    pub(crate) number: u32,
+}
+
+/// The contenders for every path, by namespace.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PathClaims {
+    paths: Table<PathSlot, Map<Box<str>, Set<Contender>>>,
+}
+
+impl PathClaims {
+    /// The oldest of the namespace that owns the host, else the oldest of all.
+    pub(crate) fn winner(&self, slot: &PathSlot, owner: &str) -> Option<&Contender> {
+        let namespaces = self.paths.get(slot)?;
+        let first =
+            namespaces.get(owner).and_then(Set::first).or_else(|| namespaces.values().filter_map(Set::first).min());
+        first.map(|(contender, ())| contender)
+    }
+
+    /// Everybody who wants a path.
+    pub(crate) fn contenders(&self, slot: &PathSlot) -> impl Iterator<Item = &Contender> {
+        self.paths.get(slot).into_iter().flat_map(Map::values).flat_map(Set::keys)
+    }
+
+    /// Tells whether the winner of the slot within the namespace is another now.
+    pub(crate) fn add_path(&mut self, slot: PathSlot, contender: Contender) -> bool {
+        let namespaces = self.paths.or_default(&slot);
+        let set = namespaces.or_default(contender.claimant.ingress.namespace.clone());
+        let wins = set.first().is_none_or(|(first, ())| contender < *first);
+        set.insert(contender, ());
+        wins
+    }
+
+    /// Tells whether the winner of the slot within the namespace is another now.
+    pub(crate) fn remove_path(&mut self, slot: &PathSlot, contender: &Contender) -> bool {
+        let Some(namespaces) = self.paths.get_mut(slot) else { return false };
+        let namespace = &contender.claimant.ingress.namespace;
+        let Some(set) = namespaces.get_mut(namespace) else { return false };
+        let won = set.first().is_some_and(|(first, ())| first == contender);
+        set.remove(contender);
+        if set.is_empty() {
+            namespaces.remove(namespace);
+        }
+        if namespaces.is_empty() {
+            self.paths.remove(slot);
+        }
+        won
+    }
+}

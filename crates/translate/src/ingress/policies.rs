@@ -1,0 +1,71 @@
+//! Policies: those of a fleet, which all its Ingresses share, and which of them a route names.
+
+use config::{ExternalAuth, ObjectRef, PolicyBody, Satisfy};
+
+use super::annotations::{Access, External};
+use crate::cluster::FleetName;
+use crate::model::Held;
+use crate::objects::IngressSettings;
+use crate::references::policy::Policy;
+use crate::references::pool;
+
+/// The policies of a fleet. Each stands by itself, so no `satisfy: any` of an Ingress reaches into it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct FleetPolicies {
+    blocked: Option<Policy>,
+    deny: Option<Policy>,
+    allow: Option<Policy>,
+    auth: Option<Policy>,
+}
+
+impl FleetPolicies {
+    pub(crate) fn new(fleet: &FleetName, settings: &IngressSettings, auth: Option<&External>) -> FleetPolicies {
+        let (namespace, name) = (fleet.namespace.to_string(), fleet.name.to_string());
+        let origin = ObjectRef { kind: "ProxyFleet".to_owned(), namespace, name };
+        let make = |variant, body, held| {
+            let made = Policy::new(&origin, variant, body, held);
+            made.unwrap_or_else(|why| Some(Policy::disabled(&origin, variant, &why)))
+        };
+        let lists = |variant, deny: &[_], allow: &[_]| {
+            let (deny, allow) = (deny.to_vec(), (!allow.is_empty()).then(|| allow.to_vec()));
+            make(variant, PolicyBody { deny, allow, ..PolicyBody::default() }, Held::default())
+        };
+        let mut held = Held::default();
+        let external = auth.map(|auth| external(&mut held, &fleet.namespace, auth, false));
+        let auth = make("fleet-auth", PolicyBody { external, ..PolicyBody::default() }, held);
+        FleetPolicies {
+            blocked: lists("fleet-blocked", &settings.blocked_sources, &[]),
+            deny: lists("fleet-deny", &settings.defaults.denylist_source_range, &[]),
+            allow: lists("fleet-allow", &[], &settings.defaults.allowlist_source_range),
+            auth,
+        }
+    }
+}
+
+/// External authentication with its pool.
+pub(crate) fn external(held: &mut Held, namespace: &str, external: &External, unverified: bool) -> ExternalAuth {
+    let pool = external.server.as_ref().map(|server| pool::of_server(held, namespace, server, unverified));
+    ExternalAuth { pool, ..external.auth.clone() }
+}
+
+/// Whether an allowed address stands in for credentials. The fleet's allow list is then part of the Ingress's own policy.
+pub(crate) fn address_suffices(access: &Access) -> bool {
+    access.satisfy == Satisfy::Any && (access.basic.is_some() || access.external.is_some())
+}
+
+/// The policies of a route, which may be exempt from authentication. That of the fleet comes last, so that its headers count.
+pub(crate) fn of_route<'a>(
+    fleet: &'a FleetPolicies,
+    access: &Access,
+    own: Option<&'a Policy>,
+    exempt: bool,
+) -> impl Iterator<Item = &'a Policy> + use<'a> {
+    let policies = [
+        fleet.blocked.as_ref(),
+        fleet.deny.as_ref().filter(|_| access.deny.is_none()),
+        fleet.allow.as_ref().filter(|_| access.allow.is_none() && !address_suffices(access)),
+        own,
+        fleet.auth.as_ref().filter(|_| access.global_auth && !exempt),
+    ];
+    policies.into_iter().flatten()
+}

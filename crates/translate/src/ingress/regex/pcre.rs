@@ -1,0 +1,206 @@
+//! An expression as nginx reads it (PCRE, on the decoded path) to one as the router reads it (on the normal form).
+
+/// The same expression in the router's syntax. What that cannot say, such as lookaround, is left for its parser to refuse.
+pub(super) fn respell(written: &str) -> String {
+    let mut speller = Speller { rest: written, out: String::new(), groups: 0 };
+    while let Some(c) = speller.next() {
+        speller.item(c);
+    }
+    speller.out
+}
+
+/// An expression for this text and no other.
+pub(crate) fn literal(path: &str) -> String {
+    let mut out = String::new();
+    for c in config::compared(path).chars() {
+        match c {
+            '.' => out.push_str("\\."),
+            // A request may have these escaped or not.
+            '!' | '$' | '&'..=',' | ':' | ';' | '=' | '@' => out.push_str(&format!("(?:\\{c}|%{:02X})", u32::from(c))),
+            _ => out.push(c),
+        }
+    }
+    out
+}
+
+/// The escapes of a character that no normal form holds as it is.
+fn escapes(c: char) -> Option<String> {
+    Some(config::compared(c.encode_utf8(&mut [0; 4])).into_owned()).filter(|text| c != '%' && text.len() > 1)
+}
+
+struct Speller<'a> {
+    rest: &'a str,
+    out: String,
+    /// How many are open.
+    groups: usize,
+}
+
+impl Speller<'_> {
+    fn next(&mut self) -> Option<char> {
+        let mut chars = self.rest.chars();
+        let c = chars.next()?;
+        self.rest = chars.as_str();
+        Some(c)
+    }
+
+    fn skip(&mut self, text: &str) -> bool {
+        self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
+    }
+
+    /// Copies up to and with the first of these characters, if there is one.
+    fn copy_through(&mut self, ends: &[char]) {
+        let (part, rest) = self.rest.split_at(self.rest.find(ends).map_or(0, |at| at + 1));
+        self.out.push_str(part);
+        self.rest = rest;
+    }
+
+    fn item(&mut self, c: char) {
+        match c {
+            '\\' => self.escape(),
+            '[' => self.class(),
+            '(' => self.group(),
+            ')' => {
+                self.groups = self.groups.saturating_sub(1);
+                self.out.push(c);
+            }
+            // nginx writes `^` before the text, which anchors its first alternative alone.
+            '|' if self.groups == 0 => self.out.push_str("|.*?"),
+            '|' | '.' | '^' | '$' => self.out.push(c),
+            '*' | '+' | '?' => self.repetition(c),
+            '{' if self.is_count() => self.repetition(c),
+            _ => self.character(c),
+        }
+    }
+
+    fn character(&mut self, c: char) {
+        match escapes(c) {
+            Some(escapes) => self.out.extend(["(?:", &escapes, ")"]),
+            None if ".$()*+".contains(c) => self.out.extend(['\\', c]),
+            None => self.out.push(c),
+        }
+    }
+
+    /// Whether the brace before is that of `{3}`, `{3,}` or `{3,4}`. Any other is text.
+    fn is_count(&self) -> bool {
+        let after = self.rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
+        self.rest.starts_with(|c: char| c.is_ascii_digit()) && after.starts_with('}')
+    }
+
+    fn repetition(&mut self, c: char) {
+        self.out.push(c);
+        if c == '{' {
+            self.copy_through(&['}']);
+        }
+        // A possessive repetition is there to spare backtracking, and here is none.
+        self.skip("+");
+    }
+
+    fn group(&mut self) {
+        self.groups += 1;
+        self.out.push('(');
+        if self.rest.starts_with("?<") || self.rest.starts_with("?P<") {
+            self.copy_through(&['>', '=', '!']);
+        }
+    }
+
+    fn escape(&mut self) {
+        match self.next() {
+            Some('Q') => {
+                let (text, rest) = self.rest.split_once("\\E").unwrap_or((self.rest, ""));
+                text.chars().for_each(|c| self.character(c));
+                self.rest = rest;
+            }
+            Some('Z') => self.out.push('$'),
+            Some('s' | 'h') => self.character(' '),
+            Some(c) if !c.is_ascii_alphanumeric() => self.character(c),
+            other => self.out.extend(std::iter::once('\\').chain(other)),
+        }
+    }
+
+    /// In PCRE classes do not nest and have no operators, so all punctuation is escaped but the `-` of a range.
+    fn class(&mut self) {
+        let negated = self.skip("^");
+        self.out.push_str(if negated { "(?:[^" } else { "(?:[" });
+        let start = self.out.len();
+        let mut escaped = Vec::new();
+        while let Some(c) = self.next() {
+            if c == ']' && self.out.len() > start {
+                self.out.push(']');
+                break;
+            }
+            let is_one = self.member(c, &mut escaped);
+            let no_range = ["-]", "-\\w", "-\\d", "-\\s"].iter().any(|text| self.rest.starts_with(text));
+            if is_one
+                && !no_range
+                && self.skip("-")
+                && let Some(last) = self.next()
+            {
+                self.out.push('-');
+                self.member(last, &mut escaped);
+            }
+        }
+        self.out.extend(escaped.iter().filter(|_| !negated).flat_map(|escapes| ["|", escapes]));
+        self.out.push(')');
+    }
+
+    /// Tells whether it is one character, with which a range can begin.
+    fn member(&mut self, c: char, escaped: &mut Vec<String>) -> bool {
+        let quoted = if c == '\\' { self.next() } else { None };
+        match quoted.unwrap_or(c) {
+            '[' if quoted.is_none() && self.rest.starts_with(':') && self.rest.contains(":]") => {
+                self.out.push('[');
+                self.copy_through(&[']']);
+                false
+            }
+            c if c.is_ascii_alphanumeric() => {
+                self.out.extend(quoted.map(|_| '\\').into_iter().chain([c]));
+                escaped.extend(escapes(' ').filter(|_| quoted == Some('s')));
+                quoted.is_none()
+            }
+            c => {
+                self.out.extend(c.encode_utf8(&mut [0; 4]).bytes().map(|byte| format!("\\x{byte:02X}")));
+                escaped.extend(escapes(c));
+                true
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use config::Pattern;
+
+    use super::*;
+
+    #[test]
+    fn what_pcre_reads_matches_the_same_paths() {
+        for (written, matched, missed) in [
+            (r"/a\/b\-c\_", "/a/b-c_", "/a/b"),
+            (r"/[\w-.]+$", "/a-b.c", "/a,b"),
+            (r"/[a-c-_]+$", "/b-_", "/d"),
+            (r"/[[a&&b]+$", "/%5B&a", "/c"),
+            (r"/[]a]$", "/%5D", "/b"),
+            (r"/[^/]+/x", "/a%20b/x", "/a/b/x"),
+            (r"/[[:digit:]]{2,3}$", "/123", "/1"),
+            (r"/users/{id}", "/users/%7Bid%7D", "/users/7"),
+            (r"/(?<name>a)(?P<other>b)\Z", "/ab", "/abc"),
+            (r"/\Qa.b\E+", "/a.bb", "/axb"),
+            (r"/a?+b", "/ab", "/aab"),
+            ("/caf\u{e9}? [a\u{fc}\\s]+$", "/caf%C3%A9%20a%C3%BC%20", "/cafe%20a"),
+            (r"/a|/b", "/x/b", "/x/a"),
+        ] {
+            let pattern = Pattern::of_path(&respell(written)).unwrap_or_else(|why| panic!("{written}: {why}"));
+            assert!(pattern.is_match(matched.as_bytes()), "{written} misses {matched}");
+            assert!(!pattern.is_match(missed.as_bytes()), "{written} matches {missed}");
+        }
+    }
+
+    #[test]
+    fn what_needs_backtracking_or_is_broken_never_becomes_something_else() {
+        for written in
+            ["/(?!a)", "/(?=a)", "/(?<!a)b", "/(?<=a)b", r"/(a)\1", "/(?>a)", "/a(", "/a)", "/[a", "/[", "/a\\"]
+        {
+            assert!(Pattern::of_path(&respell(written)).is_err(), "{written}");
+        }
+    }
+}

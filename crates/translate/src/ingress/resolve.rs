@@ -1,0 +1,230 @@
+//! Before hosts are decided: the annotations of an Ingress together with the Secrets and ConfigMaps that they name.
+//!
+//! What cannot be used refuses the whole Ingress. It is served again as soon as that is mended.
+
+use config::{BasicAuth, CertificateName, ClientAuth, ExternalAuth, PolicyBody};
+
+use super::annotations::{Annotations, Basic, ClientCertificates, External, Refusal, header_template};
+use super::parse::Parsed;
+use super::rules::FleetView;
+use super::{object_ref, policies};
+use crate::model::{Finding, Held, SecretFile, reasons};
+use crate::objects::{IngressSettings, NamespacedName, Texts};
+use crate::references::address;
+use crate::references::certificate::CertificateState;
+use crate::references::files::{self, Files};
+use crate::references::policy::Policy;
+use crate::references::pool::Server;
+
+/// What the annotations of an Ingress come to once the objects that they name are read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Referents {
+    /// Beyond those of the annotations themselves.
+    pub(crate) refusals: Vec<Refusal>,
+    pub(crate) findings: Vec<Finding>,
+    /// For its hosts. It is there whenever it can be used, even if something else refuses the Ingress.
+    pub(crate) client_auth: Option<(ClientAuth, SecretFile)>,
+    pub(crate) response_headers: Vec<(String, String)>,
+    pub(crate) backend_authorities: Option<SecretFile>,
+    pub(crate) backend_certificate: Option<CertificateName>,
+    /// One for all its routes, so that they share its limits.
+    pub(crate) policy: Option<Policy>,
+    /// For the routes that the fleet exempts from authentication.
+    pub(crate) policy_without_auth: Option<Policy>,
+}
+
+/// Those of an Ingress without annotations.
+pub(crate) static NONE: Referents = Referents {
+    refusals: Vec::new(),
+    findings: Vec::new(),
+    client_auth: None,
+    response_headers: Vec::new(),
+    backend_authorities: None,
+    backend_certificate: None,
+    policy: None,
+    policy_without_auth: None,
+};
+
+/// None stands for [`NONE`].
+pub(crate) fn resolve(view: &dyn FleetView, parsed: &Parsed) -> Option<Box<Referents>> {
+    let settings = &view.rules(parsed.fleet.as_ref()?)?.settings;
+    let mut search = Search { view, parsed, settings, found: NONE.clone() };
+    // A canary has all this from its main Ingress.
+    if parsed.annotations.routing.canary.is_none() {
+        search.all();
+    }
+    (search.found != NONE).then(|| Box::new(search.found))
+}
+
+struct Search<'a> {
+    view: &'a dyn FleetView,
+    parsed: &'a Parsed,
+    settings: &'a IngressSettings,
+    found: Referents,
+}
+
+impl<'a> Search<'a> {
+    fn all(&mut self) {
+        let Annotations { access, routing, upstream, .. } = &*self.parsed.annotations;
+        self.found.client_auth = self.of("auth-tls-secret", &access.client_certificates, Self::client_auth);
+        self.of("custom-headers", &routing.custom_headers, Self::response_headers);
+        self.of("proxy-ssl-secret", upstream.tls.as_ref().and_then(|tls| tls.secret.as_ref()), Self::backend_tls);
+        self.of("mirror-target", &upstream.mirror, |_, mirror| reachable(&mirror.server));
+        self.policies();
+        if routing.passthrough && access.global_auth && self.settings.global_auth.is_some() {
+            let why = "the external authentication of the fleet cannot hold in TLS that is passed through; remove this, \
+                       or see enable-global-auth";
+            self.refuse("ssl-passthrough", why.to_owned());
+        }
+    }
+
+    /// Resolves the value of an annotation, if it has one. An error refuses the Ingress.
+    fn of<V, T>(
+        &mut self,
+        annotation: &str,
+        value: impl IntoIterator<Item = V>,
+        resolve: impl FnOnce(&mut Self, V) -> Result<T, String>,
+    ) -> Option<T> {
+        resolve(self, value.into_iter().next()?).map_err(|why| self.refuse(annotation, why)).ok()
+    }
+
+    fn refuse(&mut self, name: &str, why: String) {
+        self.found.refusals.push(Refusal { annotation: format!("{}/{name}", self.settings.annotations_prefix), why });
+    }
+
+    fn files(&self, secret: &NamespacedName) -> Result<&'a Files, String> {
+        self.view.files(secret).ok_or_else(|| format!("Secret {secret} does not exist; create it"))
+    }
+
+    fn headers(&self, name: &NamespacedName) -> Result<&'a Texts, String> {
+        let map = self.view.config_map(name).ok_or_else(|| format!("ConfigMap {name} does not exist; create it"))?;
+        map.headers.as_ref().map_err(|why| format!("ConfigMap {name} cannot be used: {why}"))
+    }
+
+    fn client_auth(&mut self, wanted: &ClientCertificates) -> Result<(ClientAuth, SecretFile), String> {
+        let ClientCertificates { secret, verify, depth, subject } = wanted.clone();
+        let missing = || Err("it has no ca.crt; put the authorities of the clients there".to_owned());
+        let read = self.files(&secret)?.authorities.clone().unwrap_or_else(missing);
+        let file = read.map_err(|why| unusable(&secret, &why))?;
+        Ok((ClientAuth { ca_bundle: file.digest.clone(), verify, depth, subject }, file))
+    }
+
+    fn response_headers(&mut self, map: &NamespacedName) -> Result<(), String> {
+        for (key, value) in self.headers(map)?.iter() {
+            let name = key.to_ascii_lowercase();
+            config::text::changeable_header(&name).map_err(|why| format!("ConfigMap {map}: {why}"))?;
+            if !self.settings.tenancy.allowed_response_headers.iter().any(|one| one.eq_ignore_ascii_case(key)) {
+                return Err(format!(
+                    "the header {key} of ConfigMap {map} is not allowed; the fleet's owner must list it in \
+                     spec.ingress.tenancy.allowedResponseHeaders"
+                ));
+            }
+            self.found.response_headers.push((name, value.to_owned()));
+        }
+        Ok(())
+    }
+
+    fn backend_tls(&mut self, secret: &NamespacedName) -> Result<(), String> {
+        let files = self.files(secret)?;
+        self.found.backend_authorities = files.authorities.clone().transpose().map_err(|why| unusable(secret, &why))?;
+        if files.has_private_key {
+            if let CertificateState::Invalid(why) = self.view.certificate(secret) {
+                return Err(unusable(secret, why));
+            }
+            let (namespace, name) = (secret.namespace.to_string(), secret.name.to_string());
+            self.found.backend_certificate = Some(CertificateName { namespace, name });
+        } else if files.authorities.is_none() {
+            return Err(unusable(secret, "it needs ca.crt, or tls.crt and tls.key, or all three"));
+        }
+        Ok(())
+    }
+
+    fn policies(&mut self) {
+        let access = &self.parsed.annotations.access;
+        let usual = &self.settings.defaults.allowlist_source_range;
+        let copied = || (policies::address_suffices(access) && !usual.is_empty()).then(|| usual.clone());
+        let without_auth = PolicyBody {
+            deny: access.deny.clone().unwrap_or_default(),
+            allow: access.allow.clone().or_else(copied),
+            limits: access.limits.clone(),
+            cors: access.cors.clone(),
+            ..PolicyBody::default()
+        };
+        let mut held = Held::default();
+        let basic = self.of("auth-secret", &access.basic, |search, basic| search.basic(basic, &mut held));
+        let external = self.of("auth-url", &access.external, |search, external| search.external(external, &mut held));
+        if basic.is_some() || external.is_some() {
+            let whole = PolicyBody { basic, external, satisfy: access.satisfy, ..without_auth.clone() };
+            self.found.policy = self.policy("access", whole, held);
+            if self.found.policy.is_some() {
+                self.found.policy_without_auth = self.policy("no-auth", without_auth, Held::default());
+            }
+        } else if without_auth != PolicyBody::default() {
+            self.found.policy = self.policy("access", without_auth, held);
+            self.found.policy_without_auth = self.found.policy.clone();
+        }
+    }
+
+    fn policy(&mut self, variant: &str, body: PolicyBody, held: Held) -> Option<Policy> {
+        let lists = [
+            (body.allow.as_ref().map_or(0, Vec::len), "allowlist-source-range"),
+            (body.deny.len(), "denylist-source-range"),
+            (body.limits.as_ref().map_or(0, |limits| limits.exempt.len()), "limit-allowlist"),
+            (body.cors.as_ref().map_or(0, |cors| cors.origins.len()), "cors-allow-origin"),
+            (body.external.as_ref().map_or(0, |external| external.response_headers.len()), "auth-response-headers"),
+        ];
+        let (_, longest) = lists.into_iter().max().unwrap_or_default();
+        let made = Policy::new(&object_ref(&self.parsed.key), variant, body, held);
+        made.map_err(|why| self.refuse(longest, format!("no proxy would load the policy ({why}); shorten the list")))
+            .ok()?
+    }
+
+    fn basic(&mut self, Basic { secret, is_map, realm }: &Basic, held: &mut Held) -> Result<BasicAuth, String> {
+        let files = self.files(secret)?;
+        let users = if *is_map { &files.user_map } else { &files.htpasswd };
+        let users = users.as_ref().map_err(|why| unusable(secret, why))?;
+        if users.left_out > 0 {
+            let field = format!("metadata.annotations[{}/auth-secret]", self.settings.annotations_prefix);
+            let message = format!(
+                "{} of the users of Secret {secret} can never pass: each needs {}",
+                users.left_out,
+                files::HASHES
+            );
+            self.found.findings.push(Finding::warning(reasons::ANNOTATION_INVALID, field, message));
+        }
+        held.file(&users.file);
+        Ok(BasicAuth { realm: realm.clone(), users: users.file.digest.clone() })
+    }
+
+    fn external(&mut self, external: &External, held: &mut Held) -> Result<ExternalAuth, String> {
+        external.server.iter().try_for_each(reachable)?;
+        let unverified = self.parsed.annotations.upstream.unverified;
+        let mut auth = policies::external(held, &self.parsed.key.namespace, external, unverified);
+        self.of("auth-proxy-set-headers", &external.headers, |search, map| search.auth_headers(map, &mut auth));
+        Ok(auth)
+    }
+
+    fn auth_headers(&mut self, map: &NamespacedName, auth: &mut ExternalAuth) -> Result<(), String> {
+        for (key, value) in self.headers(map)?.iter() {
+            let name = key.to_ascii_lowercase();
+            let fault = |why| format!("the key {key} of ConfigMap {map} cannot be used: {why}");
+            if name != "host" {
+                config::text::changeable_header(&name).map_err(fault)?;
+            }
+            // The reason may quote a part of the value, and values for such a service are often credentials.
+            let unread = |_| fault("its value is too long, or has a '$' that begins no known variable".to_owned());
+            let value = (!value.is_empty()).then(|| header_template(value)).transpose().map_err(unread)?;
+            auth.request_headers.retain(|(other, _)| *other != name);
+            auth.request_headers.push((name, value.unwrap_or_default()));
+        }
+        Ok(())
+    }
+}
+
+fn unusable(secret: &NamespacedName, why: &str) -> String {
+    format!("Secret {secret} cannot be used: {why}")
+}
+
+fn reachable(Server { host, .. }: &Server) -> Result<(), String> {
+    address::refused_name(host).map_or(Ok(()), |why| Err(format!("the server {host} is refused: {why}; name another")))
+}

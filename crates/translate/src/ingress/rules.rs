@@ -1,0 +1,83 @@
+//! `ProxyFleet.spec.ingress` is compiled once into the rules that apply to every Ingress of the fleet.
+
+use std::sync::Arc;
+
+use super::annotations::{self, Annotations, External, Refusal};
+use super::policies::FleetPolicies;
+use crate::cluster::{FleetName, FleetSettings, Settings};
+use crate::objects::{BadSetting, IngressSettings, NamespacedName, ProxyFleet, Texts};
+use crate::references::ReferenceView;
+
+/// Read access to fleets.
+pub(crate) trait FleetView: ReferenceView {
+    /// Returns the listener ports of a fleet, or `None` if it is missing or rejected.
+    fn fleet(&self, name: &FleetName) -> Option<&FleetSettings>;
+    /// Returns the Ingress rules of a fleet, or `None` if it is missing or rejected.
+    fn rules(&self, name: &FleetName) -> Option<&Rules>;
+}
+
+/// What holds for all Ingresses of a fleet.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Rules {
+    pub(crate) settings: IngressSettings,
+    /// The port by which clients reach the listener without TLS.
+    pub(crate) http_port: u16,
+    /// The port by which clients reach the listener with TLS: where redirects lead.
+    pub(crate) https_port: u16,
+    /// The Service for what no rule matches and for error pages, and its port if that is not the first.
+    pub(crate) default_backend: Option<(NamespacedName, Option<u16>)>,
+    pub(crate) policies: FleetPolicies,
+    /// What of the settings is not used.
+    pub(crate) bad: Vec<BadSetting>,
+    /// Why no Ingress is served: a setting that was to keep somebody out cannot be used.
+    pub(crate) closed: Option<Refusal>,
+    /// One for all Ingresses without annotations.
+    pub(crate) plain: Arc<Annotations>,
+}
+
+impl Rules {
+    /// `public` are the ports by which clients reach the fleet, unless its settings name others.
+    pub(crate) fn new(world: &Settings, name: &FleetName, object: Option<&ProxyFleet>, public: FleetSettings) -> Rules {
+        let mut settings = object.map(|object| (*object.spec.ingress).clone()).unwrap_or_default();
+        settings.tenancy.cross_namespace_paths |= world.cross_namespace_paths && world.fleets.contains_key(name);
+        let mut bad = object.map(|object| object.bad_settings.to_vec()).unwrap_or_default();
+        let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|why| {
+            bad.insert(0, BadSetting { field: "spec.ingress.globalAuth".to_owned(), why, guards: true });
+            None
+        });
+        let closed = bad.iter().find(|setting| setting.guards).map(|setting| Refusal {
+            annotation: String::new(),
+            why: format!(
+                "{} of ProxyFleet {name} controls access and cannot be used; its owner must mend it",
+                setting.field
+            ),
+        });
+        let mut plain = annotations::read(&Texts::default(), "", &settings);
+        plain.refusals.extend(closed.clone());
+        let backend = settings.default_backend.as_ref();
+        let default_backend =
+            backend.map(|backend| (NamespacedName::new(&name.namespace, &backend.service), backend.port));
+        plain.upstream.fall_back_on(default_backend.as_ref());
+        Rules {
+            http_port: settings.public_ports.http.unwrap_or(public.http_port),
+            https_port: settings.public_ports.https.unwrap_or(public.https_port),
+            default_backend,
+            policies: FleetPolicies::new(name, &settings, global_auth.as_ref()),
+            bad,
+            closed,
+            plain: Arc::new(plain),
+            settings,
+        }
+    }
+
+    /// What the annotations of an Ingress of this namespace come to.
+    pub(crate) fn annotations(&self, texts: &Texts, namespace: &str) -> Arc<Annotations> {
+        if !annotations::any(texts, &self.settings) {
+            return Arc::clone(&self.plain);
+        }
+        let mut read = annotations::read(texts, namespace, &self.settings);
+        read.refusals.extend(self.closed.clone());
+        read.upstream.fall_back_on(self.default_backend.as_ref());
+        Arc::new(read)
+    }
+}

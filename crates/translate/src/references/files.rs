@@ -1,0 +1,122 @@
+//! Users and authorities out of a Secret, each as a file that has nothing else of the Secret in it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use config::{CaBundleError, ParsedCaBundle};
+
+use super::pem;
+use crate::model::SecretFile;
+use crate::objects::{Secret, SecretBytes};
+
+/// What an API server lets a Secret hold, in bytes. A folder of manifests has no such bound.
+const FILE_BYTES_MAX: usize = 1 << 20;
+
+/// What a Secret holds for annotations. It is read once, however many Ingresses name it. No error shows a value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Files {
+    /// Of the key `auth`.
+    pub(crate) htpasswd: Result<Users, String>,
+    /// Each key as a user.
+    pub(crate) user_map: Result<Users, String>,
+    /// Of `ca.crt` and `ca.crl`; none without the first.
+    pub(crate) authorities: Option<Result<SecretFile, String>>,
+    pub(crate) has_private_key: bool,
+}
+
+/// At least one user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Users {
+    /// Lines of `user:hash`.
+    pub(crate) file: SecretFile,
+    /// How many others there are, who can never pass.
+    pub(crate) left_out: usize,
+}
+
+/// What is said of users who can never pass.
+pub(crate) const HASHES: &str = "a hash of bcrypt (cost up to 14), apr1, md5-crypt, SHA or sha-crypt (up to a million rounds); \
+    make one with `htpasswd -B`";
+
+impl Files {
+    pub(crate) fn read(secret: &Secret) -> Arc<Files> {
+        let value = |key| secret.data.get(key).map(SecretBytes::as_slice).filter(|bytes| !bytes.is_empty());
+        let no_key = || "its key auth is missing or empty; put an htpasswd file there, or see auth-secret-type".into();
+        let by_key = secret.data.iter().map(|(user, hash)| (user.as_bytes(), hash.as_slice().trim_ascii()));
+        Arc::new(Files {
+            htpasswd: value("auth").ok_or_else(no_key).and_then(htpasswd),
+            user_map: users(by_key, secret.other_values),
+            authorities: value("ca.crt").map(|bytes| authorities(bytes, value("ca.crl"))),
+            has_private_key: value("tls.key").is_some(),
+        })
+    }
+}
+
+/// Lines of `user:hash`, with or without `:comment`.
+fn htpasswd(bytes: &[u8]) -> Result<Users, String> {
+    let lines = bytes.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    let entries = lines.filter(|line| !line.is_empty() && !line.starts_with(b"#")).map(|line| {
+        let mut parts = line.split(|byte| *byte == b':');
+        (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
+    });
+    // The first line of a user counts, also if it locks the user out.
+    let mut seen = BTreeSet::new();
+    users(entries.filter(|(user, _)| seen.insert(*user)), 0)
+}
+
+fn users<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>, mut left_out: usize) -> Result<Users, String> {
+    let mut parts: Vec<&[u8]> = Vec::new();
+    for (user, hash) in entries {
+        // RFC 7617 section 2.
+        let named = !user.is_empty() && !user.iter().any(|byte| *byte == b':' || byte.is_ascii_control());
+        if named && config::password::is_supported_hash(hash) {
+            parts.extend([user, b":", hash, b"\n"]);
+        } else {
+            left_out += 1;
+        }
+    }
+    if parts.is_empty() {
+        return Err(format!("no user has {HASHES}"));
+    }
+    Ok(Users { file: file(parts.concat())?, left_out })
+}
+
+fn authorities(certificates: &[u8], revoked: Option<&[u8]>) -> Result<SecretFile, String> {
+    let mut text = String::new();
+    blocks("ca.crt", certificates, "CERTIFICATE", &mut text)?;
+    if let Some(revoked) = revoked {
+        blocks("ca.crl", revoked, "X509 CRL", &mut text)?;
+    }
+    match ParsedCaBundle::from_pem(text.as_bytes()) {
+        Ok(_) => file(text.into_bytes()),
+        Err(error @ CaBundleError::Crl) => Err(format!("ca.crl: {error}")),
+        Err(error) => Err(format!("ca.crt: {error}")),
+    }
+}
+
+/// The blocks of one label, at least one. They are added to the text.
+fn blocks(key: &str, bytes: &[u8], label: &str, text: &mut String) -> Result<(), String> {
+    let mut blocks = pem::parse(bytes).map_err(|why| format!("{key}: {why}"))?;
+    blocks.retain(|block| block.label == label);
+    if blocks.is_empty() {
+        return Err(format!("{key} holds no {label} in PEM"));
+    }
+    blocks.iter().for_each(|block| text.push_str(&pem::write(label, &block.der)));
+    Ok(())
+}
+
+fn file(bytes: Vec<u8>) -> Result<SecretFile, String> {
+    let fits = bytes.len() <= FILE_BYTES_MAX;
+    fits.then_some(SecretFile::new(bytes)).ok_or_else(|| format!("it holds more than {FILE_BYTES_MAX} bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_beside_an_authority_never_leaves_with_it() {
+        let pair = rcgen::generate_simple_self_signed(Vec::new()).unwrap();
+        let both = pair.signing_key.serialize_pem() + &pair.cert.pem();
+        assert_eq!(authorities(both.as_bytes(), None), Ok(SecretFile::new(pair.cert.pem().into_bytes())));
+    }
+}

@@ -1,0 +1,25 @@
+//! Services, Secrets and ConfigMaps become pools, certificates and policies that any input can use.
+
+pub(crate) mod address;
+pub(crate) mod backend;
+pub(crate) mod certificate;
+pub(crate) mod files;
+mod pem;
+pub(crate) mod policy;
+pub(crate) mod pool;
+
+use std::sync::Arc;
+
+use crate::objects::{ConfigMap, NamespacedName};
+use backend::Shape;
+use certificate::CertificateState;
+use files::Files;
+
+/// Read access to referenced objects. `None` means that the object does not exist.
+pub(crate) trait ReferenceView {
+    /// Returns a Service without its endpoints, so that endpoint changes rerun no reader.
+    fn backend(&self, key: &NamespacedName) -> Option<&Arc<Shape>>;
+    fn certificate(&self, key: &NamespacedName) -> &CertificateState;
+    fn files(&self, key: &NamespacedName) -> Option<&Files>;
+    fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap>;
+}

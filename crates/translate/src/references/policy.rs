@@ -1,0 +1,50 @@
+//! A policy is a resource with the access rules that routes refer to by name.
+
+use config::{Body, Disabled, Envelope, Kind, ObjectRef, PolicyBody, PolicyName, ResourceId, State};
+
+use crate::model::Held;
+
+/// A policy, ready to be named by routes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Policy {
+    pub(crate) name: PolicyName,
+    /// Its resource, and all that this names.
+    pub(crate) held: Held,
+}
+
+impl Policy {
+    /// None if the body asks for nothing. The error says why no proxy would load it.
+    pub(crate) fn new(
+        origin: &ObjectRef,
+        variant: &str,
+        body: PolicyBody,
+        mut held: Held,
+    ) -> Result<Option<Policy>, String> {
+        if body == (PolicyBody { satisfy: body.satisfy, ..PolicyBody::default() }) {
+            return Ok(None);
+        }
+        let (name, id) = names(origin, variant);
+        let resource = Envelope::with_body(id.clone(), vec![origin.clone()], None, &Body::Policy(body));
+        if let State::NotLive { message, .. } = config::load(id, &resource.bytes).map_err(|error| error.why)?.state {
+            return Err(message);
+        }
+        held.resource(resource);
+        Ok(Some(Policy { name, held }))
+    }
+
+    /// One that is never live, so that its routes answer 503.
+    pub(crate) fn disabled(origin: &ObjectRef, variant: &str, why: &str) -> Policy {
+        let (name, id) = names(origin, variant);
+        let reason = Disabled { code: "SettingRefused".to_owned(), message: config::text::sanitize(why, 200) };
+        let mut held = Held::default();
+        held.resource(Envelope::without_body(id, vec![origin.clone()], None, reason));
+        Policy { name, held }
+    }
+}
+
+fn names(origin: &ObjectRef, variant: &str) -> (PolicyName, ResourceId) {
+    let name =
+        PolicyName { namespace: origin.namespace.clone(), name: origin.name.clone(), variant: variant.to_owned() };
+    let id = ResourceId { kind: Kind::Policy, name: name.to_name() };
+    (name, id)
+}

@@ -1,0 +1,143 @@
+//! Pools. The variant in a name tells the way to the members, so routes share a pool exactly if they agree on that.
+
+use std::net::SocketAddr;
+
+use config::{
+    BackendTls, Body, Envelope, Kind, MemberSetName, MemberSource, ObjectRef, PoolBody, PoolName, Resource, ResourceId,
+    Transport, UpstreamProtocol,
+};
+
+use super::backend::Shape;
+use crate::model::{Held, SecretFile};
+use crate::objects::NamespacedName;
+
+/// Begins the variant of a pool that sends to the cluster IP.
+const CLUSTER_IP: &str = "ip";
+
+/// How the members of a Service are spoken to. The default is the plain pool.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Way<'a> {
+    pub(crate) protocol: UpstreamProtocol,
+    /// To the cluster IP, if the Service has one.
+    pub(crate) cluster_ip: bool,
+    /// Without its authorities.
+    pub(crate) tls: Option<BackendTls>,
+    /// The name of the Secret with the authorities, and they.
+    pub(crate) authorities: Option<(&'a str, &'a SecretFile)>,
+}
+
+impl Way<'_> {
+    /// Of the authorities only the name counts, so that no route changes when they are renewed.
+    fn variant(&self) -> String {
+        let protocol = match self.protocol {
+            UpstreamProtocol::Http1 => None,
+            UpstreamProtocol::H2 => Some("h2"),
+            UpstreamProtocol::Raw => Some("raw"),
+        };
+        let tls = self.tls.as_ref().map(|tls| {
+            let text = serde_json::to_vec(&(tls, self.authorities.map(|(secret, _)| secret)));
+            format!("tls-{}", &blake3::hash(&text.expect("it has only string keys")).to_hex()[..24])
+        });
+        let words = [self.cluster_ip.then_some(CLUSTER_IP), protocol, tls.as_deref()];
+        words.into_iter().flatten().collect::<Vec<_>>().join("-")
+    }
+}
+
+/// The member set that a pool draws on.
+pub fn set_name(pool: &PoolName) -> MemberSetName {
+    // No Service has a dot in its name.
+    let ending = if pool.variant.starts_with(CLUSTER_IP) { ".cluster-ip" } else { "" };
+    MemberSetName {
+        namespace: pool.namespace.clone(),
+        service: [&pool.service, ending].concat(),
+        port: pool.port,
+        transport: Transport::Tcp,
+    }
+}
+
+/// Holds a pool over the port of a Service, with all that it names.
+pub(crate) fn of_service(
+    held: &mut Held,
+    service: &NamespacedName,
+    shape: &Shape,
+    port: u16,
+    way: &Way<'_>,
+) -> PoolName {
+    let address = shape.cluster_ip.filter(|_| way.cluster_ip);
+    let mut way = Way { cluster_ip: address.is_some(), ..way.clone() };
+    let (namespace, service) = (service.namespace.to_string(), service.name.to_string());
+    let name = PoolName { namespace, service, port, variant: way.variant() };
+    if let Some(address) = address {
+        held.set(set_name(&name), [SocketAddr::new(address, port).to_string().into()].into());
+    } else {
+        held.pools.insert(name.clone(), ());
+    }
+    if let Some(tls) = &mut way.tls {
+        if let Some((_, file)) = way.authorities {
+            tls.ca_bundle = Some(file.digest.clone());
+            held.file(file);
+        }
+        if let Some(certificate) = &tls.client_certificate {
+            held.certificate(certificate.clone());
+        }
+    }
+    if !name.variant.is_empty() {
+        held.resource(over(&name, shape, way));
+    }
+    name
+}
+
+/// The pool over the port of a Service that has no variant.
+pub(crate) fn plain(name: &PoolName, shape: &Shape) -> Resource {
+    over(name, shape, Way::default())
+}
+
+fn over(name: &PoolName, shape: &Shape, way: Way<'_>) -> Resource {
+    let members = match &shape.external {
+        None => MemberSource::Set(set_name(name)),
+        Some(host) => MemberSource::Dns { host: host.clone(), port: shape.external_port(name.port) },
+    };
+    let origin =
+        ObjectRef { kind: "Service".to_owned(), namespace: name.namespace.clone(), name: name.service.clone() };
+    resource(name, vec![origin], PoolBody { members, protocol: way.protocol, tls: way.tls })
+}
+
+/// Holds the pool of a server that a URL names. Namespaces share no connection.
+pub(crate) fn of_server(held: &mut Held, namespace: &str, server: &Server, unverified: bool) -> PoolName {
+    let Server { https, host, port } = server.clone();
+    let variant = match (https, unverified) {
+        (false, _) => "dns",
+        (true, false) => "dns-tls",
+        (true, true) => "dns-tls-unverified",
+    };
+    let name = PoolName { namespace: namespace.to_owned(), service: host.clone(), port, variant: variant.to_owned() };
+    let tls = BackendTls { server_name: host.clone(), insecure_skip_verify: unverified, ..BackendTls::default() };
+    let members = MemberSource::Dns { host, port };
+    let body = PoolBody { members, protocol: UpstreamProtocol::Http1, tls: https.then_some(tls) };
+    held.resource(resource(&name, Vec::new(), body));
+    name
+}
+
+fn resource(name: &PoolName, origin: Vec<ObjectRef>, body: PoolBody) -> Resource {
+    Envelope::with_body(ResourceId { kind: Kind::Pool, name: name.to_name() }, origin, None, &Body::Pool(body))
+}
+
+/// A server that a URL names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Server {
+    pub(crate) https: bool,
+    /// A DNS name in normal form, or an IPv4 address.
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+impl Server {
+    /// What it is asked for as Host.
+    pub(crate) fn authority(&self) -> String {
+        if self.port == usual_port(self.https) { self.host.clone() } else { format!("{}:{}", self.host, self.port) }
+    }
+}
+
+pub(crate) fn usual_port(https: bool) -> u16 {
+    if https { 443 } else { 80 }
+}

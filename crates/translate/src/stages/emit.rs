@@ -1,0 +1,35 @@
+//! The resources that do not belong to one Ingress: hosts and certificates.
+
+use config::{Body, Envelope, HostBody, HostTls, Resource, UnknownName};
+
+use super::Stages;
+use crate::ingress::object_ref;
+use crate::model::{HostKey, host_ids};
+
+/// A name on both listeners, if it is served. Over TLS it is reached in any case: without a certificate of its own with the
+/// default one, as clients of ingress-nginx know it.
+pub(crate) fn host(stages: &Stages, key: &HostKey) -> Vec<Resource> {
+    let unmatched = stages.unmatched(&key.fleet);
+    let Some(state) = stages.served(key) else {
+        return unmatched.map(|unmatched| unmatched.unclaimed(key)).unwrap_or_default();
+    };
+    let fallback =
+        unmatched.filter(|_| key.domain.is_any()).map_or(UnknownName::Default, |unmatched| unmatched.handshake);
+    let modes = state.modes();
+    let (asking, client_auth) = modes.client_auth.as_ref().map(|(source, auth, _)| (source, auth.clone())).unzip();
+    let certifying = state.tls.as_ref().and_then(|tls| tls.source.as_ref());
+    let sources = [state.first.as_ref(), certifying, asking, modes.passthrough.as_ref()];
+    let mut origin: Vec<_> = sources.into_iter().flatten().map(object_ref).collect();
+    origin.sort();
+    origin.dedup();
+    let passing = modes.passthrough.as_ref().and_then(|ingress| stages.ingresses.get(ingress)?.output.as_ref());
+    let tls = passing
+        .and_then(|output| output.passed.get(&key.domain).cloned())
+        .unwrap_or_else(|| HostTls::Terminate { certificates: state.certificates().to_vec(), fallback, client_auth });
+    let ids = host_ids(key, &state.listeners);
+    let resources = ids.into_iter().zip([None, Some(tls)]).map(|(id, tls)| {
+        let body = HostBody { owner: state.namespace().to_owned(), tls };
+        Envelope::with_body(id, origin.clone(), None, &Body::Host(body))
+    });
+    resources.chain(unmatched.and_then(|unmatched| unmatched.fragment(key))).collect()
+}

@@ -1,0 +1,12 @@
+//! This module connects the inputs: it lists the units of work, stores their results and checks what they read.
+
+pub(crate) mod emit;
+mod key;
+mod results;
+mod unit;
+mod view;
+
+pub(crate) use key::Key;
+pub(crate) use results::{IngressStages, Stages};
+pub(crate) use unit::{Unit, annotation_reads, class_reads, fleet_reads};
+pub(crate) use view::View;

@@ -1,0 +1,97 @@
+//! What the units have made so far.
+
+use std::sync::Arc;
+
+use super::Key;
+use crate::cluster::FleetName;
+use crate::collections::{Set, Table};
+use crate::fleet::{FleetOutput, FleetState, Unmatched};
+use crate::ingress::admission::Demands;
+use crate::ingress::canary::Canaries;
+use crate::ingress::hosts::{AliasState, Applicant, HostState, RequestIndex};
+use crate::ingress::output::Output;
+use crate::ingress::parse::Parsed;
+use crate::ingress::path_claims::PathClaims;
+use crate::ingress::tls::TlsChoices;
+use crate::model::{HostKey, Members};
+use crate::objects::NamespacedName;
+use crate::references::backend::BackendState;
+use crate::references::certificate::CertificateState;
+use crate::references::files::Files;
+use crate::tenancy::caps::Tenant;
+use crate::tenancy::claims::Claims;
+
+/// The results of all units.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Stages {
+    /// Every fleet that is declared.
+    pub(crate) fleets: Table<FleetName, FleetState>,
+    pub(crate) fleet_outputs: Table<FleetName, FleetOutput>,
+    /// Everything of one Ingress stands in one place, so that a change of it looks for it once.
+    pub(crate) ingresses: Table<NamespacedName, IngressStages>,
+    pub(crate) backends: Table<NamespacedName, BackendState>,
+    pub(crate) certificates: Table<NamespacedName, CertificateState>,
+    pub(crate) files: Table<NamespacedName, Arc<Files>>,
+    pub(crate) canaries: Canaries,
+    pub(crate) claims: Claims,
+    pub(crate) requests: RequestIndex,
+    pub(crate) paths: PathClaims,
+    pub(crate) hosts: Table<HostKey, Arc<HostState>>,
+    /// Who asks for a name as a further one of a host.
+    pub(crate) applicants: Table<HostKey, Set<Applicant>>,
+    pub(crate) aliases: Table<HostKey, AliasState>,
+    /// Only of namespaces with caps.
+    pub(crate) demands: Table<Tenant, Demands>,
+}
+
+/// What the units of one Ingress have made.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct IngressStages {
+    /// What stands among the demands, if its namespace has caps. `parsed` is what they leave of it.
+    pub(crate) asked: Option<Arc<Parsed>>,
+    pub(crate) parsed: Option<Arc<Parsed>>,
+    pub(crate) tls: Option<Arc<TlsChoices>>,
+    pub(crate) output: Option<Arc<Output>>,
+    /// What stands in the indexes of claims: all that [`Registration::new`] makes of these.
+    pub(crate) registered: Option<(Arc<Parsed>, Option<Arc<TlsChoices>>)>,
+    /// What its units declare to read, as far as that is indexed, sorted: to parse, for certificates, for its output.
+    pub(crate) reads: [Box<[Key]>; 3],
+}
+
+impl Stages {
+    /// The members behind a port; none while the Service has no such port.
+    pub(crate) fn members(&self, service: &NamespacedName, port: u16) -> Members {
+        let known = self.backends.get(service).and_then(|state| state.members.get(&port));
+        known.cloned().unwrap_or_else(|| Members::from([]))
+    }
+
+    pub(crate) fn parsed(&self, key: &NamespacedName) -> Option<&Arc<Parsed>> {
+        self.ingresses.get(key)?.parsed.as_ref()
+    }
+
+    pub(crate) fn tls(&self, key: &NamespacedName) -> Option<&Arc<TlsChoices>> {
+        self.ingresses.get(key)?.tls.as_ref()
+    }
+
+    /// How a name is served: as a further name of a host, else as a host. Not at all if its owner claims only the wildcard above it.
+    pub(crate) fn served(&self, key: &HostKey) -> Option<&Arc<HostState>> {
+        match self.aliases.get(key) {
+            Some(AliasState::Granted(_, state)) => Some(state),
+            _ => self.hosts.get(key).filter(|state| state.first.is_some()),
+        }
+    }
+
+    /// Every name that may be served: hosts, and further names of them.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &HostKey> {
+        self.claims.host_keys().chain(self.aliases.sorted().into_iter().map(|(key, _)| key))
+    }
+
+    pub(crate) fn unmatched(&self, fleet: &FleetName) -> Option<&Unmatched> {
+        self.fleet_outputs.get(fleet).map(|output| &output.unmatched)
+    }
+
+    /// The Ingresses of ours, sorted.
+    pub(crate) fn ours(&self) -> impl Iterator<Item = (&NamespacedName, &Arc<Parsed>)> {
+        self.ingresses.sorted().into_iter().filter_map(|(key, stages)| Some((key, stages.parsed.as_ref()?)))
+    }
+}

@@ -1,0 +1,216 @@
+//! Translation is divided into units of work, each of which declares the keys that it reads.
+
+use super::{Key, Stages};
+use crate::cluster::{BUILTIN_CLASS, FleetName, World};
+use crate::collections::Map;
+use crate::fleet::{self, FleetState};
+use crate::ingress::admission;
+use crate::ingress::annotations::Annotations;
+use crate::ingress::class::{self, ClassChoice};
+use crate::ingress::hosts::Applicant;
+use crate::model::HostKey;
+use crate::objects::{NamespacedName, Object};
+use crate::references::certificate;
+use crate::tenancy::caps::Tenant;
+
+/// A unit of work. Units run in the order of the variants; each reads only what earlier ones made.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) enum Unit {
+    /// One fleet to what it is like.
+    Fleet(FleetName),
+    /// One Ingress to what it asks for.
+    Parse(NamespacedName),
+    /// One namespace with caps to what its Ingresses may ask for.
+    Caps(Tenant),
+    /// One Service with its slices to what it offers.
+    Backend(NamespacedName),
+    /// One Secret to what it holds.
+    Certificate(NamespacedName),
+    /// One Secret to its users and authorities.
+    Files(NamespacedName),
+    /// One Ingress to the certificates that it brings, its referents and its bids.
+    Tls(NamespacedName),
+    /// One host to its owner. Wildcards come before the hosts that they cover (`false` before `true`).
+    Host(bool, HostKey),
+    /// One further name to the host that has it.
+    Alias(HostKey),
+    /// One Ingress to its fragments and its draft.
+    Output(NamespacedName),
+    /// The output of a canary once more, when all main Ingresses have answered.
+    Canary(NamespacedName),
+    /// One fleet to its listeners, its default backend, and the draft of its ProxyFleet.
+    FleetOutput(FleetName),
+}
+
+impl Key {
+    /// The only unit that reads the key, where the key itself tells it.
+    pub(crate) fn reader(&self) -> Option<Unit> {
+        match self {
+            Key::ProxyFleet(name) | Key::Consent(name) => Some(Unit::Fleet(name.clone())),
+            Key::Ingress(key) => Some(Unit::Parse(key.clone())),
+            Key::Service(key) | Key::Slices(key) => Some(Unit::Backend(key.clone())),
+            Key::Answers(key) => Some(Unit::Canary(key.clone())),
+            Key::Tls(key) => Some(Unit::Output(key.clone())),
+            Key::Applicants(key) => Some(Unit::Alias(key.clone())),
+            Key::Demands(tenant) => Some(Unit::Caps(tenant.clone())),
+            Key::Claims(key) => Some(Unit::host(key.clone())),
+            _ => None,
+        }
+    }
+
+    /// Whether this reader of the key must be looked up. All others are known: from the key itself, because they are
+    /// later units of one Ingress, because whoever reads the state of a host or path has a claim to it, or because whoever
+    /// reads what a fleet is like reads a class that names it.
+    pub(crate) fn is_indexed_for(&self, reader: &Unit) -> bool {
+        match self {
+            Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
+            Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) => true,
+            Key::Host(_) => matches!(reader, Unit::Host(..) | Unit::Alias(_)),
+            _ => false,
+        }
+    }
+
+    /// The unit that makes what the key stands for, for units that exist only while somebody asks.
+    pub(crate) fn source(&self) -> Option<Unit> {
+        match self {
+            Key::Backend(key) => Some(Unit::Backend(key.clone())),
+            Key::Files(key) => Some(Unit::Files(key.clone())),
+            Key::Certificate(key) => Some(Unit::Certificate(key.clone())),
+            _ => None,
+        }
+    }
+}
+
+impl Unit {
+    /// What the unit makes, for units that exist only while somebody asks.
+    pub(crate) fn product(&self) -> Option<Key> {
+        match self {
+            Unit::Backend(key) => Some(Key::Backend(key.clone())),
+            Unit::Files(key) => Some(Key::Files(key.clone())),
+            Unit::Certificate(key) => Some(Key::Certificate(key.clone())),
+            _ => None,
+        }
+    }
+
+    /// The unit of a host.
+    pub(crate) fn host(key: HostKey) -> Unit {
+        Unit::Host(!key.domain.is_wildcard(), key)
+    }
+
+    /// Every key that the unit may read, worked out from its object and from what earlier units made of it. Sorted, each once.
+    pub(crate) fn refs(&self, world: &World, stages: &Stages) -> Vec<Key> {
+        let mut keys = Vec::new();
+        match self {
+            Unit::Fleet(name) => {
+                keys.push(Key::ProxyFleet(name.clone()));
+                keys.push(Key::Consent(name.clone()));
+            }
+            Unit::FleetOutput(name) => {
+                keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet].map(|key| key(name.clone())));
+                keys.extend(fleet_reads(name, stages.fleets.get(name)));
+            }
+            Unit::Parse(key) => {
+                keys.push(Key::Ingress(key.clone()));
+                if let Some(ingress) = world.ingress(key) {
+                    keys.extend(class::fleet_meant(world, ingress).map(Key::Fleet));
+                    keys.push(match class::choice(ingress) {
+                        ClassChoice::Named(name) => Key::Class(name.into()),
+                        ClassChoice::Default => Key::DefaultClass,
+                    });
+                }
+            }
+            Unit::Backend(key) => {
+                keys.push(Key::Service(key.clone()));
+                keys.push(Key::Slices(key.clone()));
+            }
+            Unit::Certificate(key) | Unit::Files(key) => keys.push(Key::Secret(key.clone())),
+            Unit::Tls(key) => {
+                keys.push(Key::Parsed(key.clone()));
+                if let Some(parsed) = stages.parsed(key) {
+                    keys.extend(parsed.secrets().map(Key::Certificate));
+                    keys.extend(parsed.fleet.clone().map(Key::Fleet));
+                    keys.extend(annotation_reads(&parsed.annotations));
+                    if !parsed.shadows.is_empty() {
+                        keys.extend(parsed.services().map(Key::Backend));
+                    }
+                }
+            }
+            Unit::Caps(tenant) => {
+                keys.extend([Key::Fleet(tenant.fleet.clone()), Key::Demands(tenant.clone())]);
+                let demands = stages.demands.get(tenant).into_iter().flat_map(Map::values);
+                keys.extend(demands.flat_map(|parsed| admission::config_maps(parsed)).map(Key::ConfigMap));
+            }
+            Unit::Alias(key) => {
+                keys.extend([Key::Applicants(key.clone()), Key::Host(key.clone())]);
+                keys.extend(key.parent().map(Key::Host));
+                for Applicant { host, .. } in stages.applicants.get(key).into_iter().flat_map(Map::keys) {
+                    let tls = stages.hosts.get(host).into_iter().flat_map(|host| &host.tls);
+                    keys.extend(tls.flat_map(|tls| &tls.certificates).map(certificate::secret_of).map(Key::Coverage));
+                    keys.push(Key::Host(host.clone()));
+                }
+            }
+            Unit::Host(_, key) => {
+                keys.push(Key::Fleet(key.fleet.clone()));
+                keys.push(Key::Claims(key.clone()));
+                keys.extend(key.parent().map(Key::Host));
+            }
+            Unit::Output(key) | Unit::Canary(key) => {
+                keys.push(Key::Answers(key.clone()));
+                keys.push(Key::Parsed(key.clone()));
+                keys.push(Key::Tls(key.clone()));
+                if let Some(parsed) = stages.parsed(key) {
+                    keys.extend(parsed.fleet.clone().map(Key::Fleet));
+                    for host in parsed.hosts() {
+                        let names = stages.hosts.get(&host).into_iter().flat_map(|state| state.modes().names.keys());
+                        keys.extend(names.map(|name| Key::Alias(host.with(name))));
+                        keys.push(Key::Host(host));
+                    }
+                    keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot)));
+                    keys.extend(parsed.services().map(Key::Backend));
+                }
+            }
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+}
+
+/// What [`resolve`] may read beside the fleet.
+pub(crate) fn annotation_reads(
+    Annotations { access, routing, upstream, .. }: &Annotations,
+) -> impl Iterator<Item = Key> {
+    let backend = upstream.tls.as_ref().and_then(|tls| tls.secret.clone());
+    let keys = [
+        access.basic.as_ref().map(|basic| Key::Files(basic.secret.clone())),
+        access.client_certificates.as_ref().map(|wanted| Key::Files(wanted.secret.clone())),
+        backend.clone().map(Key::Files),
+        backend.map(Key::Certificate),
+        access.external.as_ref().and_then(|external| external.headers.clone()).map(Key::ConfigMap),
+        routing.custom_headers.clone().map(Key::ConfigMap),
+    ];
+    keys.into_iter().flatten()
+}
+
+/// The Secret and the Service that [`output`] reads.
+pub(crate) fn fleet_reads(name: &FleetName, state: Option<&FleetState>) -> Vec<Key> {
+    let Some(rules) = state.and_then(FleetState::rules) else { return Vec::new() };
+    let service = rules.default_backend.iter().map(|(service, _)| Key::Backend(service.clone()));
+    service.chain(fleet::default_certificate(name, rules).map(Key::Certificate)).collect()
+}
+
+/// How Ingresses read the classes that mean a fleet.
+pub(crate) fn class_reads(world: &World, name: &FleetName) -> Vec<Key> {
+    let settings = world.settings();
+    let classes = world.classes().filter(|class| matches!(class, Object::IngressClass(_)));
+    let named = classes.filter(|class| fleet::named_by(settings, class).as_ref() == Some(name));
+    let mut keys: Vec<Key> = named.map(|class| Key::Class(class.key().name.clone())).collect();
+    let default = world.default_class().map(|class| Key::Class(class.metadata.name().into()));
+    if default.is_some_and(|default| keys.contains(&default)) {
+        keys.push(Key::DefaultClass);
+    }
+    if settings.builtin_classes && *name == settings.default_fleet && world.class(BUILTIN_CLASS).is_none() {
+        keys.push(Key::Class(BUILTIN_CLASS.into()));
+    }
+    keys
+}

@@ -1,0 +1,196 @@
+//! What a unit of work may read. Every unit declares its keys beforehand; a test that reads another key panics.
+
+use std::sync::Arc;
+
+use config::Domain;
+
+use super::{Key, Stages, Unit};
+use crate::cluster::{FleetName, FleetSettings, Settings, World};
+use crate::collections::{Map, Set};
+use crate::fleet::{self, FleetOutput, FleetState};
+use crate::ingress::admission;
+use crate::ingress::canary::{Answers, Bid};
+use crate::ingress::class::ClassView;
+use crate::ingress::hosts::{AliasState, Applicant, HostRequests, HostState, HostView};
+use crate::ingress::output::OutputView;
+use crate::ingress::parse::{Parsed, Route};
+use crate::ingress::path_claims::{Contender, PathSlot};
+use crate::ingress::rules::{FleetView, Rules};
+use crate::ingress::tls::{self, TlsChoices};
+use crate::model::{Draft, HostKey};
+use crate::objects::{ConfigMap, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret};
+use crate::references::ReferenceView;
+use crate::references::backend::{self, BackendState, Shape};
+use crate::references::certificate::CertificateState;
+use crate::references::files::Files;
+use crate::tenancy::caps::Tenant;
+use crate::tenancy::claims::HostClaims;
+
+/// Reads for one unit.
+pub(crate) struct View<'a> {
+    world: &'a World,
+    stages: &'a Stages,
+    declared: Option<(Unit, Vec<Key>)>,
+}
+
+impl<'a> View<'a> {
+    /// For this unit. Declarations are checked in builds with debug assertions.
+    pub(crate) fn new(world: &'a World, stages: &'a Stages, unit: &Unit) -> View<'a> {
+        let declared = cfg!(debug_assertions).then(|| (unit.clone(), unit.refs(world, stages)));
+        View { world, stages, declared }
+    }
+
+    fn reads(&self, key: impl FnOnce() -> Key) {
+        if let Some((unit, declared)) = &self.declared {
+            let key = key();
+            assert!(declared.binary_search(&key).is_ok(), "{unit:?} read {key:?}, which it does not declare");
+        }
+    }
+
+    pub(crate) fn proxy_fleet(&self, name: &FleetName) -> Option<&'a ProxyFleet> {
+        self.reads(|| Key::ProxyFleet(name.clone()));
+        self.world.proxy_fleet(name)
+    }
+
+    pub(crate) fn admit(&self, tenant: &Tenant) -> Vec<Arc<Parsed>> {
+        self.reads(|| Key::Demands(tenant.clone()));
+        self.stages.demands.get(tenant).map(|demands| admission::admit(self, tenant, demands)).unwrap_or_default()
+    }
+
+    pub(crate) fn read_backend(&self, key: &NamespacedName) -> BackendState {
+        self.reads(|| Key::Service(key.clone()));
+        self.reads(|| Key::Slices(key.clone()));
+        let Some(service) = self.world.service(key) else { return BackendState::default() };
+        backend::read(service, self.world.slices_of(key), self.settings().allow_loopback_endpoints)
+    }
+
+    pub(crate) fn choose_tls(&self, key: &NamespacedName) -> Option<TlsChoices> {
+        Some(tls::choose(self, self.parsed(key)?))
+    }
+
+    pub(crate) fn fleet_output(&self, name: &FleetName) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
+        self.reads(|| Key::Consent(name.clone()));
+        fleet::output(self, name, self.proxy_fleet(name), self.world.fleets_named_by_classes().contains(name))
+    }
+
+    fn fleet_state(&self, name: &FleetName) -> Option<&'a FleetState> {
+        self.reads(|| Key::Fleet(name.clone()));
+        self.stages.fleets.get(name)
+    }
+
+    pub(crate) fn secret(&self, key: &NamespacedName) -> Option<&'a Secret> {
+        self.reads(|| Key::Secret(key.clone()));
+        self.world.secret(key)
+    }
+}
+
+impl ReferenceView for View<'_> {
+    fn backend(&self, key: &NamespacedName) -> Option<&Arc<Shape>> {
+        self.reads(|| Key::Backend(key.clone()));
+        self.stages.backends.get(key)?.shape.as_ref()
+    }
+
+    fn certificate(&self, key: &NamespacedName) -> &CertificateState {
+        self.reads(|| Key::Certificate(key.clone()));
+        self.stages.certificates.get(key).unwrap_or(&CertificateState::Missing)
+    }
+
+    fn files(&self, key: &NamespacedName) -> Option<&Files> {
+        self.reads(|| Key::Files(key.clone()));
+        self.stages.files.get(key).map(Arc::as_ref)
+    }
+
+    fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap> {
+        self.reads(|| Key::ConfigMap(key.clone()));
+        self.world.config_map(key)
+    }
+}
+
+impl FleetView for View<'_> {
+    fn fleet(&self, name: &FleetName) -> Option<&FleetSettings> {
+        self.fleet_state(name)?.settings()
+    }
+
+    fn rules(&self, name: &FleetName) -> Option<&Rules> {
+        self.fleet_state(name)?.rules()
+    }
+}
+
+impl ClassView for View<'_> {
+    fn settings(&self) -> &Settings {
+        self.world.settings()
+    }
+
+    fn ingress(&self, key: &NamespacedName) -> Option<&Ingress> {
+        self.reads(|| Key::Ingress(key.clone()));
+        self.world.ingress(key)
+    }
+
+    fn class(&self, name: &str) -> Option<&IngressClass> {
+        self.reads(|| Key::Class(name.into()));
+        self.world.class(name)
+    }
+
+    fn default_class(&self) -> Option<&IngressClass> {
+        self.reads(|| Key::DefaultClass);
+        self.world.default_class()
+    }
+
+    fn is_declared(&self, fleet: &FleetName) -> bool {
+        self.fleet_state(fleet).is_some()
+    }
+}
+
+impl HostView for View<'_> {
+    fn claims(&self, key: &HostKey) -> Option<(&HostClaims, Option<&HostRequests>)> {
+        self.reads(|| Key::Claims(key.clone()));
+        Some((self.stages.claims.host(key)?, self.stages.requests.get(key)))
+    }
+
+    fn host(&self, key: &HostKey) -> Option<&HostState> {
+        self.reads(|| Key::Host(key.clone()));
+        self.stages.hosts.get(key).map(Arc::as_ref)
+    }
+
+    fn applicants(&self, key: &HostKey) -> Option<&Set<Applicant>> {
+        self.reads(|| Key::Applicants(key.clone()));
+        self.stages.applicants.get(key)
+    }
+
+    fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool {
+        self.reads(|| Key::Coverage(secret.clone()));
+        matches!(self.stages.certificates.get(secret), Some(CertificateState::Usable(usable)) if usable.covers(name))
+    }
+}
+
+impl OutputView for View<'_> {
+    fn parsed(&self, key: &NamespacedName) -> Option<&Parsed> {
+        self.reads(|| Key::Parsed(key.clone()));
+        self.stages.parsed(key).map(Arc::as_ref)
+    }
+
+    fn tls(&self, key: &NamespacedName) -> Option<&TlsChoices> {
+        self.reads(|| Key::Tls(key.clone()));
+        self.stages.tls(key).map(Arc::as_ref)
+    }
+
+    fn alias(&self, key: &HostKey) -> Option<&AliasState> {
+        self.reads(|| Key::Alias(key.clone()));
+        self.stages.aliases.get(key)
+    }
+
+    fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender> {
+        self.reads(|| Key::Path(slot.clone()));
+        self.stages.paths.winner(slot, namespace)
+    }
+
+    fn bids(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Bid> {
+        self.reads(|| Key::Path(route.slot(host.clone())));
+        self.stages.canaries.bids(host, route, namespace)
+    }
+
+    fn answers(&self, canary: &NamespacedName) -> Option<&Map<NamespacedName, Answers>> {
+        self.reads(|| Key::Answers(canary.clone()));
+        self.stages.canaries.answers(canary)
+    }
+}

@@ -1,0 +1,10 @@
+//! These tests exercise translation through its public API.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod annotations;
+mod decode;
+mod equality;
+mod fleets;
+mod scale;
+mod stories;
+mod support;

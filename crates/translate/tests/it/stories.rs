@@ -1,0 +1,343 @@
+//! Stories: small worlds in YAML with what must come out, read by one runner.
+//!
+//! A file is one story, or has `stories` by their titles; then all else in the file holds for each story that does not say
+//! it itself. A story gives `services` (port 80 named `http`, target 8080, one slice with these addresses), `certificates`
+//! (a Secret for these names), `secrets` and `configMaps` (their values; `CERTIFICATE` and `KEY` stand for a
+//! pair), `fleet` (`spec.ingress` of the ProxyFleet), `ingresses` in short form (annotations without their prefix), and any
+//! other `objects` as manifests.
+//!
+//! `expect` says the whole of each part that it mentions; findings that it does not mention must not be there. Of `actions`
+//! (by `host kind path`), `resources` (bodies by id) and `needs` (resources by object) it says only what matters: `null` is
+//! what must not be there, and a text or key that ends with `...` is a beginning.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use base64::Engine as _;
+use config::{Action, Body, HostTls, MemberSource, PathMatch, Share, State, TypedName};
+use serde_json::{Map, Value, json};
+use translate::{Change, Engine, Object, Severity, Translation, World, translate};
+
+use crate::support;
+
+/// `name/space` to the two halves.
+fn halves(text: &str) -> (&str, &str) {
+    text.split_once('/').unwrap_or_else(|| panic!("{text:?} is not namespace/name"))
+}
+
+fn entries(story: &Value, key: &str) -> Vec<(String, Value)> {
+    let map = story.get(key).and_then(Value::as_object).cloned().unwrap_or_default();
+    map.into_iter().collect()
+}
+
+fn list(value: &Value, key: &str) -> Vec<Value> {
+    value.get(key).and_then(Value::as_array).cloned().unwrap_or_default()
+}
+
+fn services(story: &Value) -> Vec<Value> {
+    let mut out = Vec::new();
+    for (name, addresses) in entries(story, "services") {
+        let (namespace, service) = halves(&name);
+        let endpoints: Vec<Value> =
+            addresses.as_array().unwrap().iter().map(|address| json!({"addresses": [address]})).collect();
+        out.push(json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"namespace": namespace, "name": service},
+            "spec": {"ports": [{"name": "http", "port": 80, "targetPort": 8080}]},
+        }));
+        out.push(json!({
+            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+            "metadata": {"namespace": namespace, "name": format!("{service}-1"), "labels": {"kubernetes.io/service-name": service}},
+            "endpoints": endpoints, "ports": [{"name": "http", "port": 8080}],
+        }));
+    }
+    out
+}
+
+fn certificates(story: &Value) -> Vec<Value> {
+    let encode = |text: &str| base64::engine::general_purpose::STANDARD.encode(text);
+    let secrets = entries(story, "certificates").into_iter().map(|(name, names)| {
+        let (namespace, secret) = halves(&name);
+        let names: Vec<&str> = names.as_array().unwrap().iter().map(|name| name.as_str().unwrap()).collect();
+        let (chain, key) = support::certificate(&names);
+        json!({
+            "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
+            "metadata": {"namespace": namespace, "name": secret}, "data": {"tls.crt": encode(&chain), "tls.key": encode(&key)},
+        })
+    });
+    secrets.collect()
+}
+
+fn referents(story: &Value) -> Vec<Value> {
+    let mut out = Vec::new();
+    for (part, kind, field) in [("secrets", "Secret", "stringData"), ("configMaps", "ConfigMap", "data")] {
+        for (name, mut data) in entries(story, part) {
+            let (namespace, name) = halves(&name);
+            let (chain, key) = support::certificate(&[name]);
+            for value in data.as_object_mut().unwrap().values_mut() {
+                match value.as_str() {
+                    Some("CERTIFICATE") => *value = json!(chain),
+                    Some("KEY") => *value = json!(key),
+                    _ => {}
+                }
+            }
+            let metadata = json!({"namespace": namespace, "name": name});
+            out.push(json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, field: data}));
+        }
+    }
+    out
+}
+
+fn fleet(ingress: &Value) -> Value {
+    json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "scalws", "name": "default"},
+        "spec": {"workload": {"kind": "Deployment", "name": "edge"}, "ingress": ingress},
+    })
+}
+
+fn backend(text: &str) -> Value {
+    let (service, port) = text.split_once(':').unwrap();
+    let port = port.parse::<u16>().map_or_else(|_| json!({"name": port}), |number| json!({"number": number}));
+    json!({"service": {"name": service, "port": port}})
+}
+
+/// `host path type service:port`, or a host alone; `*` for no host.
+fn rule(text: &str) -> Value {
+    let parts: Vec<&str> = text.split(' ').collect();
+    let mut rule = Map::new();
+    if parts[0] != "*" {
+        rule.insert("host".to_owned(), json!(parts[0]));
+    }
+    if let [_, path, kind, to] = parts[..] {
+        rule.insert("http".to_owned(), json!({"paths": [{"path": path, "pathType": kind, "backend": backend(to)}]}));
+    }
+    Value::Object(rule)
+}
+
+fn ingress(short: &Value) -> Value {
+    let text = |key: &str| short.get(key).and_then(Value::as_str);
+    let (namespace, name) = halves(text("name").unwrap());
+    let class = short.get("class").cloned().unwrap_or_else(|| json!("nginx"));
+    let created = short.get("created").and_then(Value::as_u64).map(|day| format!("2024-01-{day:02}T00:00:00Z"));
+    let rules: Vec<Value> = list(short, "rules").iter().map(|text| rule(text.as_str().unwrap())).collect();
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+        "metadata": {"namespace": namespace, "name": name, "creationTimestamp": created, "annotations": support::prefixed(&short["annotations"])},
+        "spec": {"ingressClassName": class, "rules": rules, "tls": list(short, "tls"), "defaultBackend": text("default").map(backend)},
+    })
+}
+
+fn route(path: &PathMatch, action: Option<&config::RouteAction>) -> String {
+    let path = match path {
+        PathMatch::Exact(path) => format!("exact {path}"),
+        PathMatch::Prefix(path) => format!("prefix {path}"),
+        PathMatch::Regex(path) => format!("regex {path}"),
+    };
+    let Some(action) = action else { return format!("{path} -> disabled") };
+    let target = match &action.action {
+        Action::Respond(status) => status.to_string(),
+        Action::Redirect(_) | Action::RedirectTo { .. } => "redirect".to_owned(),
+        Action::Forward(forward) => match &forward.shares[..] {
+            [Share::Pool { name, .. }] => format!("{}/{}:{}", name.namespace, name.service, name.port),
+            other => format!("{other:?}"),
+        },
+    };
+    let https = action.to_https.as_ref().map_or(String::new(), |to| format!(" ({} to https)", to.status));
+    format!("{path} -> {target}{https}")
+}
+
+/// What a translation says, as far as people compare it.
+fn summary(translation: &Translation) -> Map<String, Value> {
+    let mut hosts: BTreeMap<String, Map<String, Value>> = BTreeMap::new();
+    let mut routes = BTreeMap::new();
+    let (mut actions, mut bodies) = (Map::new(), Map::new());
+    let (mut members, mut pools) = (Map::new(), Map::new());
+    for (fleet_name, fleet) in &translation.fleets {
+        let place = |domain: &config::Domain| {
+            if &*fleet_name.namespace == "scalws" { domain.to_string() } else { format!("{fleet_name} {domain}") }
+        };
+        for resource in fleet.resources.values() {
+            let loaded = config::load(resource.id.clone(), &resource.bytes).unwrap();
+            let body = match &loaded.state {
+                State::Live(body) => serde_json::from_str(&body.to_json()).unwrap(),
+                _ => json!("disabled"),
+            };
+            bodies.insert(resource.id.to_string(), body);
+            match (&loaded.name, &loaded.state) {
+                (TypedName::Host(name), State::Live(Body::Host(body))) => {
+                    let host = hosts.entry(place(&name.domain)).or_default();
+                    host.insert("owner".to_owned(), json!(body.owner));
+                    if let Some(HostTls::Terminate { certificates, .. }) = &body.tls {
+                        let names: Vec<String> = certificates.iter().map(ToString::to_string).collect();
+                        host.insert("certificates".to_owned(), json!(names));
+                    }
+                }
+                (TypedName::Fragment(_), state) => {
+                    let claims = loaded.claims.as_ref().unwrap();
+                    for (i, one) in claims.matches.iter().enumerate() {
+                        let action = match state {
+                            State::Live(Body::Fragment(body)) => Some(&body.actions[i]),
+                            _ => None,
+                        };
+                        let at = (place(&claims.host), one.key.clone());
+                        assert!(
+                            routes.insert(at, (route(&one.path, action), json!(action))).is_none(),
+                            "two matches with one key"
+                        );
+                    }
+                }
+                (TypedName::Pool(name), State::Live(Body::Pool(body))) => {
+                    if let MemberSource::Dns { host, port } = &body.members {
+                        pools.insert(
+                            format!("{}/{}:{}", name.namespace, name.service, name.port),
+                            json!(format!("{host}:{port}")),
+                        );
+                    }
+                }
+                _ => {}
+            }
+        }
+        for (set, addresses) in &fleet.members {
+            let list: Vec<&str> = addresses.iter().map(AsRef::as_ref).collect();
+            members.insert(format!("{}/{}:{}", set.namespace, set.service, set.port), json!(list));
+        }
+    }
+    for ((host, _), (route, action)) in routes {
+        let action = if action.is_null() { json!("disabled") } else { action };
+        actions.entry(format!("{host} {}", route.split(" -> ").next().unwrap())).or_insert(action);
+        let list = hosts.entry(host).or_default().entry("routes").or_insert_with(|| json!([]));
+        list.as_array_mut().unwrap().push(json!(route));
+    }
+    let mut out = Map::new();
+    out.insert("hosts".to_owned(), json!(hosts));
+    out.insert("actions".to_owned(), Value::Object(actions));
+    out.insert("resources".to_owned(), Value::Object(bodies));
+    let needs = translation
+        .drafts
+        .iter()
+        .map(|(object, draft)| (object.to_string(), draft.resources.iter().map(|(_, id)| id.to_string()).collect()));
+    out.insert("needs".to_owned(), Value::Object(needs.collect()));
+    let files = translation.fleets.values().flat_map(|fleet| fleet.secrets.values());
+    let files = files.map(|bytes| String::from_utf8_lossy(bytes.as_slice()));
+    out.insert("users".to_owned(), files.filter(|text| !text.starts_with("-----")).collect());
+    out.insert("members".to_owned(), Value::Object(members));
+    out.insert("external".to_owned(), Value::Object(pools));
+    let served =
+        translation.drafts.iter().map(|(object, draft)| (object.to_string(), json!(format!("{:?}", draft.served))));
+    out.insert("served".to_owned(), Value::Object(served.collect()));
+    let backends = translation.backends.iter().map(|(backend, members)| {
+        (backend.to_string(), json!(members.iter().map(AsRef::as_ref).collect::<Vec<&str>>()))
+    });
+    let conditions = translation.drafts.iter().flat_map(|(object, draft)| {
+        draft.conditions.iter().map(move |c| {
+            let parent = c.parent.as_ref().map_or(String::new(), |parent| format!(" {parent}"));
+            json!(format!("{object}{parent} {}={} {}", c.kind, c.status, c.reason))
+        })
+    });
+    out.insert("conditions".to_owned(), Value::Array(conditions.collect()));
+    out.insert("backends".to_owned(), Value::Object(backends.collect()));
+    out
+}
+
+fn findings(translation: &Translation) -> Vec<String> {
+    let all = translation.drafts.iter().flat_map(|(object, draft)| {
+        draft.findings.iter().map(move |finding| {
+            let severity = if finding.severity == Severity::Warning { "Warning" } else { "Note" };
+            format!("{object} {severity} {}: {}: {}", finding.reason, finding.field, finding.message)
+        })
+    });
+    all.collect()
+}
+
+/// Whether all that is wanted is there.
+fn has(got: &Value, wanted: &Value) -> bool {
+    let fits =
+        |got: &str, wanted: &str| wanted.strip_suffix("...").map_or(got == wanted, |start| got.starts_with(start));
+    match (got, wanted) {
+        (Value::Object(got), Value::Object(wanted)) => wanted.iter().all(|(key, wanted)| {
+            let mut found = got.iter().filter(|(name, _)| fits(name, key));
+            if wanted.is_null() { found.next().is_none() } else { found.any(|(_, got)| has(got, wanted)) }
+        }),
+        (Value::Array(got), Value::Array(wanted)) => {
+            got.len() == wanted.len() && got.iter().zip(wanted).all(|(got, wanted)| has(got, wanted))
+        }
+        (Value::String(got), Value::String(wanted)) => fits(got, wanted),
+        _ => got == wanted,
+    }
+}
+
+fn stories(file: &Path) -> Vec<(String, Value)> {
+    let name = file.file_stem().unwrap().to_string_lossy().into_owned();
+    let text = std::fs::read_to_string(file).unwrap();
+    let mut shared: Map<String, Value> =
+        serde_saphyr::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
+    let Some(Value::Object(several)) = shared.remove("stories") else { return vec![(name, shared.into())] };
+    let whole = |own: Value| shared.clone().into_iter().chain(own.as_object().unwrap().clone()).collect();
+    several.into_iter().map(|(title, own)| (format!("{name}: {title}"), whole(own))).collect()
+}
+
+/// What the world of a story comes to. The engine must agree at each step: while the objects come, and without each of them.
+fn translated(name: &str, story: &Value) -> Translation {
+    let mut settings = support::settings(true, false);
+    settings.allow_loopback_endpoints = story.get("loopback").is_some_and(|v| v == true);
+    let mut objects = [services(story), certificates(story), referents(story), list(story, "objects")].concat();
+    objects.extend(story.get("fleet").map(fleet));
+    objects.extend(list(story, "ingresses").iter().map(ingress));
+    let read = |value| Object::from_value(value).unwrap_or_else(|error| panic!("{name}: {error}"));
+    let objects: Vec<Object> = objects.into_iter().map(read).collect();
+    let (mut world, mut engine) = (World::new(settings.clone()), Engine::new(settings));
+    let mut step = |change: Change| {
+        world.apply(&change);
+        engine.apply(vec![change.clone()]);
+        let translation = translate(&world);
+        assert_eq!(translation, engine.translation(), "{name}: the engine differs after {change:?}");
+        translation
+    };
+    let mut whole = Translation::default();
+    for object in &objects {
+        whole = step(Change::Put(object.clone().into()));
+    }
+    for object in &objects {
+        step(Change::Delete(object.reference()));
+        step(Change::Put(object.clone().into()));
+    }
+    support::is_sound(&whole);
+    whole
+}
+
+fn check(name: &str, story: &Value) -> Vec<String> {
+    let translation = translated(name, story);
+    let (seen, said) = (summary(&translation), findings(&translation));
+    let mut wrong = Vec::new();
+    for (part, wanted) in entries(story, "expect") {
+        if part != "findings" {
+            let got = seen.get(&part).unwrap_or_else(|| panic!("{name}: there is no part {part}"));
+            let partial = ["actions", "resources", "needs"].contains(&part.as_str());
+            if !(*got == wanted || (partial && has(got, &wanted))) {
+                wrong.push(format!("{name}: {part}\n  wanted {wanted}\n  got    {got}"));
+            }
+        }
+    }
+    // A wanted finding is `start ... part of the message`.
+    let wanted: Vec<String> = story["expect"].get("findings").map_or_else(Vec::new, |list| {
+        list.as_array().unwrap().iter().map(|text| text.as_str().unwrap().to_owned()).collect()
+    });
+    let fits = |wanted: &str, got: &str| {
+        let (start, part) = wanted.split_once(" ... ").unwrap_or((wanted, ""));
+        got.starts_with(start) && got.contains(part)
+    };
+    if wanted.len() != said.len() || !wanted.iter().all(|w| said.iter().any(|got| fits(w, got))) {
+        wrong.push(format!("{name}: findings\n  wanted {wanted:#?}\n  got    {said:#?}"));
+    }
+    wrong
+}
+
+#[test]
+fn every_story_comes_true() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stories");
+    let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    files.sort();
+    assert!(files.len() >= 25, "only {} stories were found", files.len());
+    let wrong: Vec<String> =
+        files.iter().flat_map(|file| stories(file)).flat_map(|(name, story)| check(&name, &story)).collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+}
