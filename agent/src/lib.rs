@@ -9,5 +9,6 @@ pub mod core;
 pub mod crash_check;
 pub mod driver;
 mod proxy_client;
+pub mod state_machine;
 pub mod status;
 pub mod volume;

@@ -1,21 +1,21 @@
 //! What an agent says about itself: `/healthz`, `/readyz` and `/metrics`, on a unix socket or on TCP.
 
-use std::convert::Infallible;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::header::CONTENT_TYPE;
-use http::{Request, Response, StatusCode};
-use http_body_util::Full;
-use hyper::body::Incoming;
+use axum::Router;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use axum::routing::any;
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -24,7 +24,7 @@ use prometheus_client::registry::{Registry, Unit};
 use proxy_api::admin::AdminClient;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::{TcpListenerStream, UnixListenerStream};
 use tokio_stream::{Stream, StreamExt as _};
@@ -62,7 +62,7 @@ pub struct Status {
     pub certificate_ends: Gauge,
     /// From the transfer to the verdict, in seconds.
     pub apply_seconds: Histogram,
-    registry: Mutex<Registry>,
+    registry: Registry,
 }
 
 impl Default for Status {
@@ -80,9 +80,9 @@ impl Default for Status {
             streams: Counter::default(),
             certificate_ends: Gauge::default(),
             apply_seconds: Histogram::new(exponential_buckets(0.000_25, 2.0, 16)),
-            registry: Mutex::default(),
+            registry: Registry::with_prefix("scalws_agent"),
         };
-        let mut registry = Registry::with_prefix("scalws_agent");
+        let registry = &mut status.registry;
         registry.register("connected", "1 while a controller serves the stream", status.connected.clone());
         registry.register("scalwsd_up", "1 while scalwsd answers", status.scalwsd_up.clone());
         registry.register("epoch", "Highest epoch seen", status.epoch.clone());
@@ -104,7 +104,6 @@ impl Default for Status {
             Unit::Seconds,
             status.apply_seconds.clone(),
         );
-        status.registry = Mutex::new(registry);
         status
     }
 }
@@ -123,22 +122,35 @@ impl Status {
     /// The figures in the OpenMetrics text format, unless they cannot be written.
     pub fn metrics(&self) -> Option<String> {
         let mut text = String::new();
-        encode(&mut text, &self.registry.lock().unwrap_or_else(PoisonError::into_inner)).ok().map(|()| text)
+        encode(&mut text, &self.registry).ok().map(|()| text)
     }
+}
 
-    fn answer(&self, path: &str) -> (StatusCode, &'static str, String) {
-        const TEXT: &str = "text/plain; charset=utf-8";
-        match path {
-            "/healthz" => (StatusCode::OK, TEXT, "ok\n".to_owned()),
-            "/readyz" if self.is_ready() => (StatusCode::OK, TEXT, "ready\n".to_owned()),
-            "/readyz" => (StatusCode::SERVICE_UNAVAILABLE, TEXT, "not ready\n".to_owned()),
-            "/metrics" => match self.metrics() {
-                Some(text) => (StatusCode::OK, "application/openmetrics-text; version=1.0.0; charset=utf-8", text),
-                None => (StatusCode::INTERNAL_SERVER_ERROR, TEXT, "cannot write the metrics\n".to_owned()),
-            },
-            _ => (StatusCode::NOT_FOUND, TEXT, "there are /healthz, /readyz and /metrics\n".to_owned()),
-        }
+/// Returns the routes. With `admin`, `/metrics` also includes the metrics of `scalwsd`.
+fn router(status: Arc<Status>, admin: Option<Arc<Path>>) -> Router {
+    Router::new()
+        .route("/healthz", any("ok\n"))
+        .route("/readyz", any(readyz))
+        .route("/metrics", any(move |State(status): State<Arc<Status>>| metrics(status, admin)))
+        .fallback((StatusCode::NOT_FOUND, "not found; try /healthz, /readyz or /metrics\n"))
+        .with_state(status)
+}
+
+async fn readyz(State(status): State<Arc<Status>>) -> impl IntoResponse {
+    if status.is_ready() { (StatusCode::OK, "ready\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready\n") }
+}
+
+async fn metrics(status: Arc<Status>, admin: Option<Arc<Path>>) -> impl IntoResponse {
+    let Some(mut text) = status.metrics() else {
+        return Err((StatusCode::INTERNAL_SERVER_ERROR, "failed to encode metrics\n"));
+    };
+    if let Some(admin) = admin
+        && let Some(own) = text.strip_suffix("# EOF\n")
+        && let Some(proxy) = proxy_metrics(&admin).await
+    {
+        text = format!("{own}{proxy}");
     }
+    Ok(([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text))
 }
 
 /// Serves the status on a unix socket with mode 0600.
@@ -152,28 +164,34 @@ pub fn serve(path: &Path, status: Arc<Status>) -> io::Result<JoinHandle<()>> {
     }
     let listener = UnixListener::bind(path)?;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))?;
-    Ok(tokio::spawn(accept_all(UnixListenerStream::new(listener), status, None)))
+    Ok(tokio::spawn(accept_all(UnixListenerStream::new(listener), router(status, None))))
 }
 
 /// Serves the status to whoever connects here: probes and Prometheus. The metrics of `scalwsd`, which has no port for them, are
 /// fetched from its socket `admin` and follow those of the agent.
 pub fn serve_on(listener: TcpListener, status: Arc<Status>, admin: &Path) -> JoinHandle<()> {
-    tokio::spawn(accept_all(TcpListenerStream::new(listener), status, Some(admin.into())))
+    tokio::spawn(accept_all(TcpListenerStream::new(listener), router(status, Some(admin.into()))))
 }
 
-async fn accept_all<S>(
-    mut accepted: impl Stream<Item = io::Result<S>> + Unpin,
-    status: Arc<Status>,
-    admin: Option<Arc<Path>>,
-) where
+async fn accept_all<S>(mut accepted: impl Stream<Item = io::Result<S>> + Unpin, router: Router)
+where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(HEAD);
     let places = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
         let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
         match accepted.next().await {
             None => return,
-            Some(Ok(stream)) => drop(tokio::spawn(connection(stream, Arc::clone(&status), admin.clone(), place))),
+            Some(Ok(stream)) => {
+                let connection =
+                    builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router.clone()));
+                tokio::spawn(async move {
+                    let _ = connection.await;
+                    drop(place);
+                });
+            }
             Some(Err(error)) => {
                 tracing::warn!(%error, repeats = true, "a connection for the status could not be accepted");
                 // Out of descriptors, most likely: give others a moment to end.
@@ -181,32 +199,6 @@ async fn accept_all<S>(
             }
         }
     }
-}
-
-async fn connection<S>(stream: S, status: Arc<Status>, admin: Option<Arc<Path>>, _place: OwnedSemaphorePermit)
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let service = service_fn(move |request: Request<Incoming>| {
-        let (code, kind, mut text) = status.answer(request.uri().path());
-        let admin = admin.clone().filter(|_| request.uri().path() == "/metrics");
-        async move {
-            if let Some(admin) = admin
-                && let Some(own) = text.strip_suffix("# EOF\n")
-                && let Some(proxy) = proxy_metrics(&admin).await
-            {
-                text = format!("{own}{proxy}");
-            }
-            let mut response = Response::new(Full::new(Bytes::from(text)));
-            *response.status_mut() = code;
-            response.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static(kind));
-            Ok::<_, Infallible>(response)
-        }
-    });
-    let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEAD);
-    // A peer that breaks off is its own business.
-    let _ended = builder.serve_connection(TokioIo::new(stream), service).await;
 }
 
 /// On a connection of its own, so that a scrape never stands before a reload.

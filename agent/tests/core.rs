@@ -2,13 +2,14 @@
 
 mod world;
 
-use agent::core::{CallError, Effect, Input, MemberChange, Report, ScalwsdState, refusals};
+use agent::core::{CallError, Effect, Input, MemberChange, Report, ScalwsdState};
 use agent::volume;
 use bytes::Bytes;
 use proxy_api::admin::NotLive;
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, digest};
 use push::agent_session::{LocalState, MembersChange, Timings};
+use push::rejection;
 use push::{Prefix, Version};
 use world::{Death, Wanted, World, resource, root_of};
 
@@ -110,7 +111,7 @@ fn a_resource_that_kills_scalwsd_is_found_refused_and_remembered() {
     let (good, bad, leaf) = poisoned(&mut world);
     world.push(&good, (1, 1));
     world.push(&bad, (1, 2));
-    assert_eq!(last_refusal(&world), Some((refusals::CRASHED, vec![leaf], false)));
+    assert_eq!(last_refusal(&world), Some((rejection::CRASHED, vec![leaf], false)));
     assert_eq!(world.scalwsd.deaths, 1);
     world.assert_in_step();
     assert_eq!(world.core.facts().applied, Some((Version::new(1, 1), root_of(&good))));
@@ -119,7 +120,7 @@ fn a_resource_that_kills_scalwsd_is_found_refused_and_remembered() {
     // The same leaf again never reaches scalwsd.
     world.reports.clear();
     world.push(&bad, (1, 3));
-    assert_eq!(last_refusal(&world), Some((refusals::CRASHED, vec![leaf], false)));
+    assert_eq!(last_refusal(&world), Some((rejection::CRASHED, vec![leaf], false)));
     assert_eq!(world.scalwsd.deaths, 1);
     // Other bytes are tried.
     resource(&mut good.clone(), "poison", "mended", &[]);
@@ -174,7 +175,7 @@ fn when_check_finds_nothing_one_more_reload_is_tried_and_then_all_puts_are_named
     let (code, mut leaves, transient) = last_refusal(&world).unwrap();
     blamed.sort_unstable();
     leaves.sort_unstable();
-    assert_eq!((code, leaves, transient), (refusals::CRASHED, blamed, false));
+    assert_eq!((code, leaves, transient), (rejection::CRASHED, blamed, false));
     assert_eq!(world.core.facts().quarantined, [], "nothing is proven");
     world.assert_in_step();
     // The deaths came from outside: the controller, which knows that others have it live, sends it again.
@@ -193,7 +194,7 @@ fn deaths_while_much_is_loaded_blame_nothing_and_it_is_tried_again() {
         resource(&mut bad, &format!("r{number}"), "1", &[]);
     }
     world.push(&bad, (1, 1));
-    assert_eq!(last_refusal(&world), Some((refusals::DIED, Vec::new(), true)));
+    assert_eq!(last_refusal(&world), Some((rejection::DIED, Vec::new(), true)));
     assert_eq!((world.scalwsd.deaths, world.core.facts().quarantined), (2, Vec::new()));
     world.scalwsd.deadly.clear();
     world.push(&bad, (1, 1));
@@ -213,7 +214,7 @@ fn an_accepted_resource_that_turns_out_deadly_is_named() {
     resource(&mut next, "more", "1", &[]);
     world.push(&next, (1, 2));
     let leaf = digest::leaf(&key, &good[&key].0);
-    assert_eq!(last_refusal(&world), Some((refusals::CRASHED, vec![leaf], false)));
+    assert_eq!(last_refusal(&world), Some((rejection::CRASHED, vec![leaf], false)));
 }
 
 #[test]
@@ -270,7 +271,7 @@ fn a_refused_commit_is_cut_and_its_keys_go() {
     resource(&mut wanted, "bad", "2", &[secret]);
     world.scalwsd.refused.insert(wanted[&proxy_api::Key::new("fragment", "bad")].0.clone());
     world.push(&wanted, (1, 2));
-    assert_eq!(last_refusal(&world), Some((refusals::UNUSABLE, Vec::new(), false)));
+    assert_eq!(last_refusal(&world), Some((rejection::UNUSABLE, Vec::new(), false)));
     assert_eq!(world.volume.config, before);
     world.assert_in_step();
     assert_eq!(world.core.facts().root, root_of(&good));
@@ -290,7 +291,7 @@ fn a_full_volume_refuses_for_now_and_leaves_what_was_there() {
         world.reports.clear();
         world.push(&wanted, (1, 2));
         match last_refusal(&world) {
-            Some(refusal) => assert_eq!(refusal, (refusals::VOLUME, Vec::new(), true)),
+            Some(refusal) => assert_eq!(refusal, (rejection::VOLUME, Vec::new(), true)),
             // Once everything but `accepted` fits, only a new start can go on; it finds what scalwsd runs.
             None if world.fatal.is_some() => {
                 world.volume.limit = None;
@@ -320,14 +321,14 @@ fn lower_epochs_and_versions_are_refused_across_a_restart() {
         world.reports.clear();
         world.push(&wanted, version);
         // An order that came too late, not bytes that are bad: whoever leads later may send the same again.
-        assert_eq!(last_refusal(&world), Some((refusals::FENCED, Vec::new(), true)), "{version:?}");
+        assert_eq!(last_refusal(&world), Some((rejection::FENCED, Vec::new(), true)), "{version:?}");
     }
     world.push(&wanted, (4, 1));
     assert_eq!(world.core.facts().applied, Some((Version::new(4, 1), root_of(&wanted))));
     world.reports.clear();
     resource(&mut wanted, "a", "3", &[]);
     world.push(&wanted, (4, 1));
-    assert_eq!(last_refusal(&world).map(|r| r.0), Some(refusals::FENCED), "the same version with another root");
+    assert_eq!(last_refusal(&world).map(|r| r.0), Some(rejection::FENCED), "the same version with another root");
 }
 
 #[test]
@@ -368,7 +369,7 @@ fn a_body_that_a_journal_may_not_hold_is_refused() {
         wanted.insert(proxy_api::Key::new("pool", "x"), (Bytes::from(body), Vec::new()));
         world.reports.clear();
         world.push(&wanted, (1, 1));
-        assert_eq!(last_refusal(&world).map(|r| r.0), Some(refusals::BODY), "{body:?}");
+        assert_eq!(last_refusal(&world).map(|r| r.0), Some(rejection::BODY), "{body:?}");
         world.assert_in_step();
     }
 }
@@ -521,7 +522,7 @@ fn a_member_set_on_which_scalwsd_died_twice_is_refused_and_the_old_one_stays() {
     assert_eq!(world.scalwsd.deaths, 2);
     assert!(matches!(
         &world.reports[..],
-        [Report::MembersRefused { seq: 2, code: refusals::CRASHED, .. }, Report::MembersApplied { seq: 2, .. }]
+        [Report::MembersRefused { seq: 2, code: rejection::CRASHED, .. }, Report::MembersApplied { seq: 2, .. }]
     ));
     world.assert_in_step();
     // Others go on, and the same set is not tried again.

@@ -7,9 +7,10 @@ use bytes::Bytes;
 use proxy_api::members::{MemberSet, MembersReplay};
 use proxy_api::{Digest, MemberTree, Record};
 use push::agent_session::MembersChange;
+use push::rejection;
 
 use super::compaction;
-use super::types::{CallError, Effect, File, MemberChange, Report, refusals};
+use super::types::{CallError, Effect, File, MemberChange, Report};
 
 /// A set on which `scalwsd` died so often is not tried again.
 const DEATHS: u32 = 2;
@@ -193,7 +194,7 @@ impl MemberLane {
         let Some(set) = result else { return self.base_unknown(&change, out) };
         if self.is_deadly(&set.digest) {
             let message = format!("scalwsd died {DEATHS} times while it took the set");
-            return self.refused(change, refusals::CRASHED, message, out);
+            return self.refused(change, rejection::CRASHED, message, out);
         }
         out.push(match (&change.change, held) {
             (MembersChange::Delta { add, remove, .. }, Some(held)) => {
@@ -250,15 +251,15 @@ impl MemberLane {
                 let message = "scalwsd has another digest after it took the set".to_owned();
                 // It may have changed there: compared and put right before the next change.
                 self.compared = false;
-                self.refused(change, refusals::READ_BACK, message, out);
+                self.refused(change, rejection::READ_BACK, message, out);
             }
             (Err(CallError::Conflict(_)), Some(set)) => {
                 out.push(Effect::PutMembers { set: change.set.clone(), members: set.members.clone() });
                 self.busy = Busy::Change(change, Some(set));
             }
-            (Err(CallError::Refused(message)), _) => self.refused(change, refusals::UNUSABLE, message, out),
+            (Err(CallError::Refused(message)), _) => self.refused(change, rejection::UNUSABLE, message, out),
             (Err(CallError::Conflict(_)), None) => {
-                self.refused(change, refusals::READ_BACK, "scalwsd did not drop the set".to_owned(), out);
+                self.refused(change, rejection::READ_BACK, "scalwsd did not drop the set".to_owned(), out);
             }
             // See [`MemberLane::cut_off`].
             (Err(CallError::Gone), _) => {}

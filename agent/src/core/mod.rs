@@ -20,7 +20,7 @@ use push::agent_session::LocalState;
 
 pub use config_lane::ConfigLane;
 pub use member_lane::MemberLane;
-pub use types::{CallError, Effect, Facts, File, Input, MemberChange, Report, ScalwsdState, VolumeImage, refusals};
+pub use types::{CallError, Effect, Facts, File, Input, MemberChange, Report, ScalwsdState, VolumeImage};
 pub use validate::{TransferError, plan};
 
 /// The whole state of an agent.

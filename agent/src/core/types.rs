@@ -296,26 +296,6 @@ impl Report {
     }
 }
 
-/// Codes of [`Report::Refused`] and [`Report::MembersRefused`].
-pub mod refusals {
-    /// `scalwsd` died on it. Never transient.
-    pub const CRASHED: &str = push::rejection::CRASHED;
-    /// `scalwsd` ended more than once while it loaded it, and no resource of it can be blamed for that. Transient.
-    pub const DIED: &str = "died";
-    /// `scalwsd` cannot use the whole.
-    pub const UNUSABLE: &str = "unusable";
-    /// A body is not what a journal may hold.
-    pub const BODY: &str = "body";
-    /// `scalwsd` runs something else than what was committed.
-    pub const READ_BACK: &str = "read_back";
-    /// The volume could not be written. Transient.
-    pub const VOLUME: &str = "volume";
-    /// An older leader's, or one that would go back. Transient: it says nothing about the bytes.
-    pub const FENCED: &str = "fenced";
-    /// It does not lead to its root from what is held, or names secrets that are not there. Transient.
-    pub const BASE_LOST: &str = "base_lost";
-}
-
 /// How `scalwsd` is, for a Hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScalwsdState {

@@ -4,17 +4,16 @@ use std::io;
 
 use proxy_api::Compacted;
 
-use super::{Driver, Job};
+use super::Driver;
 use crate::core::{File, Input};
 
 impl Driver {
     /// Writes it beside the old one: at the start at once, later on a thread of its own, since it takes as long as the
     /// journal is large.
-    pub(super) fn compact(&mut self, journal: &str, settled: u64) -> Option<Job> {
+    pub(super) fn compact(&mut self, journal: &str, settled: u64) {
         let work = self.volume.compaction(journal, settled);
         if !self.started {
-            let result = work.run();
-            return Some(self.compacted(result));
+            return self.compacted(work.run());
         }
         let done = self.compacted.0.clone();
         tokio::spawn(async move {
@@ -24,12 +23,12 @@ impl Driver {
             // A driver that ended needs none.
             let _gone = done.send(result).await;
         });
-        None
     }
 
     /// Puts it in the place of the old one. Here and not on the thread: whoever ends this driver and empties the volume
     /// must not find the journal back in it.
-    pub(super) fn compacted(&mut self, result: io::Result<Compacted>) -> Job {
+    pub(super) fn compacted(&mut self, result: io::Result<Compacted>) {
+        #[cfg(all(feature = "faults", debug_assertions))]
         self.faults.before_effect();
         let adopted = result.and_then(|compacted| {
             let len = compacted.len();
@@ -46,6 +45,6 @@ impl Driver {
                 None
             }
         };
-        Job::Core(Input::Replaced { file: File::Config, len })
+        self.complete(Input::Replaced { file: File::Config, len });
     }
 }

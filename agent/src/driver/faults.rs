@@ -1,52 +1,35 @@
-//! Deaths on purpose: with the feature `faults`, `SCALWS_FAULT` says before which effect the process ends.
+//! Injects crashes for tests, in debug builds with the `faults` feature only.
+//!
+//! `SCALWS_FAULT=kill@N` aborts the process before its Nth effect. `kill-by@PATH` waits for that file to appear and
+//! counts down from the number in it. The process that aborts removes the file, so it triggers only once.
 
-#[cfg(feature = "faults")]
 use std::path::PathBuf;
 
-/// Counts effects.
-#[derive(Debug, Default)]
-pub(crate) struct Faults {
-    #[cfg(feature = "faults")]
+pub(super) struct Faults {
     effects: u64,
-    #[cfg(feature = "faults")]
     kill_at: Option<u64>,
-    #[cfg(feature = "faults")]
-    order: Option<PathBuf>,
+    trigger: Option<PathBuf>,
 }
 
 impl Faults {
-    /// Reads the environment. Without the feature there is nothing to read.
-    ///
-    /// `kill@N` ends the process before its N-th effect. `kill-by@PATH` waits for an order: when the file appears, its
-    /// number is counted down from there, and the file is taken away by the process that dies, so that it dies once.
-    pub(crate) fn from_environment() -> Faults {
-        #[cfg(feature = "faults")]
-        {
-            let text = std::env::var("SCALWS_FAULT").unwrap_or_default();
-            let kill_at = text.strip_prefix("kill@").and_then(|n| n.parse().ok());
-            Faults { effects: 0, kill_at, order: text.strip_prefix("kill-by@").map(PathBuf::from) }
-        }
-        #[cfg(not(feature = "faults"))]
-        Faults::default()
+    pub(super) fn from_environment() -> Faults {
+        let text = std::env::var("SCALWS_FAULT").unwrap_or_default();
+        let kill_at = text.strip_prefix("kill@").and_then(|n| n.parse().ok());
+        Faults { effects: 0, kill_at, trigger: text.strip_prefix("kill-by@").map(PathBuf::from) }
     }
 
-    /// To be called before each effect.
-    pub(crate) fn before_effect(&mut self) {
-        #[cfg(feature = "faults")]
-        {
-            if let (None, Some(order)) = (self.kill_at, &self.order) {
-                let steps = std::fs::read_to_string(order).ok().and_then(|text| text.trim().parse::<u64>().ok());
-                self.kill_at = steps.map(|steps| self.effects + steps);
+    pub(super) fn before_effect(&mut self) {
+        if let (None, Some(trigger)) = (self.kill_at, &self.trigger) {
+            let steps = std::fs::read_to_string(trigger).ok().and_then(|text| text.trim().parse::<u64>().ok());
+            self.kill_at = steps.map(|steps| self.effects + steps);
+        }
+        self.effects += 1;
+        if Some(self.effects) == self.kill_at {
+            // Removal fails if another agent has already consumed the trigger.
+            if self.trigger.as_ref().is_none_or(|trigger| std::fs::remove_file(trigger).is_ok()) {
+                std::process::abort();
             }
-            self.effects += 1;
-            if Some(self.effects) == self.kill_at {
-                let taken = self.order.as_ref().map(std::fs::remove_file);
-                // Another agent that got the same order died of it already.
-                if taken.is_none_or(|taken| taken.is_ok()) {
-                    std::process::abort();
-                }
-                self.kill_at = None;
-            }
+            self.kill_at = None;
         }
     }
 }

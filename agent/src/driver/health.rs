@@ -4,10 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use proxy_api::AdminClient;
-use push::agent_session as session;
 use tokio::sync::watch;
 
-use super::{Driver, Job};
+use super::Driver;
 use crate::core::ScalwsdState;
 
 /// How often `scalwsd` is asked for a sign of life.
@@ -38,17 +37,12 @@ pub(super) fn watch_for_hangs(socket: PathBuf) -> watch::Receiver<bool> {
 impl Driver {
     /// Readiness and figures. Being behind, or without a controller, never makes a proxy unready. Nor does hanging: one that is only
     /// overloaded would pass its load on to the others.
-    pub(super) fn show(&mut self) {
-        let facts = self.core.facts();
+    pub(super) fn update_status(&mut self) {
+        let facts = self.agent.core.facts();
         self.status.set_ready(facts.scalwsd == ScalwsdState::Ready);
         self.status.epoch.set(i64::try_from(facts.highest_epoch).unwrap_or(i64::MAX));
         let generation = facts.applied.map_or(0, |(version, _)| version.generation);
         self.status.generation.set(i64::try_from(generation).unwrap_or(i64::MAX));
-        self.status.not_live.set(i64::try_from(self.core.not_live().len()).unwrap_or(i64::MAX));
-        let lacks_what_was_applied = facts.applied.is_some() && facts.scalwsd == ScalwsdState::Starting;
-        let is_down = facts.scalwsd == ScalwsdState::Down || lacks_what_was_applied || *self.hangs.borrow();
-        if self.stream.as_ref().is_some_and(|stream| stream.session.says_proxy_down() != is_down) {
-            self.work(vec![Job::Session(session::Input::ProxyDown(is_down))]);
-        }
+        self.status.not_live.set(i64::try_from(self.agent.core.not_live().len()).unwrap_or(i64::MAX));
     }
 }

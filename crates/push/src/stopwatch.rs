@@ -38,7 +38,7 @@ impl Stopwatch {
     }
 
     /// Writes the time into a message that answers a traced push; any other stays as it is.
-    pub fn answer(&mut self, message: &mut AgentMessage, now_us: u64) {
+    pub fn stamp(&mut self, message: &mut AgentMessage, now_us: u64) {
         let mut verdict = |on| self.transfer.take_if(|(version, ..)| *version == on).map(|(_, since, _)| since);
         let since = match &message.message {
             Some(ToController::Applied(applied)) => verdict(applied.version),
@@ -76,7 +76,7 @@ mod tests {
             }
             let told = [applied(1), applied(2), applied(2), ack(1), ack(2)].map(|answer| {
                 let mut answer = wire::to_controller(answer);
-                watch.answer(&mut answer, 130);
+                watch.stamp(&mut answer, 130);
                 answer.took_us
             });
             assert_eq!(told, expected, "with {traceparent:?}");

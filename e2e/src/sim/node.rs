@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use agent::core::{AgentCore, CallError, Effect, File, Input, MemberChange, Report, VolumeImage};
+use agent::core::{CallError, Effect, File, Input, Report, VolumeImage};
+use agent::state_machine::{Agent, HELLO_WAIT_MS, Input as Event, Output};
 use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::{Digest, Key};
 use push::Version;
-use push::agent_session::{self as session, AgentSession, Timings};
+use push::agent_session::{self as session, Timings};
 use push::server_session::{Role, ServerSession};
 use translate::FleetName;
 
@@ -20,13 +21,8 @@ use super::faults::Faults;
 use super::proxy::{Proxy, Readings, Volume};
 use super::rng::Rng;
 
-/// How often the agent reads back and compares, in milliseconds (as the shipped driver does).
-const POLL_MS: u64 = 15_000;
-const COMPARE_MS: u64 = 60_000;
 /// How long the first answer of a controller may take, in milliseconds, where there are others.
 const ANSWER_MS: u64 = 1_000;
-/// How long Hello waits for `scalwsd`, in milliseconds.
-const HELLO_MS: u64 = 2_000;
 
 /// A journal is written anew from this length on, in bytes: those of a run are short.
 const FLOOR: u64 = 4_096;
@@ -39,7 +35,6 @@ pub(crate) struct Stream {
     pub(crate) controller: u64,
     /// The controller's session.
     pub(crate) server: ServerSession,
-    session: AgentSession,
     /// On their way to the agent.
     pub(crate) down: VecDeque<ControllerMessage>,
     /// On their way to the controller.
@@ -63,7 +58,7 @@ pub(crate) struct Node {
     pub(crate) fleet: usize,
     /// Its name and UID.
     pub(crate) name: Arc<str>,
-    core: AgentCore,
+    agent: Agent,
     volume: Volume,
     /// Its proxy.
     pub(crate) proxy: Proxy,
@@ -85,8 +80,6 @@ pub(crate) struct Node {
     /// Since when a stream waits for its Hello.
     waiting: Option<(u64, u64, ServerSession, Role)>,
     boots: u64,
-    poll_at: u64,
-    compare_at: u64,
     /// What it applied last, over all its lives.
     applied: Option<Version>,
     seen_kept: BTreeSet<Key>,
@@ -111,11 +104,10 @@ pub(crate) struct Node {
 impl Node {
     /// A pod with an empty volume.
     pub(crate) fn new(fleet: usize, number: usize, readings: &mut Readings) -> Node {
-        let (core, effects) = AgentCore::open(VolumeImage::default(), "boot-0");
         let mut node = Node {
             fleet,
             name: format!("pod-{number}").into(),
-            core,
+            agent: Agent::open(VolumeImage::default(), "boot-0", 0),
             volume: Volume::default(),
             proxy: Proxy::default(),
             stream: None,
@@ -128,8 +120,6 @@ impl Node {
             connect_at: 0,
             waiting: None,
             boots: 0,
-            poll_at: POLL_MS,
-            compare_at: COMPARE_MS,
             applied: None,
             seen_kept: BTreeSet::new(),
             marks: BTreeMap::new(),
@@ -142,8 +132,8 @@ impl Node {
             calm: false,
         };
         let mut calm = Rng::new(0);
-        node.core.set_journal_floor(FLOOR);
-        node.perform(0, effects, &mut calm, Faults::default(), readings);
+        node.agent.core.set_journal_floor(FLOOR);
+        node.drain(0, &mut calm, Faults::default(), readings);
         node.end_compaction(0, &mut calm, Faults::default(), readings);
         node.proxy.start(&node.volume, readings);
         node.answers.push_back((0, Input::Up(node.proxy.config())));
@@ -180,7 +170,7 @@ impl Node {
         self.waiting = None;
         self.connect_at = now + wait;
         if self.stream.take().is_some() {
-            self.feed(now, Input::StreamEnded, rng, faults, readings);
+            self.feed(now, Event::Disconnected, rng, faults, readings);
         }
     }
 
@@ -194,12 +184,11 @@ impl Node {
             self.volume.compact(&journal, settled, true);
         }
         self.connect_at = now + rng.below(300);
-        let (core, effects) = AgentCore::open(self.volume.image(), &format!("boot-{}", self.boots));
-        self.core = core;
-        self.core.set_journal_floor(FLOOR);
-        let found = self.core.facts().applied.map(|(version, _)| version);
+        self.agent = Agent::open(self.volume.image(), &format!("boot-{}", self.boots), now);
+        self.agent.core.set_journal_floor(FLOOR);
+        let found = self.agent.core.facts().applied.map(|(version, _)| version);
         assert!(found >= self.applied, "{} found {found:?} on its volume, after it said {:?}", self.name, self.applied);
-        self.perform(now, effects, rng, Faults::default(), readings);
+        self.drain(now, rng, Faults::default(), readings);
         // What an agent starts with, it waits for.
         self.end_compaction(now, rng, Faults::default(), readings);
         self.answers.push_back((now, Input::Up(self.proxy.config())));
@@ -245,15 +234,15 @@ impl Node {
     /// When it next does something by itself.
     pub(crate) fn next_at(&self) -> u64 {
         let answers = self.answers.iter().map(|(at, _)| *at).min();
-        let hello = self.waiting.as_ref().map(|(at, ..)| at + HELLO_MS);
-        let stream = self.stream.as_ref().and_then(|s| s.session.deadline().into_iter().chain(s.leaves_at).min());
+        let hello = self.waiting.as_ref().map(|(at, ..)| at + HELLO_WAIT_MS);
+        let stream = self.stream.as_ref().and_then(|s| s.leaves_at);
         let server = self.stream.as_ref().and_then(|s| s.server.deadline());
         if let Some(at) = self.starts_at {
             return at;
         }
         let connect = (self.stream.is_none() && self.waiting.is_none()).then_some(self.connect_at);
         let compaction = self.compaction.as_ref().map(|(at, ..)| *at);
-        [compaction, answers, hello, stream, server, connect, Some(self.poll_at.min(self.compare_at))]
+        [compaction, answers, hello, stream, server, connect, Some(self.agent.deadline_ms())]
             .into_iter()
             .flatten()
             .min()
@@ -271,13 +260,8 @@ impl Node {
             return true;
         }
         let mut busy = false;
-        if now >= self.poll_at {
-            self.poll_at = now + POLL_MS;
-            self.feed(now, Input::Poll, rng, faults, readings);
-        }
-        if now >= self.compare_at {
-            self.compare_at = now + COMPARE_MS;
-            self.feed(now, Input::Compare, rng, faults, readings);
+        if now >= self.agent.deadline_ms() {
+            self.feed(now, Event::Tick, rng, faults, readings);
         }
         if self.compaction.as_ref().is_some_and(|(at, ..)| now >= *at) {
             busy = true;
@@ -288,14 +272,10 @@ impl Node {
             && let Some((_, input)) = self.answers.remove(at)
         {
             busy = true;
-            self.feed(now, input, rng, faults, readings);
+            self.feed(now, Event::Core(input), rng, faults, readings);
         }
         busy |= self.say_hello(now, rng, faults, readings);
         let Some(stream) = &mut self.stream else { return busy };
-        let mut inputs = Vec::new();
-        if stream.session.deadline().is_some_and(|at| now >= at) {
-            inputs.push(session::Input::Tick);
-        }
         if now >= stream.reads_from
             && !rng.one_in(3)
             && let Some(message) = stream.down.pop_front()
@@ -304,10 +284,7 @@ impl Node {
             self.count_resends(&message);
             let standby = matches!(message.message, Some(proto::v1::controller_message::Message::Standby(_)));
             self.parked += u64::from(standby);
-            inputs.push(session::Input::Received(message));
-        }
-        for input in inputs {
-            self.converse(now, input, rng, faults, readings);
+            self.feed(now, Event::Received(message), rng, faults, readings);
         }
         if let Some(close) = self.stream.as_mut().and_then(|stream| stream.close.take()) {
             let wait = match close {
@@ -329,16 +306,15 @@ impl Node {
     }
 
     fn say_hello(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) -> bool {
-        let facts = self.core.facts();
-        let ready = self.core.is_settled() && facts.scalwsd != agent::core::ScalwsdState::Down;
-        let Some((_, controller, server, told)) = self.waiting.take_if(|(since, ..)| ready || now >= *since + HELLO_MS)
+        let ready = self.agent.is_ready_for_hello();
+        let Some((_, controller, server, told)) =
+            self.waiting.take_if(|(since, ..)| ready || now >= *since + HELLO_WAIT_MS)
         else {
             return false;
         };
         self.stream = Some(Stream {
             controller,
             server,
-            session: AgentSession::new(64 << 20).with_response_timeout(ANSWER_MS),
             down: VecDeque::new(),
             up: VecDeque::new(),
             dead_link: false,
@@ -348,80 +324,60 @@ impl Node {
             leaves_at: None,
             unanswered: false,
         });
-        let hello = session::HelloFacts {
-            boot_id: format!("{}-{}", self.name, self.boots),
-            schema_version: 1,
-            highest_epoch: facts.highest_epoch,
-            applied: facts.applied.map(|(version, _)| version),
-            quarantined: facts.quarantined,
-            scalwsd_version: "simulated".to_owned(),
-            scalwsd_state: facts.scalwsd.as_str().to_owned(),
-        };
-        self.converse(now, session::Input::Connected(hello), rng, faults, readings);
+        self.feed(now, Event::Connected { response_ms: ANSWER_MS }, rng, faults, readings);
         true
     }
 
-    fn converse(&mut self, now: u64, input: session::Input, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
-        let Some(stream) = &mut self.stream else { return };
-        let (mut inputs, mut told) = (Vec::new(), Vec::new());
-        for effect in stream.session.step(now, input, &self.core) {
-            match effect {
-                session::Effect::Send(message) if stream.dead_link => drop(message),
-                session::Effect::Send(message) => faults.carry(rng, &mut stream.up, message),
-                session::Effect::Apply(transfer) => inputs.push(Input::Transfer(transfer)),
-                session::Effect::Adopt { version, root } => inputs.push(Input::Adopt { version, root }),
-                session::Effect::RecordEpoch(epoch) => inputs.push(Input::Epoch(epoch)),
-                session::Effect::Members { seq, set, change, digest } => {
-                    told.extend(marks_of(&set, &change));
-                    inputs.push(Input::Members(MemberChange { seq, set, change, digest }));
-                }
-                session::Effect::Welcomed { .. } => {}
-                session::Effect::LeaderUnsure => stream.leaves_at = Some(now + rng.below(500)),
-                session::Effect::Close(close) => stream.close = Some(close),
-            }
-        }
-        told.into_iter().for_each(|(what, mark)| self.mark(what, mark));
-        inputs.into_iter().for_each(|input| self.feed(now, input, rng, faults, readings));
+    fn feed(&mut self, now: u64, event: Event, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
+        self.agent.handle(event);
+        self.drain(now, rng, faults, readings);
     }
 
-    fn feed(&mut self, now: u64, input: Input, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
-        if self.starts_at.is_some() {
-            return;
-        }
-        let effects = self.core.step(input);
-        self.perform(now, effects, rng, faults, readings);
-    }
-
-    /// Does effects in order; a failed write ends the batch for its file, a death ends it whole.
-    fn perform(&mut self, now: u64, effects: Vec<Effect>, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
-        let mut failed: BTreeSet<File> = BTreeSet::new();
-        for effect in effects {
-            if effect.file().is_some_and(|file| failed.contains(&file)) {
-                continue;
-            }
-            if rng.one_in(faults.die_at_effect) {
-                if rng.one_in(2) {
-                    self.volume.tear(&effect);
+    /// Runs the agent until it is idle or exits.
+    fn drain(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
+        while self.starts_at.is_none()
+            && let Some(output) = self.agent.step(now * 1_000)
+        {
+            match (output, &mut self.stream) {
+                (Output::Core(effect), _) => self.perform(now, effect, rng, faults, readings),
+                (Output::Queued(Input::Members(change)), _) => {
+                    if let Some((what, mark)) = marks_of(&change.set, &change.change) {
+                        self.mark(what, mark);
+                    }
                 }
-                return self.crash(now, rng, readings);
-            }
-            match (self.volume.perform(&effect), effect) {
-                (Some(done), Effect::Replace { file, .. }) => {
-                    let len = done.then(|| self.volume.file(file).len() as u64);
-                    self.answers.push_back((now, Input::Replaced { file, len }));
+                (Output::Send(message), Some(stream)) if !stream.dead_link => {
+                    faults.carry(rng, &mut stream.up, message)
                 }
-                (Some(true), _) => {}
-                (Some(false), effect) => {
-                    let file = effect.file().expect("every write has its file");
-                    failed.insert(file);
-                    self.answers.push_back((now, Input::VolumeFailed { file, message: "no room".to_owned() }));
-                }
-                (None, effect) => self.call(now, effect, rng, faults, readings),
+                (Output::LeaderUnsure, Some(stream)) => stream.leaves_at = Some(now + rng.below(500)),
+                (Output::Close(close), Some(stream)) => stream.close = Some(close),
+                _ => {}
             }
         }
     }
 
-    fn call(&mut self, now: u64, effect: Effect, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
+    /// Performs one effect, unless the agent crashes first.
+    fn perform(&mut self, now: u64, effect: Effect, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
+        if rng.one_in(faults.die_at_effect) {
+            if rng.one_in(2) {
+                self.volume.tear(&effect);
+            }
+            return self.crash(now, rng, readings);
+        }
+        match (self.volume.perform(&effect), effect) {
+            (Some(done), Effect::Replace { file, .. }) => {
+                let len = done.then(|| self.volume.file(file).len() as u64);
+                self.answers.push_back((now, Input::Replaced { file, len }));
+            }
+            (Some(true), _) => {}
+            (Some(false), effect) => {
+                let file = effect.file().expect("every write has its file");
+                self.agent.handle(Event::Core(Input::VolumeFailed { file, message: "no space left".to_owned() }));
+            }
+            (None, effect) => self.call(now, effect, rng, readings),
+        }
+    }
+
+    fn call(&mut self, now: u64, effect: Effect, rng: &mut Rng, readings: &mut Readings) {
         let soon = now + rng.below(5);
         let answer = match effect {
             Effect::Reload { journal, commit } => {
@@ -459,7 +415,12 @@ impl Node {
                 self.compaction = Some((now + rng.below(COMPACTION_MS), journal, settled));
                 return;
             }
-            Effect::Report(report) => return self.report(now, report, rng, faults, readings),
+            Effect::Report(Report::Applied { version, root, .. }) => return self.check(version, root, readings),
+            Effect::Report(Report::Refused { root, transient: false, .. }) => {
+                self.refused.entry(root).or_insert(0);
+                return;
+            }
+            Effect::Report(_) => return,
             Effect::Fatal(_) => {
                 // The process ends; whoever supervises it starts it again.
                 (self.stream, self.waiting) = (None, None);
@@ -469,28 +430,5 @@ impl Node {
             other => panic!("{other:?} is an effect on files"),
         };
         self.answers.push_back((soon, answer));
-    }
-
-    fn report(&mut self, now: u64, report: Report, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
-        let input = match report {
-            Report::Applied { version, root, timings, not_live } => {
-                self.check(version, root, readings);
-                session::Input::Applied { version, root, timings, not_live }
-            }
-            Report::Refused { version, root, code, message, leaves, transient } => {
-                if !transient {
-                    self.refused.entry(root).or_insert(0);
-                }
-                session::Input::Refused { version, root, code: code.to_owned(), message, leaves, transient }
-            }
-            Report::NotLiveChanged(not_live) => session::Input::NotLiveChanged(not_live),
-            Report::LocalStateChanged => session::Input::LocalStateChanged,
-            Report::MembersApplied { seq, root } => session::Input::MembersApplied { seq, root },
-            Report::MembersBaseUnknown { set } => session::Input::MembersBaseUnknown { set },
-            Report::MembersRefused { seq, set, code, message } => {
-                session::Input::MembersRefused { seq, set, code: code.to_owned(), message }
-            }
-        };
-        self.converse(now, input, rng, faults, readings);
     }
 }

@@ -2,30 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proxy_api::admin::{ConfigResponse, ReloadResponse};
+use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse};
 use proxy_api::record::encode_transaction;
 use proxy_api::{Digest, Head, Key, Record, Stored};
 use push::Version;
 use push::agent_session::{Timings, Transfer};
+use push::rejection;
 
 use super::{ConfigLane, Phase, Work, leaves, pair, version_of};
 use crate::core::compaction;
-use crate::core::types::{CallError, Effect, Report, refusals};
+use crate::core::types::{CallError, Effect, Report};
 use crate::core::validate::{TransferError, plan, plant};
 
 impl ConfigLane {
     pub(super) fn start(&mut self, transfer: Transfer, out: &mut Vec<Effect>) {
         let version = transfer.version;
         if let Some(fenced) = self.fence(version, transfer.root) {
-            return self.refuse(version, transfer.root, refusals::FENCED, fenced, true, out);
+            return self.refuse(version, transfer.root, rejection::FENCED, fenced, true, out);
         }
         let planned = plan(&transfer, &self.resources, &mut self.tree, &self.absent, &self.keys);
         let changes = match planned {
             Ok(changes) => changes,
             Err(e) => {
                 let (code, transient) = match &e {
-                    TransferError::Body(_) => (refusals::BODY, false),
-                    TransferError::BaseLost | TransferError::SecretsMissing(_) => (refusals::BASE_LOST, true),
+                    TransferError::Body(_) => (rejection::BODY, false),
+                    TransferError::BaseLost | TransferError::SecretsMissing(_) => (rejection::BASE_LOST, true),
                 };
                 return self.refuse(version, transfer.root, code, e.to_string(), transient, out);
             }
@@ -36,12 +37,12 @@ impl ConfigLane {
             let report = Report::Refused {
                 version,
                 root: transfer.root,
-                code: refusals::CRASHED,
+                code: rejection::CRASHED,
                 message,
                 leaves: known,
                 transient: false,
             };
-            return self.say(report, out);
+            return out.push(Effect::Report(report));
         }
         self.cut_to(self.settled, out);
         let named: BTreeSet<Digest> = transfer.puts.iter().flat_map(|put| put.secrets.iter().copied()).collect();
@@ -83,19 +84,6 @@ impl ConfigLane {
             stream: self.stream,
         });
         self.attempt(out);
-    }
-
-    /// Why a version must not be applied, if it must not.
-    pub(super) fn fence(&self, version: Version, root: Digest) -> Option<String> {
-        if version.epoch < self.highest_epoch {
-            return Some(format!("epoch {} is below {}, which was seen", version.epoch, self.highest_epoch));
-        }
-        let head = self.head?;
-        let applied = version_of(&head);
-        if version < applied {
-            return Some(format!("{version} is below {applied}, which was applied"));
-        }
-        (version == applied && root != head.root).then(|| format!("{version} was applied with another root"))
     }
 
     /// One try of the open commit.
@@ -144,9 +132,9 @@ impl ConfigLane {
                 if let Some(up) = &mut self.up {
                     up.root = answer.root;
                 }
-                self.abandon(refusals::READ_BACK, message, Vec::new(), false, out);
+                self.abandon(rejection::READ_BACK, message, Vec::new(), false, out);
             }
-            Err(CallError::Refused(message)) => self.abandon(refusals::UNUSABLE, message, Vec::new(), false, out),
+            Err(CallError::Refused(message)) => self.abandon(rejection::UNUSABLE, message, Vec::new(), false, out),
             Err(CallError::Gone | CallError::Conflict(_)) => self.down(),
         }
     }
@@ -177,14 +165,14 @@ impl ConfigLane {
                         return self.accept(out);
                     }
                     let message = format!("scalwsd runs root {} instead of {}", answer.root, work.head.root);
-                    return self.abandon(refusals::READ_BACK, message, Vec::new(), false, out);
+                    return self.abandon(rejection::READ_BACK, message, Vec::new(), false, out);
                 }
                 self.take_not_live(answer.not_live, out);
                 self.pump(out);
             }
             Err(CallError::Gone) => self.down(),
             Err(CallError::Refused(message)) if waited => {
-                self.abandon(refusals::READ_BACK, message, Vec::new(), false, out);
+                self.abandon(rejection::READ_BACK, message, Vec::new(), false, out);
             }
             Err(_) => {
                 self.phase = Phase::Idle;
@@ -222,12 +210,36 @@ impl ConfigLane {
         if work.stream == self.stream {
             self.applied_report(work.timings, out);
         } else {
-            self.say(Report::LocalStateChanged, out);
+            out.push(Effect::Report(Report::LocalStateChanged));
         }
         if !released.is_empty() {
             self.unlink_unnamed(out);
         }
         self.pump(out);
+    }
+
+    pub(super) fn applied_report(&mut self, timings: Timings, out: &mut Vec<Effect>) {
+        if let Some(head) = self.head {
+            let not_live = self.not_live.clone();
+            out.push(Effect::Report(Report::Applied {
+                version: version_of(&head),
+                root: head.root,
+                timings,
+                not_live,
+            }));
+        }
+    }
+
+    /// A list that differs without a reload: the verdict for what is applied is said again.
+    pub(super) fn take_not_live(&mut self, mut list: Vec<NotLive>, out: &mut Vec<Effect>) {
+        list.sort_unstable();
+        if list == self.not_live {
+            return;
+        }
+        self.not_live = list;
+        if self.scalwsd_runs_head() && self.work.is_none() {
+            out.push(Effect::Report(Report::NotLiveChanged(self.not_live.clone())));
+        }
     }
 
     pub(super) fn saw_epoch(&mut self, epoch: u64) {
@@ -237,7 +249,7 @@ impl ConfigLane {
 
     pub(super) fn do_adopt(&mut self, version: Version, root: Digest, out: &mut Vec<Effect>) {
         if let Some(fenced) = self.fence(version, root) {
-            return self.refuse(version, root, refusals::FENCED, fenced, true, out);
+            return self.refuse(version, root, rejection::FENCED, fenced, true, out);
         }
         if self.head.is_none() && self.tree.root() == root {
             // An empty configuration on an empty volume: loaded once, so that scalwsd has accepted something.
@@ -246,7 +258,7 @@ impl ConfigLane {
         }
         let Some(head) = self.head.filter(|head| head.root == root && self.absent.is_empty()) else {
             let message = "another root is held".to_owned();
-            return self.refuse(version, root, refusals::BASE_LOST, message, true, out);
+            return self.refuse(version, root, rejection::BASE_LOST, message, true, out);
         };
         if version_of(&head) != version {
             self.cut_to(self.settled, out);

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use proxy_api::admin::ReloadResponse;
-use proxy_api::{Digest, Key, Record, digest};
+use proxy_api::{Digest, Key, digest};
+use push::rejection;
 
-use super::{ConfigLane, Phase, QUARANTINED, leaves, version_of};
-use crate::core::types::{CallError, Effect, Report, refusals};
+use super::{ConfigLane, Phase, QUARANTINED, leaves};
+use crate::core::types::{CallError, Effect};
 
 impl ConfigLane {
     /// Finds out what became of the open commit. `scalwsd` has said what it runs.
@@ -41,7 +42,7 @@ impl ConfigLane {
             let leaf = |key: &Key| body(key).map(|body| digest::leaf(key, body));
             let blamed: Vec<Digest> = work.dead.iter().filter_map(leaf).take(QUARANTINED).collect();
             self.quarantine(&blamed);
-            return self.abandon(refusals::CRASHED, message, blamed, false, out);
+            return self.abandon(rejection::CRASHED, message, blamed, false, out);
         }
         if deaths.len() < 2 {
             return self.attempt(out);
@@ -51,9 +52,9 @@ impl ConfigLane {
         let suspects: Vec<Digest> = leaves(&work.changes).collect();
         if suspects.is_empty() || suspects.len() > QUARANTINED {
             let message = format!("{message}, and no single resource is to blame");
-            return self.abandon(refusals::DIED, message, Vec::new(), true, out);
+            return self.abandon(rejection::DIED, message, Vec::new(), true, out);
         }
-        self.abandon(refusals::CRASHED, message, suspects, false, out);
+        self.abandon(rejection::CRASHED, message, suspects, false, out);
     }
 
     /// Remembers leaves that proved deadly. Written with the end of the work under way.
@@ -101,36 +102,13 @@ impl ConfigLane {
         self.pump(out);
     }
 
-    /// The open commit never happened.
-    pub(super) fn abandon(
-        &mut self,
-        code: &'static str,
-        message: String,
-        leaves: Vec<Digest>,
-        transient: bool,
-        out: &mut Vec<Effect>,
-    ) {
-        let Some(work) = self.work.take() else { return };
-        self.phase = Phase::Idle;
-        self.cut_to(self.settled, out);
-        if std::mem::take(&mut self.quarantined_unwritten) {
-            self.append_settled(&[Record::Quarantined { leaves: self.quarantined.clone() }], out);
-        }
-        let (version, root) = (version_of(&work.head), work.head.root);
-        if work.stream == self.stream {
-            self.say(Report::Refused { version, root, code, message, leaves, transient }, out);
-        }
-        self.unlink_unnamed(out);
-        self.pump(out);
-    }
-
     /// Whether it was the work under way that could not be written. Anything else leaves file and core apart, and only
     /// a new start brings them together.
     pub(in crate::core) fn volume_failed(&mut self, message: &str, out: &mut Vec<Effect>) {
         if self.phase == Phase::Reloading && self.work.is_some() {
             // What was written of it is not known: the next write cuts it away.
             self.len = u64::MAX;
-            return self.abandon(refusals::VOLUME, message.to_owned(), Vec::new(), true, out);
+            return self.abandon(rejection::VOLUME, message.to_owned(), Vec::new(), true, out);
         }
         out.push(Effect::Fatal(format!("cannot write the configuration journal: {message}")));
     }

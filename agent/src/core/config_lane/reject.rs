@@ -1,31 +1,46 @@
 //! What the configuration lane tells the controller.
 
-use proxy_api::Digest;
-use proxy_api::admin::NotLive;
+use proxy_api::{Digest, Record};
 use push::Version;
-use push::agent_session::Timings;
 
-use super::{ConfigLane, version_of};
+use super::{ConfigLane, Phase, version_of};
 use crate::core::types::{Effect, Report};
 
 impl ConfigLane {
-    pub(super) fn applied_report(&mut self, timings: Timings, out: &mut Vec<Effect>) {
-        if let Some(head) = self.head {
-            let not_live = self.not_live.clone();
-            self.say(Report::Applied { version: version_of(&head), root: head.root, timings, not_live }, out);
+    /// Why a version must not be applied, if it must not.
+    pub(super) fn fence(&self, version: Version, root: Digest) -> Option<String> {
+        if version.epoch < self.highest_epoch {
+            return Some(format!("epoch {} is below {}, which was seen", version.epoch, self.highest_epoch));
         }
+        let head = self.head?;
+        let applied = version_of(&head);
+        if version < applied {
+            return Some(format!("{version} is below {applied}, which was applied"));
+        }
+        (version == applied && root != head.root).then(|| format!("{version} was applied with another root"))
     }
 
-    /// A list that differs without a reload: the verdict for what is applied is said again.
-    pub(super) fn take_not_live(&mut self, mut list: Vec<NotLive>, out: &mut Vec<Effect>) {
-        list.sort_unstable();
-        if list == self.not_live {
-            return;
+    /// The open commit never happened.
+    pub(super) fn abandon(
+        &mut self,
+        code: &'static str,
+        message: String,
+        leaves: Vec<Digest>,
+        transient: bool,
+        out: &mut Vec<Effect>,
+    ) {
+        let Some(work) = self.work.take() else { return };
+        self.phase = Phase::Idle;
+        self.cut_to(self.settled, out);
+        if std::mem::take(&mut self.quarantined_unwritten) {
+            self.append_settled(&[Record::Quarantined { leaves: self.quarantined.clone() }], out);
         }
-        self.not_live = list;
-        if self.scalwsd_runs_head() && self.work.is_none() {
-            self.say(Report::NotLiveChanged(self.not_live.clone()), out);
+        let (version, root) = (version_of(&work.head), work.head.root);
+        if work.stream == self.stream {
+            out.push(Effect::Report(Report::Refused { version, root, code, message, leaves, transient }));
         }
+        self.unlink_unnamed(out);
+        self.pump(out);
     }
 
     pub(super) fn refuse(
@@ -37,10 +52,6 @@ impl ConfigLane {
         transient: bool,
         out: &mut Vec<Effect>,
     ) {
-        self.say(Report::Refused { version, root, code, message, leaves: Vec::new(), transient }, out);
-    }
-
-    pub(super) fn say(&mut self, report: Report, out: &mut Vec<Effect>) {
-        out.push(Effect::Report(report));
+        out.push(Effect::Report(Report::Refused { version, root, code, message, leaves: Vec::new(), transient }));
     }
 }

@@ -11,14 +11,11 @@ use proxy_api::admin::NotLive;
 use super::staging::{Outcome, Staging, Unusable};
 use super::{Close, Effect, LocalState, Timings};
 use crate::Version;
-use crate::limits;
 use crate::wire::{self, Broken};
+use crate::{limits, rejection};
 
 /// Refused roots that a difference is not asked for again.
 const REFUSED: usize = 64;
-
-/// A secret that was asked for did not come.
-const SECRET_MISSING: &str = "secret_missing";
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -169,9 +166,9 @@ impl ConfigLane {
                 None
             }
             Ok(()) if missing.len() > limits::BLOBS => {
-                Some(Unusable("too_many_secrets", "it names too many new secrets"))
+                Some(Unusable(rejection::TOO_MANY_SECRETS, "it names too many new secrets"))
             }
-            Ok(()) if staging.asked => Some(Unusable(SECRET_MISSING, "a secret did not come")),
+            Ok(()) if staging.asked => Some(Unusable(rejection::SECRET_MISSING, "a secret did not come")),
             Ok(()) => {
                 staging.asked = true;
                 let digests = missing.iter().map(wire::raw).collect();
@@ -279,7 +276,7 @@ impl ConfigLane {
             Ok(Outcome::Held) => self.work(version, root, Effect::Adopt { version, root }, out),
             Ok(Outcome::NoBase) => self.send_buckets = Some(transfer),
             // Whatever went wrong with the difference, whole buckets put it right.
-            Err(Unusable("root_mismatch", _)) if !replaces => self.send_buckets = Some(transfer),
+            Err(Unusable(rejection::ROOT_MISMATCH, _)) if !replaces => self.send_buckets = Some(transfer),
             Err(unusable) => self.refuse(version, root, unusable, out),
         }
     }
@@ -293,7 +290,7 @@ impl ConfigLane {
     fn refuse(&mut self, version: Version, root: Digest, Unusable(code, message): Unusable, out: &mut Vec<Effect>) {
         let message = message.to_owned();
         // A controller that does not have it ends the transfer. So it got lost, and may come the next time.
-        let transient = code == SECRET_MISSING;
+        let transient = code == rejection::SECRET_MISSING;
         self.refused(Refused { code: code.to_owned(), message, transient, ..Refused::default() }, version, root, out);
     }
 

@@ -18,8 +18,8 @@ use proto::v1::{
 use proxy_api::Digest;
 
 use crate::Version;
-use crate::limits;
 use crate::wire::{self, Broken};
+use crate::{limits, rejection};
 
 use config_lane::{ConfigLane, Stop};
 use member_lane::{MemberLane, Taken};
@@ -85,11 +85,6 @@ impl AgentSession {
     /// Whether the controller serves this stream.
     pub fn is_live(&self) -> bool {
         self.phase == Phase::Live
-    }
-
-    /// What the controller was told last by [`Input::ProxyDown`]; at first that it is not.
-    pub fn says_proxy_down(&self) -> bool {
-        self.proxy_down
     }
 
     /// When [`Input::Tick`] is due at the latest.
@@ -308,7 +303,7 @@ impl AgentSession {
                 out.push(Effect::Members { seq, set, change, digest })
             }
             Taken::Unusable { seq, set, why } => {
-                let (code, message) = ("invalid".to_owned(), why.to_owned());
+                let (code, message) = (rejection::INVALID_MEMBERS.to_owned(), why.to_owned());
                 send(
                     ToController::MembersRefused(MembersRefused { seq, set_name: set.to_string(), code, message }),
                     out,

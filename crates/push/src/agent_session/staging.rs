@@ -10,10 +10,10 @@ use proxy_api::{Digest, Key};
 use zeroize::Zeroizing;
 
 use super::{LocalState, Transfer, TransferPut};
-use crate::limits;
 use crate::secret::Secret;
 use crate::wire::{self, Broken};
 use crate::{Prefix, Version};
+use crate::{limits, rejection};
 
 /// Why a transfer cannot be used; a code for programs and a sentence for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,12 +71,12 @@ impl Staging {
         let replaced = wire::bucket_numbers(&begin.replaced_buckets)?.to_vec();
         let (base_root, root) = (wire::prefix(&begin.base_root)?, wire::digest(&begin.root)?);
         if begin.bytes > limit {
-            return Ok(Err(Unusable("too_large", "the transfer is larger than this agent stages")));
+            return Ok(Err(Unusable(rejection::TOO_LARGE, "the transfer is larger than this agent stages")));
         }
         let capacity = usize::try_from(begin.bytes).unwrap_or(usize::MAX);
         let mut buffer = Zeroizing::new(Vec::new());
         if buffer.try_reserve_exact(capacity).is_err() {
-            return Ok(Err(Unusable("too_large", "there is no memory for the transfer")));
+            return Ok(Err(Unusable(rejection::TOO_LARGE, "there is no memory for the transfer")));
         }
         Ok(Ok(Staging {
             transfer: begin.transfer,
@@ -129,7 +129,7 @@ impl Staging {
 
     /// Decodes what came since the last Commit.
     pub(super) fn decode(&mut self) -> Result<(), Unusable> {
-        const BROKEN: Unusable = Unusable("broken", "the transfer does not decode");
+        const BROKEN: Unusable = Unusable(rejection::MALFORMED, "the transfer does not decode");
         let mut bytes = Bytes::from_owner(std::mem::take(&mut self.buffer));
         while !bytes.is_empty() {
             let change = Change::decode_length_delimited(&mut bytes).map_err(|_| BROKEN)?;
@@ -137,15 +137,16 @@ impl Staging {
                 change::Change::Blob(blob) => {
                     let secret = Secret::new(blob.data.to_vec());
                     if secret.digest().0[..] != blob.digest[..] {
-                        return Err(Unusable("broken", "a secret does not have its digest"));
+                        return Err(Unusable(rejection::MALFORMED, "a secret does not have its digest"));
                     }
                     self.blobs.insert(secret.digest(), secret);
                 }
-                _ if self.asked => return Err(Unusable("broken", "only secrets were asked for")),
+                _ if self.asked => return Err(Unusable(rejection::MALFORMED, "only secrets were asked for")),
                 change::Change::Put(put) => self.put(put)?,
                 change::Change::Patch(patch) => {
                     let key = self.unnamed(&patch.kind, &patch.name)?;
-                    wire::digests(&patch.secrets, limits::SECRETS).map_err(|Broken(what)| Unusable("broken", what))?;
+                    wire::digests(&patch.secrets, limits::SECRETS)
+                        .map_err(|Broken(what)| Unusable(rejection::MALFORMED, what))?;
                     // Copies, so that they do not keep the whole transfer with its keys.
                     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
                     let secrets = patch.secrets.iter().map(copy).collect();
@@ -162,7 +163,8 @@ impl Staging {
 
     fn put(&mut self, put: Put) -> Result<(), Unusable> {
         let key = self.unnamed(&put.kind, &put.name)?;
-        let secrets = wire::digests(&put.secrets, limits::SECRETS).map_err(|Broken(what)| Unusable("broken", what))?;
+        let secrets = wire::digests(&put.secrets, limits::SECRETS)
+            .map_err(|Broken(what)| Unusable(rejection::MALFORMED, what))?;
         // A copy, so that a body does not keep the whole transfer with its keys.
         let put = checked(key, Bytes::copy_from_slice(&put.body), secrets)?;
         self.puts.insert(put.key.clone(), put);
@@ -173,7 +175,7 @@ impl Staging {
     fn unnamed(&self, kind: &str, name: &str) -> Result<Key, Unusable> {
         let key = key(kind, name)?;
         let named = self.puts.contains_key(&key) || self.patches.contains_key(&key) || self.removes.contains(&key);
-        if named { Err(Unusable("broken", "a resource is named twice")) } else { Ok(key) }
+        if named { Err(Unusable(rejection::MALFORMED, "a resource is named twice")) } else { Ok(key) }
     }
 
     /// Makes puts of the differences. `None` when a body is not as they need it: whole buckets put that right.
@@ -214,7 +216,7 @@ impl Staging {
         let mut changes: BTreeMap<Key, Option<Digest>> = removes.iter().map(|key| (key.clone(), None)).collect();
         changes.extend(puts.iter().map(|put| (put.key.clone(), Some(put.leaf))));
         if tree.root_after(&changes) != self.root {
-            return Err(Unusable("root_mismatch", "the transfer does not lead to the root that it names"));
+            return Err(Unusable(rejection::ROOT_MISMATCH, "the transfer does not lead to the root that it names"));
         }
         if changes.is_empty() {
             return Ok(Outcome::Held);
@@ -239,14 +241,14 @@ impl Staging {
 
 fn key(kind: &str, name: &str) -> Result<Key, Unusable> {
     let checked = wire::name(kind, limits::NAME).and_then(|()| wire::name(name, limits::NAME));
-    checked.map_err(|Broken(what)| Unusable("broken", what))?;
+    checked.map_err(|Broken(what)| Unusable(rejection::MALFORMED, what))?;
     Ok(Key::new(kind, name))
 }
 
 /// A put whose body may stand in a journal.
 fn checked(key: Key, body: Bytes, secrets: Vec<Digest>) -> Result<TransferPut, Unusable> {
     if !is_one_json_line(&body) {
-        return Err(Unusable("invalid_body", "a body is not one JSON value on one line"));
+        return Err(Unusable(rejection::INVALID_BODY, "a body is not one JSON value on one line"));
     }
     let leaf = leaf(&key, &body);
     Ok(TransferPut { key, body, leaf, secrets })

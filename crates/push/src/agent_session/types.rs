@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use proto::v1::{AgentMessage, ControllerMessage};
+pub use proto::v1::{AgentMessage, ControllerMessage, Timings};
 use proxy_api::admin::NotLive;
 use proxy_api::members::MemberSet;
 use proxy_api::{Digest, Key, MemberTree, Tree};
@@ -44,9 +44,6 @@ pub struct HelloFacts {
     /// `starting`, `ready` or `down`.
     pub scalwsd_state: String,
 }
-
-/// How long the steps of an application took, in microseconds.
-pub use proto::v1::Timings;
 
 /// What happened.
 #[derive(Debug)]

@@ -22,9 +22,9 @@ use proxy_api::Digest;
 
 use crate::Version;
 use crate::fleet::{Admitted, Fleet};
-use crate::limits;
 use crate::rejection::CRASHED;
 use crate::wire::{self, Broken};
+use crate::{limits, rejection};
 
 use config_lane::{ConfigLane, Verdict};
 use member_lane::MemberLane;
@@ -442,7 +442,8 @@ impl ServerSession {
             } else {
                 let message = lanes.members.poll(now, fleet, lanes.config.serial_in_use(fleet));
                 for set in lanes.members.take_too_large() {
-                    let (code, message) = ("too_large".to_owned(), "the set has more members than are sent".to_owned());
+                    let (code, message) =
+                        (rejection::TOO_LARGE.to_owned(), "the set has more members than are sent".to_owned());
                     self.events.push(Event::MembersRefused { set: set.to_string(), code, message });
                 }
                 message

@@ -35,7 +35,7 @@ impl Node {
 
     /// What must hold at every moment.
     pub(super) fn look(&mut self) {
-        let facts = self.core.facts();
+        let facts = self.agent.core.facts();
         let ready = facts.scalwsd == ScalwsdState::Ready;
         assert!(!ready || facts.applied.is_some(), "{} is ready and has no configuration", self.name);
     }
@@ -68,6 +68,7 @@ impl Node {
     pub(super) fn check(&mut self, version: Version, root: Digest, readings: &mut Readings) {
         assert!(self.applied.is_none_or(|before| before <= version), "{} went back to {version}", self.name);
         let marks: Vec<(String, u64)> = self
+            .agent
             .core
             .config()
             .resources()
@@ -79,7 +80,7 @@ impl Node {
             })
             .collect();
         marks.into_iter().for_each(|(what, mark)| self.mark(what, mark));
-        let resources = self.core.config().resources();
+        let resources = self.agent.core.config().resources();
         let runs = resources.iter().map(|(key, stored)| (key, &stored.body)).eq(self.proxy.state.iter());
         assert!(runs, "{} says that it applied {version}, and its proxy runs something else", self.name);
         let first = *readings.roots.entry((self.fleet, version)).or_insert(root);
@@ -119,13 +120,13 @@ impl Node {
                 s.down.len(),
                 s.up.len(),
                 s.close.as_ref(),
-                s.session.deadline(),
+                self.agent.deadline_ms(),
                 s.server.deadline(),
             )
         });
         format!(
             "settled {}, {} answers, stream {stream:?}, waiting {}, {} proxy deaths, connects at {}",
-            self.core.is_settled(),
+            self.agent.core.is_settled(),
             self.answers.len(),
             self.waiting.is_some(),
             self.proxy.deaths,
@@ -135,13 +136,14 @@ impl Node {
 
     /// Why it does not hold what is desired; nothing when it does.
     pub(crate) fn difference(&mut self, fleet: &mut push::fleet::Fleet) -> Option<String> {
-        let facts = self.core.facts();
+        let facts = self.agent.core.facts();
         let applied = facts.applied.map(|(version, _)| version);
         if applied != Some(fleet.version()) {
             let at = applied.map_or_else(|| "nothing".to_owned(), |version| version.to_string());
             return Some(format!("{} is at {at}, not at {}", self.name, fleet.version()));
         }
-        let held: Vec<(&Key, &Bytes)> = self.core.config().resources().iter().map(|(k, s)| (k, &s.body)).collect();
+        let held: Vec<(&Key, &Bytes)> =
+            self.agent.core.config().resources().iter().map(|(k, s)| (k, &s.body)).collect();
         if !held.iter().copied().eq(fleet.resources()) {
             return Some(format!("{} does not hold the bytes that are desired", self.name));
         }
@@ -151,11 +153,11 @@ impl Node {
         if !held.iter().map(|(k, b)| (*k, *b)).eq(self.proxy.state.iter()) {
             return Some(format!("the proxy of {} does not run what its agent holds", self.name));
         }
-        let ours: Vec<(Arc<str>, Digest)> = self.core.member_sets().map(|(n, d)| (Arc::clone(n), d)).collect();
+        let ours: Vec<(Arc<str>, Digest)> = self.agent.core.member_sets().map(|(n, d)| (Arc::clone(n), d)).collect();
         if !ours.iter().map(|(n, d)| (n, *d)).eq(self.proxy.sets.iter().map(|(n, s)| (n, s.digest))) {
             return Some(format!("the proxy of {} does not have the members that its agent holds", self.name));
         }
-        let stored = self.core.config().resources().values();
+        let stored = self.agent.core.config().resources().values();
         let named: BTreeSet<Digest> = stored.flat_map(|stored| stored.secrets.iter().copied()).collect();
         if !self.volume.keys.keys().copied().eq(named) {
             return Some(format!("{} has other key files than its configuration names", self.name));

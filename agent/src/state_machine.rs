@@ -1,0 +1,266 @@
+//! Joins the push session and the core into one state machine without I/O, clock or randomness.
+//!
+//! The shipped driver, the simulation and the benchmarks all run this code. The caller passes each event to
+//! [`Agent::handle`], then calls [`Agent::step`] and acts on each [`Output`] until there is none. Outputs are returned
+//! one at a time so that nothing is acknowledged before the preceding writes have succeeded.
+
+use std::collections::VecDeque;
+
+use proxy_api::Digest;
+use proxy_api::admin::codes;
+use push::agent_session::{self as session, AgentMessage, AgentSession, Close, ControllerMessage, HelloFacts};
+use push::{Stopwatch, Version, limits};
+
+use crate::core::{self, AgentCore, Effect, MemberChange, Report, ScalwsdState, VolumeImage};
+
+/// How long a new stream waits for [`Agent::is_ready_for_hello`].
+pub const HELLO_WAIT_MS: u64 = 2_000;
+/// Interval between read-backs.
+const POLL_MS: u64 = 15_000;
+/// Interval between read-backs while `scalwsd` reports environment errors, which it recovers from by itself.
+const FAST_POLL_MS: u64 = 1_000;
+/// Interval between comparisons of the member sets with those of `scalwsd`.
+const COMPARE_MS: u64 = 60_000;
+
+/// An event for [`Agent::handle`].
+#[derive(Debug)]
+pub enum Input {
+    /// A stream to a controller is open and replaces the previous one. The agent sends Hello.
+    Connected {
+        /// Timeout for the first response to Hello.
+        response_ms: u64,
+    },
+    /// The controller sent a message.
+    Received(ControllerMessage),
+    /// The stream closed.
+    Disconnected,
+    /// `scalwsd` stopped or resumed responding to health checks.
+    ProxyHangs(bool),
+    /// An [`Effect`] completed, or the connection to `scalwsd` changed.
+    Core(core::Input),
+    /// [`Agent::deadline_ms`] has passed.
+    Tick,
+}
+
+/// An action or notification from [`Agent::step`].
+#[derive(Debug)]
+pub enum Output<'a> {
+    /// Perform this effect. Report a failed write before the next step. [`Effect::Report`] is informational.
+    Core(Effect),
+    /// Send this message to the controller.
+    Send(AgentMessage),
+    /// The session accepted a push and queued it for the core. Informational.
+    Queued(&'a core::Input),
+    /// The controller sent Welcome with this desired version and root.
+    Welcomed(Version, Digest),
+    /// The leader could not renew its Lease. Keep the stream and try other controller replicas.
+    LeaderUnsure,
+    /// Close the stream, then report [`Input::Disconnected`].
+    Close(Close),
+}
+
+#[derive(Debug)]
+enum Job {
+    Core(core::Input),
+    Session(session::Input),
+    Timers,
+}
+
+#[derive(Debug)]
+struct Stream {
+    session: AgentSession,
+    stopwatch: Stopwatch,
+    reported_proxy_down: bool,
+}
+
+#[derive(Debug, Default)]
+struct Proxy {
+    connected: bool,
+    hangs: bool,
+    version: String,
+    schema: u32,
+}
+
+/// The complete state of an agent.
+#[derive(Debug)]
+pub struct Agent {
+    /// The volume and `scalwsd` state, for inspection. Inputs must go through [`Agent::handle`].
+    pub core: AgentCore,
+    boot_id: String,
+    proxy: Proxy,
+    stream: Option<Stream>,
+    jobs: VecDeque<Job>,
+    core_effects: VecDeque<Effect>,
+    session_effects: VecDeque<session::Effect>,
+    poll_at: u64,
+    compare_at: u64,
+}
+
+impl Agent {
+    /// Restores an agent from its volume, as [`AgentCore::open`] does. The first outputs repair the volume.
+    pub fn open(image: VolumeImage, boot_id: &str, now_ms: u64) -> Agent {
+        let (core, effects) = AgentCore::open(image, boot_id);
+        Agent {
+            core,
+            boot_id: boot_id.to_owned(),
+            proxy: Proxy::default(),
+            stream: None,
+            jobs: VecDeque::new(),
+            core_effects: effects.into(),
+            session_effects: VecDeque::new(),
+            poll_at: now_ms + POLL_MS,
+            compare_at: now_ms + COMPARE_MS,
+        }
+    }
+
+    /// Returns whether `scalwsd` is connected and no push is in progress, so that Hello would be accurate.
+    pub fn is_ready_for_hello(&self) -> bool {
+        self.proxy.connected && self.core.is_settled()
+    }
+
+    /// Returns when the next [`Input::Tick`] is due.
+    pub fn deadline_ms(&self) -> u64 {
+        let session = self.stream.as_ref().and_then(|stream| stream.session.deadline());
+        session.unwrap_or(u64::MAX).min(self.poll_at).min(self.compare_at)
+    }
+
+    /// Returns the trace ID of the transfer in progress, if it is traced.
+    pub fn trace_id(&self) -> Option<&str> {
+        self.stream.as_ref()?.stopwatch.trace_id()
+    }
+
+    /// Queues an event. Only [`Input::Core`] may be passed while outputs are pending.
+    pub fn handle(&mut self, input: Input) {
+        match input {
+            Input::Connected { response_ms } => self.connect(response_ms),
+            Input::Received(message) => self.jobs.push_back(Job::Session(session::Input::Received(message))),
+            Input::Disconnected => self.jobs.extend(self.stream.take().map(|_| Job::Core(core::Input::StreamEnded))),
+            Input::ProxyHangs(hangs) => self.proxy.hangs = hangs,
+            Input::Tick => self.jobs.push_back(Job::Timers),
+            Input::Core(input) => {
+                match &input {
+                    core::Input::Up(config) => {
+                        self.proxy.connected = true;
+                        (self.proxy.version, self.proxy.schema) = (config.version.clone(), config.schema);
+                    }
+                    core::Input::Down => self.proxy.connected = false,
+                    // The remaining effects for this file, including its ACK, depend on the failed write.
+                    core::Input::VolumeFailed { file, .. } => self.core_effects.retain(|e| e.file() != Some(*file)),
+                    _ => {}
+                }
+                self.jobs.push_back(Job::Core(input));
+            }
+        }
+    }
+
+    /// Returns the next output, or `None` when the agent is idle. `now_us` must come from a monotonic clock.
+    pub fn step(&mut self, now_us: u64) -> Option<Output<'_>> {
+        let now = now_us / 1_000;
+        loop {
+            if let Some(effect) = self.core_effects.pop_front() {
+                if let Effect::Report(report) = &effect {
+                    self.jobs.push_back(Job::Session(session_input(report.clone())));
+                }
+                return Some(Output::Core(effect));
+            }
+            if let Some(effect) = self.session_effects.pop_front() {
+                return Some(self.session_output(effect, now_us));
+            }
+            match self.jobs.pop_front().or_else(|| self.proxy_health_change()) {
+                Some(Job::Core(input)) => self.core_effects = self.core.step(input).into(),
+                Some(Job::Session(input)) => {
+                    let Some(stream) = &mut self.stream else { continue };
+                    if let session::Input::Received(message) = &input {
+                        stream.stopwatch.received(message, now_us);
+                    }
+                    self.session_effects = stream.session.step(now, input, &self.core).into();
+                }
+                Some(Job::Timers) => self.fire_timers(now),
+                None => {
+                    if self.core.not_live().iter().any(|entry| codes::is_environment(&entry.code)) {
+                        self.poll_at = self.poll_at.min(now + FAST_POLL_MS);
+                    }
+                    return None;
+                }
+            }
+        }
+    }
+
+    fn connect(&mut self, response_ms: u64) {
+        self.handle(Input::Disconnected);
+        let session = AgentSession::new(limits::STAGING).with_response_timeout(response_ms);
+        self.stream = Some(Stream { session, stopwatch: Stopwatch::default(), reported_proxy_down: false });
+        let facts = self.core.facts();
+        self.jobs.push_back(Job::Session(session::Input::Connected(HelloFacts {
+            boot_id: self.boot_id.clone(),
+            schema_version: self.proxy.schema,
+            highest_epoch: facts.highest_epoch,
+            applied: facts.applied.map(|(version, _)| version),
+            quarantined: facts.quarantined,
+            scalwsd_version: self.proxy.version.clone(),
+            scalwsd_state: facts.scalwsd.as_str().to_owned(),
+        })));
+    }
+
+    fn fire_timers(&mut self, now: u64) {
+        if now >= self.poll_at {
+            self.poll_at = now + POLL_MS;
+            self.jobs.push_back(Job::Core(core::Input::Poll));
+        }
+        if now >= self.compare_at {
+            self.compare_at = now + COMPARE_MS;
+            self.jobs.push_back(Job::Core(core::Input::Compare));
+        }
+        self.jobs.push_back(Job::Session(session::Input::Tick));
+    }
+
+    /// Returns a job that notifies the controller if `scalwsd` stopped or resumed serving the applied configuration.
+    fn proxy_health_change(&mut self) -> Option<Job> {
+        let stream = self.stream.as_mut()?;
+        let facts = self.core.facts();
+        let not_loaded = facts.applied.is_some() && facts.scalwsd == ScalwsdState::Starting;
+        let down = facts.scalwsd == ScalwsdState::Down || not_loaded || self.proxy.hangs;
+        let changed = std::mem::replace(&mut stream.reported_proxy_down, down) != down;
+        changed.then_some(Job::Session(session::Input::ProxyDown(down)))
+    }
+
+    fn session_output(&mut self, effect: session::Effect, now_us: u64) -> Output<'_> {
+        self.jobs.push_back(Job::Core(match effect {
+            session::Effect::Apply(transfer) => core::Input::Transfer(transfer),
+            session::Effect::Adopt { version, root } => core::Input::Adopt { version, root },
+            session::Effect::RecordEpoch(epoch) => core::Input::Epoch(epoch),
+            session::Effect::Members { seq, set, change, digest } => {
+                core::Input::Members(MemberChange { seq, set, change, digest })
+            }
+            session::Effect::Send(mut message) => {
+                if let Some(stream) = &mut self.stream {
+                    stream.stopwatch.stamp(&mut message, now_us);
+                }
+                return Output::Send(message);
+            }
+            session::Effect::Welcomed { version, root } => return Output::Welcomed(version, root),
+            session::Effect::LeaderUnsure => return Output::LeaderUnsure,
+            session::Effect::Close(close) => return Output::Close(close),
+        }));
+        let Some(Job::Core(input)) = self.jobs.back() else { unreachable!("a core job was just queued") };
+        Output::Queued(input)
+    }
+}
+
+fn session_input(report: Report) -> session::Input {
+    match report {
+        Report::Applied { version, root, timings, not_live } => {
+            session::Input::Applied { version, root, timings, not_live }
+        }
+        Report::Refused { version, root, code, message, leaves, transient } => {
+            session::Input::Refused { version, root, code: code.to_owned(), message, leaves, transient }
+        }
+        Report::NotLiveChanged(not_live) => session::Input::NotLiveChanged(not_live),
+        Report::LocalStateChanged => session::Input::LocalStateChanged,
+        Report::MembersApplied { seq, root } => session::Input::MembersApplied { seq, root },
+        Report::MembersBaseUnknown { set } => session::Input::MembersBaseUnknown { set },
+        Report::MembersRefused { seq, set, code, message } => {
+            session::Input::MembersRefused { seq, set, code: code.to_owned(), message }
+        }
+    }
+}
