@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::model::Volume;
 use bytes::Bytes;
 use prost::Message;
 use proto::v1::agent_message::Message as Up;
@@ -17,6 +16,8 @@ use proxy_api::members::MemberSet;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::agent_session::{AgentSession, Close, Effect, Input, MembersChange, Transfer};
 use push::{Secret, Version, limits};
+
+use crate::model::Volume;
 
 struct Talk {
     now: u64,

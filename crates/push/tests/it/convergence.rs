@@ -1,8 +1,9 @@
 //! Both sessions over a link that loses, doubles, swaps and cuts, with agents that fail and die: in the end every agent
 //! holds exactly what is desired, and none ever goes back (the model asserts that at every application).
 
-use crate::model::{Faults, World};
 use proptest::prelude::*;
+
+use crate::model::{Faults, World};
 
 /// P1 without a clock of its own: 30 s after the faults end.
 const LIMIT: u64 = 60_000;
@@ -43,7 +44,7 @@ proptest! {
 #[test]
 fn a_secret_that_got_lost_does_not_keep_a_configuration_away() {
     let faults = Faults { lose: 8, cut: 134, failover: 152, ..Faults::default() };
-    run(7_807_869_943_530_123_357, 3, faults, 25, 40).unwrap();
+    run(13_025_854_537_952_790_508, 3, faults, 25, 40).unwrap();
 }
 
 #[test]

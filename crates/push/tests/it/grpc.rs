@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use crate::model::Volume;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use pki::{AgentIdentity, Ca, FleetId};
@@ -27,6 +26,8 @@ use rustls_pki_types::CertificateDer;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
+
+use crate::model::Volume;
 
 /// Nothing here takes more than a moment; this only ends a test that hangs.
 const LIMIT: Duration = Duration::from_secs(20);

@@ -1,6 +1,5 @@
 //! Peers that send anything at all: no panic, no endless talk, no memory beyond the bounds.
 
-use crate::model::Volume;
 use bytes::Bytes;
 use proptest::prelude::*;
 use prost::Message;
@@ -11,6 +10,8 @@ use proxy_api::{Digest, Key};
 use push::agent_session::{AgentSession, Effect, Input};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Agent, Role, ServerSession};
+
+use crate::model::Volume;
 
 /// A digest that is right, known, or nonsense.
 fn digest() -> impl Strategy<Value = Bytes> {

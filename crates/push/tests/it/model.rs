@@ -12,29 +12,7 @@ use push::agent_session::{self, AgentSession, Effect, HelloFacts, LocalState, Me
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Agent, Event, Role, ServerSession};
 use push::{Prefix, Secret, Version};
-
-/// SplitMix64: small, and the same everywhere.
-#[derive(Clone)]
-pub struct Rng(pub u64);
-
-impl Rng {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    pub fn below(&mut self, n: u64) -> u64 {
-        self.next() % n
-    }
-
-    /// True once in `n` times.
-    pub fn one_in(&mut self, n: u64) -> bool {
-        n > 0 && self.below(n) == 0
-    }
-}
+use testkit::Rng;
 
 /// What an agent holds on its volume; survives crashes of the agent.
 #[derive(Default)]
@@ -169,7 +147,7 @@ pub struct World {
 
 pub fn body(rng: &mut Rng, size: u64) -> Bytes {
     let filler: String = (0..size).map(|_| char::from(b'a' + (rng.below(26)) as u8)).collect();
-    Bytes::from(format!("{{\"n\":{},\"filler\":\"{filler}\"}}", rng.next() % 1_000_000))
+    Bytes::from(format!("{{\"n\":{},\"filler\":\"{filler}\"}}", rng.next_u64() % 1_000_000))
 }
 
 impl World {
@@ -184,7 +162,7 @@ impl World {
         };
         World {
             now: 1_000,
-            rng: Rng(seed),
+            rng: Rng::new(seed),
             fleet: Fleet::new(1),
             nodes: (0..agents).map(|_| node()).collect(),
             faults,

@@ -1,7 +1,5 @@
 //! The core against a volume and a `scalwsd` in memory: every step, and a death before every step.
 
-mod world;
-
 use agent::core::{CallError, Effect, Input, MemberChange, Report, ScalwsdState};
 use agent::volume;
 use bytes::Bytes;
@@ -11,7 +9,8 @@ use proxy_api::{Digest, digest};
 use push::agent_session::{LocalState, MembersChange, Timings};
 use push::rejection;
 use push::{Prefix, Version};
-use world::{Death, Wanted, World, resource, root_of};
+
+use crate::model::{Death, Wanted, World, resource, root_of};
 
 /// Five wanted states with keys that come and go, and member sets between them.
 fn script(world: &mut World) -> Vec<Wanted> {

@@ -1,10 +1,5 @@
 //! The `scalws-agent` executable.
 
-// Its helpers fail the test that calls them.
-#![allow(clippy::unwrap_used)]
-
-mod controller;
-
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -35,8 +30,8 @@ fn end(mut child: Child) -> Output {
 
 #[test]
 fn a_supervised_agent_disables_core_dumps_and_exits_when_stdin_closes() {
-    let (certificate, authority) = controller::authority();
-    let accepting = controller::Controller::replica(&authority, "127.0.0.1", 1, Role::Leading, 5_000);
+    let (certificate, authority) = crate::fake_controller::authority();
+    let accepting = crate::fake_controller::Controller::replica(&authority, "127.0.0.1", 1, Role::Leading, 5_000);
     accepting.hub.fleet.publish(FleetChange::default());
     let dir = volume();
     let mut child = agent()
@@ -76,12 +71,12 @@ fn it_refuses_a_volume_that_is_not_in_memory_and_a_start_without_a_controller() 
 /// With a join token of this authority at a controller that serves, and one that is dead.
 #[test]
 fn with_a_join_token_it_finds_the_controller_by_itself_and_ends_when_it_is_asked_to() {
-    let (certificate, authority) = controller::authority();
-    let accepting = controller::Controller::replica(&authority, "127.0.0.1", 1, Role::Leading, 5_000);
+    let (certificate, authority) = crate::fake_controller::authority();
+    let accepting = crate::fake_controller::Controller::replica(&authority, "127.0.0.1", 1, Role::Leading, 5_000);
     accepting.hub.fleet.publish(FleetChange::default());
     let dir = volume();
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
-    let claims = Claims { agent: controller::identity(), not_after: now + 60 };
+    let claims = Claims { agent: crate::fake_controller::identity(), not_after: now + 60 };
     let token = JoinKey::of(&authority.load()).issue(&claims).unwrap();
     let (token_file, trust_file) = (dir.path().join("token"), dir.path().join("ca.crt"));
     std::fs::write(&trust_file, certificate).unwrap();

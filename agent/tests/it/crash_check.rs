@@ -1,7 +1,5 @@
 //! Which ends of `scalwsd check` prove that a resource is deadly.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::os::unix::fs::PermissionsExt;
 
 use agent::crash_check::Checker;

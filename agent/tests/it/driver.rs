@@ -1,11 +1,5 @@
 //! The driver on real files and a real unix socket.
 
-// Its helpers fail the test that calls them.
-#![allow(clippy::unwrap_used)]
-
-mod fake;
-mod world;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,25 +7,16 @@ use agent::connection::Opened;
 use agent::driver::{Driver, End, Options};
 use agent::status::Status;
 use agent::volume;
-use fake::Fake;
 use proxy_api::admin::AdminError;
 use proxy_api::admin::{PatchMembers, ReloadRequest};
 use proxy_api::members::MemberSet;
 use proxy_api::record::encode_transaction;
 use proxy_api::{AdminClient, Digest, Record, Replay, Tree, digest};
 use tokio::sync::mpsc;
-use world::{Wanted, resource, root_of};
 
-/// Waits until something holds; at most 10 s.
-async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = tokio::time::timeout(Duration::from_secs(10), async {
-        while !holds() {
-            // sleep: looks again until it holds, within the limit.
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    });
-    assert!(limit.await.is_ok(), "within 10 s: {what}");
-}
+use crate::fake_proxy::Fake;
+use crate::model::{Wanted, resource, root_of};
+use crate::until;
 
 struct Running {
     status: Arc<Status>,

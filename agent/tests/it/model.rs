@@ -1,8 +1,5 @@
 //! A volume and a `scalwsd` in memory, for tests of the core. Both may die at any moment.
 
-// Only tests use it, each a part of it.
-#![allow(missing_docs, unreachable_pub, dead_code, clippy::unwrap_used)]
-
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 

@@ -1,12 +1,5 @@
 //! Enrollment, stream, volume and `scalwsd` together: a real push server on loopback, a real driver, a fake `scalwsd`.
 
-// Helpers fail the test that calls them.
-#![allow(clippy::unwrap_used)]
-
-mod controller;
-mod fake;
-mod world;
-
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,14 +8,16 @@ use agent::connection::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstr
 use agent::driver::{Driver, Options};
 use agent::status::Status;
 use arc_swap::ArcSwap;
-use controller::{Controller, SharedAddresses, item, members, until};
-use fake::Fake;
 use pki::Ca;
 use proxy_api::Key;
 use push::fleet::FleetChange;
 use push::server_session::{Event, Role};
 use tokio::sync::mpsc;
 use zeroize::Zeroizing;
+
+use crate::fake_controller::{Controller, SharedAddresses, item, members};
+use crate::fake_proxy::Fake;
+use crate::until;
 
 struct TestBootstrap {
     addresses: SharedAddresses,
@@ -105,7 +100,7 @@ fn dead(host: &str) -> Addresses {
 
 #[tokio::test]
 async fn among_dead_and_following_replicas_the_leader_is_found_and_followed_when_another_one_wins() {
-    let (_, authority) = controller::authority();
+    let (_, authority) = crate::fake_controller::authority();
     let first = Controller::replica(&authority, "127.0.0.3", 1, Role::Leading, 300);
     let second = Controller::replica(&authority, "127.0.0.2", 2, follower_of(&first), 300);
     let list = vec![dead("127.0.0.4"), second.addresses.clone(), first.addresses.clone()];
@@ -123,7 +118,7 @@ async fn among_dead_and_following_replicas_the_leader_is_found_and_followed_when
 #[tokio::test]
 async fn a_leader_that_dies_or_falls_silent_is_left_for_another_replica() {
     for silent in [false, true] {
-        let (_, authority) = controller::authority();
+        let (_, authority) = crate::fake_controller::authority();
         let mut leader = Controller::replica(&authority, "127.0.0.3", 1, Role::Leading, 200);
         let next = Controller::replica(&authority, "127.0.0.2", 2, Role::Standby, 200);
         let stopped = Controller::replica(&authority, "127.0.0.5", 1, Role::Leading, 200);
@@ -149,7 +144,7 @@ async fn a_leader_that_dies_or_falls_silent_is_left_for_another_replica() {
 
 #[tokio::test]
 async fn a_leader_that_is_not_sure_keeps_its_agent_until_another_one_can_be_reached() {
-    let (_, authority) = controller::authority();
+    let (_, authority) = crate::fake_controller::authority();
     let leader = Controller::replica(&authority, "127.0.0.3", 1, Role::Leading, 200);
     // It takes connections, and says nothing.
     let hole = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
@@ -183,7 +178,7 @@ async fn a_leader_that_is_not_sure_keeps_its_agent_until_another_one_can_be_reac
 
 #[tokio::test]
 async fn what_is_published_runs_and_a_restarted_controller_is_found() {
-    let (_, authority) = controller::authority();
+    let (_, authority) = crate::fake_controller::authority();
     let addresses: SharedAddresses = Arc::default();
     let dir = tempfile::tempdir().unwrap();
     let mut fake = Fake::new(dir.path());

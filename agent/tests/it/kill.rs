@@ -1,21 +1,16 @@
 //! The real `scalws-agent`, killed before each of its effects: whatever was published is applied in the end.
 
-// Helpers fail the test that calls them.
-#![allow(clippy::unwrap_used)]
-
-mod controller;
-mod fake;
-mod world;
-
 use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
-use controller::{Controller, SharedAddresses, item, members, until};
-use fake::Fake;
 use proxy_api::{Key, Replay};
 use push::fleet::FleetChange;
 use tokio::process::{Child, Command};
+
+use crate::fake_controller::{Controller, SharedAddresses, item, members};
+use crate::fake_proxy::Fake;
+use crate::until;
 
 fn spawn(fake: &Fake, folder: &std::path::Path, kill_at: Option<u64>, args: &[String]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_scalws-agent"));
@@ -29,7 +24,7 @@ fn spawn(fake: &Fake, folder: &std::path::Path, kill_at: Option<u64>, args: &[St
 
 #[tokio::test]
 async fn an_agent_killed_before_any_effect_loses_nothing() {
-    let (ca, authority) = controller::authority();
+    let (ca, authority) = crate::fake_controller::authority();
     let mut kill_at = 0;
     loop {
         kill_at += 1;

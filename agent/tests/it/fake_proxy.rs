@@ -1,8 +1,5 @@
 //! An admin server on a unix socket that behaves like `scalwsd`, on a real volume; it can be killed and started again.
 
-// Only tests use it, each a part of it.
-#![allow(missing_docs, unreachable_pub, dead_code, clippy::unwrap_used)]
-
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -22,7 +19,7 @@ use serde::Serialize;
 use tokio::net::UnixListener;
 use tokio::task::JoinSet;
 
-use crate::world::{Scalwsd, Volume};
+use crate::model::{Scalwsd, Volume};
 
 pub struct Fake {
     folder: PathBuf,

@@ -1,12 +1,5 @@
 //! An agent while its controller's authority is replaced: with an overlap, without one, and with a trust file that nobody renews.
 
-// Helpers fail the test that calls them.
-#![allow(clippy::unwrap_used)]
-
-mod controller;
-mod fake;
-mod world;
-
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -15,13 +8,15 @@ use agent::connection::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstr
 use agent::driver::{Driver, Options};
 use agent::status::Status;
 use arc_swap::ArcSwap;
-use controller::{Controller, SharedAddresses, item, until};
-use fake::Fake;
 use pki::{Ca, CaPem, bundle_from_pem};
 use push::fleet::FleetChange;
 use push::server_session::{Close, Event};
 use tokio::sync::mpsc;
 use zeroize::Zeroizing;
+
+use crate::fake_controller::{Controller, SharedAddresses, item};
+use crate::fake_proxy::Fake;
+use crate::until;
 
 /// Of agents' certificates. They renew at half of it.
 const LIFETIME: Duration = Duration::from_secs(2);

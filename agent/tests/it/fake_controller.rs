@@ -1,8 +1,5 @@
 //! A controller as an agent sees it: enrollment and push listener on loopback, in a runtime of its own.
 
-// Only tests use it, each a part of it.
-#![allow(missing_docs, unreachable_pub, dead_code, clippy::unwrap_used)]
-
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -24,15 +21,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = tokio::time::timeout(Duration::from_secs(10), async {
-        while !holds() {
-            // sleep: looks again until it holds, within the limit.
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    });
-    assert!(limit.await.is_ok(), "within 10 s: {what}");
-}
+use crate::until;
 
 pub fn authority() -> (String, Arc<ArcSwap<Ca>>) {
     let minted = Ca::generate("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
