@@ -98,7 +98,7 @@ impl std::fmt::Debug for Ca {
 
 impl Ca {
     /// Makes a new P-256 authority in memory.
-    pub fn mint(name: &str, now: SystemTime, lifetime: Duration) -> Result<CaPem, CaError> {
+    pub fn generate(name: &str, now: SystemTime, lifetime: Duration) -> Result<CaPem, CaError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| CaError::Sign)?;
         let mut params = validity(now, lifetime);
         params.distinguished_name.push(DnType::CommonName, name);
