@@ -74,7 +74,7 @@ pub fn read(folder: &Path) -> Result<Ca, CaDirError> {
 ///
 /// # Errors
 /// When one of the files exists, or cannot be written. No half of an authority is left behind.
-pub fn make(folder: &Path, name: &str, now: SystemTime, lifetime: Duration) -> Result<(), CaDirError> {
+pub fn create(folder: &Path, name: &str, now: SystemTime, lifetime: Duration) -> Result<(), CaDirError> {
     let io = |path: &Path, cause: io::Error| match cause.kind() {
         io::ErrorKind::AlreadyExists => CaDirError::Exists { path: path.to_owned() },
         _ => CaDirError::Io { path: path.to_owned(), cause },

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as FromController;
 use proto::v1::{
-    ControllerMessage, Heartbeat, HeartbeatReply, Hello, MemberBuckets, MemberSet, MemberSets, MembersAck,
-    MembersRefused, MembersResync, Refused, Welcome,
+    Heartbeat, HeartbeatReply, Hello, MemberBuckets, MemberSet, MemberSets, MembersAck, MembersRefused, MembersResync,
+    Refused, Welcome,
 };
 use proxy_api::Digest;
 

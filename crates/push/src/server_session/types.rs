@@ -142,7 +142,7 @@ pub enum Event {
     /// and once more.
     MembersStillRefused(Vec<Arc<str>>),
     /// The agent answered a heartbeat.
-    Heard {
+    HeartbeatReply {
         /// Its `scalwsd` does not serve what was applied.
         proxy_down: bool,
     },

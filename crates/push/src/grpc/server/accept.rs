@@ -22,7 +22,7 @@ use tonic::transport::server::Connected;
 
 use super::signal::Signal;
 use crate::grpc::tls::{self, TlsSlot};
-use pki::{AgentIdentity, FleetId};
+use pki::AgentIdentity;
 
 /// How many connections a listener takes, and how long they may take to say who they are.
 #[derive(Clone, Debug)]
