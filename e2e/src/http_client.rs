@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Empty};
@@ -122,4 +122,29 @@ pub async fn get(port: u16, host: &str, path: &str) -> Result<Reply> {
 /// When no answer comes.
 pub async fn unix_get(path: &Path, resource: &str) -> Result<Reply> {
     Connection::open_unix(path).await?.get("localhost", resource).await
+}
+
+/// The sum of a metric on a unix socket.
+///
+/// # Errors
+/// When nobody answers there.
+pub async fn metric(socket: &Path, name: &str, labels: &str) -> Result<f64> {
+    let reply = unix_get(socket, "/metrics").await?;
+    ensure!(reply.status == StatusCode::OK, "{reply:?}");
+    let text = String::from_utf8_lossy(&reply.body).into_owned();
+    let lines = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(name) && line.contains(labels));
+    Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
+}
+
+/// Returns the JSON body of a `GET` over a Unix socket.
+pub async fn unix_json(socket: &Path, path: &str) -> Result<Value> {
+    Ok(serde_json::from_slice(&unix_get(socket, path).await?.body)?)
+}
+
+/// Returns the number of agents that the controller at `socket` reports as connected.
+pub async fn connected_agents(socket: &Path) -> Result<usize> {
+    let view = unix_json(socket, "/debug/agents").await?;
+    let fleets = view["fleets"].as_array().context("no fleets")?;
+    let agents = fleets.iter().filter_map(|fleet| fleet["agents"].as_array()).flatten();
+    Ok(agents.filter(|agent| agent["connected"] == true).count())
 }

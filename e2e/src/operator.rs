@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
+use testkit::{not_run, until};
 
-use crate::machine::not_run::not_run;
-use crate::process::{program, stderr, until};
+use crate::process::{program, stderr};
 use crate::secrets::{Seen, files};
 
 /// Within this the terminal shows what happened, on a slow machine.

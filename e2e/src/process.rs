@@ -4,39 +4,21 @@ use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use parking_lot::{Mutex, MutexGuard};
 use rustix::process::{Pid, Signal};
 use scalwsctl::state::UpFile;
 use serde_json::Value;
+use testkit::until;
 
 /// How long anything that needs no waiting may take on a slow machine.
 pub const SOON: Duration = Duration::from_secs(20);
 /// The bound for the end of `up` after SIGTERM.
 pub const STOP: Duration = Duration::from_secs(10);
-/// How often a condition is looked at.
-const LOOK: Duration = Duration::from_millis(5);
-
-/// Waits for a condition.
-///
-/// # Errors
-/// When it does not hold within the limit; `what` says what was waited for.
-pub fn until(limit: Duration, what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
-    let end = Instant::now() + limit;
-    loop {
-        if holds()? {
-            return Ok(());
-        }
-        if Instant::now() > end {
-            bail!("not within {limit:?}: {what}");
-        }
-        // sleep: looks again until it holds, within the limit.
-        std::thread::sleep(LOOK);
-    }
-}
 
 /// Finds one of our binaries in `$SCALWS_BIN_DIR` or, if that is unset, in the `target/<profile>` of this test.
 ///
@@ -49,12 +31,7 @@ pub fn program(name: &str) -> Result<PathBuf> {
     };
     let folders = this.ancestors().skip(1).take(2);
     let found = folders.map(|folder| folder.join(name)).find(|path| path.is_file());
-    found.with_context(|| {
-        format!(
-            "{name} is not built beside {}; `cargo build -p scalwsctl -p controller -p agent -p scalwsd` builds it",
-            this.display()
-        )
-    })
+    found.with_context(|| format!("{name} not found next to {}; run the tests with `cargo xtask test`", this.display()))
 }
 
 /// Runs `scalwsctl` to its end.
@@ -69,6 +46,37 @@ pub fn scalwsctl<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Result<Out
 /// What a command wrote to stderr.
 pub fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+/// A child process that is killed and reaped on drop.
+#[derive(Debug)]
+pub struct ChildGuard(pub Child);
+
+impl ChildGuard {
+    /// Spawns `command`.
+    pub fn spawn(command: &mut Command) -> Result<ChildGuard> {
+        command.spawn().map(ChildGuard).with_context(|| format!("failed to spawn {command:?}"))
+    }
+
+    /// Waits up to `timeout` for the process to exit.
+    pub fn wait(&mut self, timeout: Duration) -> Result<ExitStatus> {
+        until(timeout, "the process exits", || Ok(self.0.try_wait()?.is_some()))?;
+        Ok(self.0.wait()?)
+    }
+}
+
+impl Drop for ChildGuard {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Returns the last `count` lines of a log file, or nothing if it cannot be read.
+pub fn tail(path: &Path, count: usize) -> String {
+    let text = String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+    let lines: Vec<_> = text.lines().collect();
+    lines[lines.len().saturating_sub(count)..].join("\n")
 }
 
 /// How an `up` is started.
@@ -126,7 +134,7 @@ impl Below {
 /// A running `scalwsctl up`. Dropping it kills it.
 #[derive(Debug)]
 pub struct Up {
-    child: Child,
+    child: ChildGuard,
     state: PathBuf,
     file: UpFile,
     said: Arc<Mutex<String>>,
@@ -168,12 +176,12 @@ impl Up {
             Ok(file.is_some())
         });
         match (started, file) {
-            (Ok(()), Some(file)) => Ok(Up { child, state: state.to_owned(), file, said, readers }),
+            (Ok(()), Some(file)) => Ok(Up { child: ChildGuard(child), state: state.to_owned(), file, said, readers }),
             (result, _) => {
                 let _ = child.kill();
                 let _ = child.wait();
                 readers.into_iter().for_each(|r| drop(r.join()));
-                let text = said.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                let text = said.lock().clone();
                 Err(result.err().unwrap_or_else(|| anyhow::anyhow!("no up.json"))).context(text)
             }
         }
@@ -186,12 +194,12 @@ impl Up {
 
     /// Everything that it and its children wrote until now.
     pub fn said(&self) -> String {
-        self.said.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.said.lock().clone()
     }
 
     /// While this is held nobody reads what they write.
     pub fn unread(&self) -> MutexGuard<'_, String> {
-        self.said.lock().unwrap_or_else(PoisonError::into_inner)
+        self.said.lock()
     }
 
     /// `scalwsctl wait` with a limit.
@@ -237,7 +245,7 @@ impl Up {
 
     /// The processes that it has started.
     pub fn children(&self) -> Vec<Below> {
-        below(i32::try_from(self.child.id()).unwrap_or_default())
+        below(i32::try_from(self.child.0.id()).unwrap_or_default())
     }
 
     /// The one child of a program with an argument; an empty argument means any.
@@ -250,12 +258,33 @@ impl Up {
         children.iter().find(|c| fits(c)).cloned().with_context(|| format!("no {program} {argument} in {children:?}"))
     }
 
+    /// Sends SIGKILL to the child that [`Up::find`] returns, and waits until it is gone.
+    pub fn kill(&self, program: &str, argument: &str) -> Result<Below> {
+        let victim = self.find(program, argument)?;
+        send(victim.pid, Signal::KILL)?;
+        // The entry disappears when the process is reaped, which is after its sockets have closed.
+        until(SOON, "the process is gone", || Ok(!Path::new(&format!("/proc/{}", victim.pid)).exists()))?;
+        Ok(victim)
+    }
+
+    /// Waits until `up` has replaced `victim`.
+    pub fn wait_restarted(&self, victim: &Below, argument: &str) -> Result<()> {
+        let program = victim.command.first().and_then(|path| path.rsplit('/').next()).context("empty command line")?;
+        let restarted = || Ok(self.find(program, argument).is_ok_and(|child| child.pid != victim.pid));
+        until(SOON, &format!("{program} is restarted"), restarted).with_context(|| self.said())
+    }
+
+    /// Kills a child and waits until `up` has restarted it.
+    pub fn restart(&self, program: &str, argument: &str) -> Result<()> {
+        self.wait_restarted(&self.kill(program, argument)?, argument)
+    }
+
     /// Sends `up` itself a signal.
     ///
     /// # Errors
     /// When it is gone.
     pub fn signal(&self, signal: Signal) -> Result<()> {
-        send(i32::try_from(self.child.id())?, signal)
+        send(i32::try_from(self.child.0.id())?, signal)
     }
 
     /// Waits for the end of `up` and gives its status and what it said.
@@ -263,17 +292,12 @@ impl Up {
     /// # Errors
     /// When it does not end within the limit.
     pub fn ended(mut self, limit: Duration) -> Result<(ExitStatus, String)> {
-        let mut status = None;
-        until(limit, "up ends", || {
-            status = self.child.try_wait()?;
-            Ok(status.is_some())
-        })
-        .with_context(|| self.said())?;
+        let status = self.child.wait(limit).with_context(|| self.said())?;
         for reader in self.readers.drain(..) {
             // Its pipes end when the last child has ended.
             let _ = reader.join();
         }
-        Ok((status.context("no status")?, self.said()))
+        Ok((status, self.said()))
     }
 
     /// SIGTERM, and a clean end within [`STOP`] with nothing left behind.
@@ -298,18 +322,11 @@ impl Up {
     }
 }
 
-impl Drop for Up {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 fn collect(mut from: impl Read + Send + 'static, to: Arc<Mutex<String>>) -> JoinHandle<()> {
     std::thread::spawn(move || {
         let mut bytes = [0; 4096];
         while let Ok(length @ 1..) = from.read(&mut bytes) {
-            to.lock().unwrap_or_else(PoisonError::into_inner).push_str(&String::from_utf8_lossy(&bytes[..length]));
+            to.lock().push_str(&String::from_utf8_lossy(&bytes[..length]));
         }
     })
 }

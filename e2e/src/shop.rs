@@ -1,16 +1,20 @@
 //! `examples/shop` as a folder of a test's own, with endpoints that no other test uses.
 
 use std::fs;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
+
+use crate::process::{Options, Up};
 
 /// A copy of the example.
 #[derive(Debug)]
 pub struct Shop {
     folder: TempDir,
+    /// Reserves the two endpoint subnets against tests in other processes.
+    _reservation: TcpListener,
 }
 
 impl Shop {
@@ -20,10 +24,13 @@ impl Shop {
     /// # Errors
     /// When the example cannot be read.
     pub fn copy() -> Result<Shop> {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let (process, number) = (std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let (second, third) = (process % 250 + 2, process / 250 % 4 * 60 + 2 * number % 60);
-        let shop = Shop { folder: tempfile::tempdir()? };
+        let reserve = |slot: u32| {
+            let (second, third) = (slot % 250 + 2, slot / 250 % 125 * 2);
+            Some((second, third, TcpListener::bind(format!("127.{second}.{third}.254:19999")).ok()?))
+        };
+        let (second, third, _reservation) =
+            (std::process::id()..).take(1_000).find_map(reserve).context("no free subnet in 127.0.0.0/8")?;
+        let shop = Shop { folder: tempfile::tempdir()?, _reservation };
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop");
         fs::create_dir(shop.manifests())?;
         copy(&example, &shop.manifests(), &|text| {
@@ -32,6 +39,13 @@ impl Shop {
         })
         .with_context(|| example.display().to_string())?;
         Ok(shop)
+    }
+
+    /// Starts `scalwsctl up` on this copy and waits until it is live.
+    pub fn up(&self, options: &Options) -> Result<Up> {
+        let up = Up::start(&self.manifests(), &self.state(), options)?;
+        up.wait()?;
+        Ok(up)
     }
 
     /// The folder of manifests.
@@ -105,21 +119,39 @@ pub fn ingress(namespace: &str, name: &str, host: &str, service: &str, port: u16
     )
 }
 
-/// A certificate (PEM) that is good for one host, and a Secret with it and its key.
-///
-/// # Errors
-/// When none can be made.
+/// A self-signed certificate and its private key.
+#[derive(Debug)]
+pub struct Pair {
+    /// The certificate in PEM.
+    pub certificate: String,
+    /// The private key in PEM.
+    pub key: String,
+}
+
+impl Pair {
+    /// Generates a pair for `host`.
+    pub fn new(host: &str) -> Result<Pair> {
+        let key = rcgen::KeyPair::generate()?;
+        let certificate = rcgen::CertificateParams::new(vec![host.to_owned()])?.self_signed(&key)?.pem();
+        Ok(Pair { certificate, key: key.serialize_pem() })
+    }
+
+    /// Returns a TLS Secret manifest with this certificate and `key`, which need not match it.
+    pub fn secret(&self, namespace: &str, name: &str, key: &str) -> String {
+        let block = |text: &str| text.trim_end().lines().map(|line| format!("    {line}\n")).collect::<String>();
+        format!(
+            "apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata: {{name: {name}, namespace: {namespace}}}\n\
+             stringData:\n  tls.crt: |\n{}  tls.key: |\n{}",
+            block(&self.certificate),
+            block(key)
+        )
+    }
+}
+
+/// Returns a new certificate for `host` in PEM, and a TLS Secret manifest with it and its key.
 pub fn tls_secret(namespace: &str, name: &str, host: &str) -> Result<(String, String)> {
-    let key = rcgen::KeyPair::generate()?;
-    let certificate = rcgen::CertificateParams::new(vec![host.to_owned()])?.self_signed(&key)?.pem();
-    let block = |text: &str| text.trim_end().lines().map(|line| format!("    {line}\n")).collect::<String>();
-    let text = format!(
-        "apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata: {{name: {name}, namespace: {namespace}}}\n\
-         stringData:\n  tls.crt: |\n{}  tls.key: |\n{}",
-        block(&certificate),
-        block(&key.serialize_pem())
-    );
-    Ok((certificate, text))
+    let pair = Pair::new(host)?;
+    Ok((pair.certificate.clone(), pair.secret(namespace, name, &pair.key)))
 }
 
 /// [`ingress`] with TLS from a Secret.

@@ -1,6 +1,5 @@
 //! Connections of a test to the API server, as one who may do everything: bytes in and out, and nothing that a client adds.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,15 +11,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// The API server, as seen from its own network.
-const ADDRESS: &str = "127.0.0.1:6443";
-
 /// Opens connections for a thread that is in the network of the control plane.
 #[derive(Clone)]
 pub struct Connector {
     tls: TlsConnector,
-    name: ServerName<'static>,
-    address: SocketAddr,
 }
 
 impl Connector {
@@ -44,11 +38,7 @@ impl Connector {
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_client_auth_cert(certificates("admin.crt")?, key)?;
-        Ok(Connector {
-            tls: TlsConnector::from(Arc::new(config)),
-            name: ServerName::try_from("localhost")?,
-            address: ADDRESS.parse()?,
-        })
+        Ok(Connector { tls: TlsConnector::from(Arc::new(config)) })
     }
 
     /// A new connection.
@@ -56,7 +46,7 @@ impl Connector {
     /// # Errors
     /// When nobody answers.
     pub async fn open(&self) -> Result<TlsStream<TcpStream>> {
-        let stream = TcpStream::connect(self.address).await?;
-        Ok(self.tls.connect(self.name.clone(), stream).await?)
+        let stream = TcpStream::connect(super::API_SERVER).await?;
+        Ok(self.tls.connect(ServerName::try_from("localhost")?, stream).await?)
     }
 }

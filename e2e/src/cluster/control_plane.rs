@@ -8,13 +8,15 @@ use std::process::{Child, ChildStdin, Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use fake_apiserver::changes::SAMPLES;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::{not_run, until};
+use tokio::runtime::Runtime;
 
 use super::here;
-use crate::machine::not_run::not_run;
-use crate::process::{program, until};
+use crate::process::{program, tail};
 
 /// Within this everything is up, or back after a fault, on a slow machine.
 const UP: Duration = Duration::from_secs(60);
@@ -112,19 +114,15 @@ impl ControlPlane {
         self.state.path().join("pki")
     }
 
-    /// What stands before a command that is to run in its network and become that command.
-    pub fn within(&self) -> Vec<String> {
-        ["nsenter", "--target", &self.pid.to_string(), "--net", "--"].map(str::to_owned).to_vec()
-    }
-
     /// Moves this thread into its network, with all threads and processes that it starts from now on.
     ///
     /// # Errors
     /// When it is gone.
-    pub fn enter(&self) -> Result<()> {
+    pub fn enter(&self) -> Result<Runtime> {
         let path = format!("/proc/{}/ns/net", self.pid);
         let file = File::open(&path).context(path)?;
-        Ok(move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?)
+        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
+        Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?)
     }
 
     /// `kubectl` with these arguments; gives what it wrote to stdout.
@@ -147,6 +145,41 @@ impl ControlPlane {
         let output = give(child, text)?;
         ensure!(output.status.success(), "kubectl {}: {}", arguments.join(" "), said(&output));
         Ok(String::from_utf8(output.stdout)?)
+    }
+
+    /// Applies YAML or JSON manifests.
+    pub fn apply(&self, manifests: &str) -> Result<()> {
+        self.kubectl_reading(manifests, &["apply", "--filename=-"]).map(drop)
+    }
+
+    /// Creates an object and returns its UID.
+    pub fn create(&self, object: &Value) -> Result<String> {
+        self.kubectl_reading(&object.to_string(), &["create", "--filename=-", "--output=jsonpath={.metadata.uid}"])
+    }
+
+    /// Returns a service account token. `arguments` are passed to `kubectl create token`.
+    pub fn token(&self, namespace: &str, account: &str, arguments: &[&str]) -> Result<String> {
+        let token = self.kubectl(&[&["create", "token", account, "--namespace", namespace], arguments].concat())?;
+        Ok(token.trim().to_owned())
+    }
+
+    /// Returns the token that a kubelet would project into a proxy pod.
+    pub fn pod_token(&self, namespace: &str, account: &str, pod: &str) -> Result<String> {
+        let bound = ["--audience=scalws.io/agent", "--bound-object-kind=Pod", "--bound-object-name", pod];
+        self.token(namespace, account, &bound)
+    }
+
+    /// Returns `ca.crt` of a ConfigMap, or an empty string if the ConfigMap does not exist.
+    pub fn ca_bundle(&self, namespace: &str, name: &str) -> Result<String> {
+        let data = r"--output=jsonpath={.data.ca\.crt}";
+        self.kubectl(&["get", "configmap", name, "--ignore-not-found", "--namespace", namespace, data])
+    }
+
+    /// Installs a minimal CRD for each custom kind that the controller watches.
+    pub fn define_sample_kinds(&self) -> Result<()> {
+        let custom = SAMPLES.iter().filter(|sample| sample.is_custom());
+        self.apply(&custom.map(|sample| sample.definition().to_string()).collect::<Vec<_>>().join("\n---\n"))?;
+        self.kubectl(&["wait", "--for=condition=Established", "--all", "crds", "--timeout=30s"]).map(drop)
     }
 
     /// Gives the API server the definition of ProxyFleet, as `scalwsctl crds` prints it, and waits until it is served.
@@ -302,12 +335,8 @@ impl ControlPlane {
     pub fn logs(&self) -> String {
         let mut files: Vec<_> = fs::read_dir(self.state.path().join("log")).into_iter().flatten().flatten().collect();
         files.sort_by_key(fs::DirEntry::file_name);
-        let tail = |path: &Path| {
-            let text = fs::read(path).unwrap_or_default();
-            let lines: Vec<_> = text.split(|byte| *byte == b'\n').rev().take(20).collect();
-            lines.into_iter().rev().map(|line| String::from_utf8_lossy(line) + "\n").collect::<String>()
-        };
-        files.iter().map(|file| format!("{}:\n{}", file.file_name().display(), tail(&file.path()))).collect()
+
+        files.iter().map(|file| format!("{}:\n{}\n", file.file_name().display(), tail(&file.path(), 20))).collect()
     }
 
     /// Ends it; nothing of it is left.

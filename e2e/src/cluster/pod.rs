@@ -5,19 +5,19 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, SystemTime};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use pki::ca_dir;
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::until;
 use tokio::runtime::Handle;
 
 use super::ControlPlane;
-use crate::http_client::unix_get;
-use crate::process::program;
-use crate::traffic::scene::metric;
+use crate::http_client::{metric, unix_get};
+use crate::process::{ChildGuard, program};
 
 /// Makes the folder of the credentials, which no other process of this machine sees, and becomes the program: FOLDER PROGRAM...
 const MOUNT: &str = "mount -t tmpfs tmpfs /run && mkdir -p /run/secrets/kubernetes.io/serviceaccount && \
@@ -30,8 +30,8 @@ const AUTHORITY: &str = "authority";
 #[derive(Debug)]
 pub struct Pod {
     runtime: Handle,
+    child: ChildGuard,
     folder: TempDir,
-    child: Child,
 }
 
 impl Pod {
@@ -89,7 +89,7 @@ impl Pod {
         command.env("KUBERNETES_SERVICE_PORT", api.port().to_string());
         command.envs(filter.map(|filter| ("SCALWS_LOG", filter)));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        let child = command.spawn().with_context(|| format!("{command:?}"))?;
+        let child = ChildGuard::spawn(&mut command)?;
         Ok(Pod { runtime: runtime.clone(), folder, child })
     }
 
@@ -167,21 +167,20 @@ impl Pod {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
 
+    /// Waits for a condition and returns how long that took. A timeout reports `/readyz` and the log.
+    pub fn until(&self, limit: Duration, what: &str, holds: impl FnMut() -> Result<bool>) -> Result<Duration> {
+        let began = Instant::now();
+        until(limit, what, holds).with_context(|| format!("{:?}\n{}", self.readyz(), self.log()))?;
+        Ok(began.elapsed())
+    }
+
     /// It runs still, and nothing in it panicked.
     ///
     /// # Errors
     /// Its log, if not so.
     pub fn is_unharmed(&mut self) -> Result<()> {
-        let ended = self.child.try_wait()?;
+        let ended = self.child.0.try_wait()?;
         ensure!(ended.is_none() && !self.log().contains("panicked"), "{ended:?}\n{}", self.log());
         Ok(())
-    }
-}
-
-impl Drop for Pod {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

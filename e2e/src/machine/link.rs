@@ -7,20 +7,21 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
+use testkit::not_run;
 
 use super::native;
 use super::network::Network;
-use super::not_run::not_run;
 use super::programs::Programs;
 
 /// The device's name at both ends.
@@ -154,14 +155,9 @@ impl Link {
         Programs::new(&[("scalws-agent", &lines)])
     }
 
-    /// The network behind the link.
-    pub fn far(&self) -> &Network {
-        &self.far
-    }
-
     /// What it does to packets that come from now on.
     pub fn set(&self, conditions: Conditions) {
-        *self.shared.conditions.lock().unwrap_or_else(PoisonError::into_inner) = conditions;
+        *self.shared.conditions.lock() = conditions;
     }
 
     /// Loses every packet, or none for this reason any more.
@@ -196,7 +192,7 @@ fn take_packets(socket: &UnixDatagram, shared: &Shared, mut rng: StdRng, queue: 
     let mut packet = vec![0; 65_536];
     let mut free = Instant::now();
     while let Ok(length @ 1..) = socket.recv(&mut packet) {
-        let conditions = *shared.conditions.lock().unwrap_or_else(PoisonError::into_inner);
+        let conditions = *shared.conditions.lock();
         if rng.random_bool(conditions.loss) || shared.cut.load(Ordering::SeqCst) {
             shared.lost.fetch_add(1, Ordering::SeqCst);
             continue;

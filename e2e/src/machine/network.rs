@@ -24,11 +24,6 @@ impl Network {
         ready.then_some(network)
     }
 
-    /// Its name.
-    pub fn name(&self) -> &str {
-        &self.0
-    }
-
     /// `ip` in it.
     ///
     /// # Errors

@@ -6,8 +6,9 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
 use tempfile::TempDir;
+use testkit::until;
 
-use crate::process::{SOON, until};
+use crate::process::SOON;
 
 /// Every call by which bytes come into a file of a name. A file that is mapped has to be opened for writing, too.
 const CALLS: &str = "open,openat,openat2,creat,write,writev,pwrite64,pwritev,pwritev2,sendfile,copy_file_range,splice,chmod,fchmod,\
@@ -35,36 +36,24 @@ impl Trace {
     ///
     /// # Errors
     /// When there is no place for it.
-    pub fn new() -> Result<Result<Trace, String>> {
+    pub fn new(what: &str) -> Result<Option<Trace>> {
         let trace = Trace(TempDir::with_prefix_in("trace-", "/dev/shm")?);
         let mut words = trace.within().into_iter();
         let tried = Command::new(words.next().context("no program")?).args(words).arg("true").output();
         let why = match tried {
             Err(error) => format!("strace: {error}"),
             Ok(output) if !output.status.success() => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-            Ok(_) => return Ok(Ok(trace)),
+            Ok(_) => return Ok(Some(trace)),
         };
-        Ok(Err(why))
+        testkit::not_run(what, &why);
+        Ok(None)
     }
 
     /// The command that runs another one, which takes its place and its process id.
     pub fn within(&self) -> Vec<String> {
         let file = self.0.path().join("of").display().to_string();
-        let options = [
-            "strace",
-            "-D",
-            "-ff",
-            "--seccomp-bpf",
-            "-y",
-            "-xx",
-            "-s",
-            LONGEST,
-            "-e",
-            &format!("trace={CALLS}"),
-            "-o",
-            &file,
-        ];
-        options.map(str::to_owned).to_vec()
+        let options = format!("strace -D -ff --seccomp-bpf -y -xx -s {LONGEST} -e trace={CALLS} -o");
+        options.split(' ').map(str::to_owned).chain([file]).collect()
     }
 
     /// What was done to files, once all that was started has ended: path and act.

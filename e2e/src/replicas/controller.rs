@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -11,8 +11,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::Handle;
 
 use super::relay::{Relay, Way};
-use crate::process::{program, until};
-use crate::traffic::scene::metric;
+use crate::http_client::{metric, unix_get};
+use crate::process::{ChildGuard, program, tail};
 
 /// The port for enrollment at every address.
 pub const ENROLL: u16 = 9443;
@@ -60,12 +60,11 @@ impl Common {
 pub struct Replica {
     number: u8,
     common: Common,
-    child: Option<Child>,
+    child: Option<ChildGuard>,
     /// To the API server.
     pub api: Relay,
     /// From agents: enrollment and push.
     agents: [Relay; 2],
-    starts: usize,
 }
 
 /// The address that agents know a replica by.
@@ -94,7 +93,6 @@ impl Replica {
             child: None,
             api: Relay::start(runtime, to_api, common.api)?,
             agents: [relay(ENROLL)?, relay(PUSH)?],
-            starts: 0,
         };
         fs::create_dir_all(replica.folder())?;
         common.kubeconfig_through(to_api, &replica.folder().join("kubeconfig"))?;
@@ -122,7 +120,6 @@ impl Replica {
     /// When there is no program.
     pub fn start_again(&mut self) -> Result<()> {
         ensure!(self.child.is_none(), "controller {} runs already", self.number);
-        self.starts += 1;
         let log = fs::OpenOptions::new().create(true).append(true).open(self.log())?;
         let [lease, deadline, retry] = &self.common.times;
         let mut command = Command::new(program("scalws-controller")?);
@@ -140,7 +137,7 @@ impl Replica {
         command.args(["--enroll-port", &ENROLL.to_string(), "--push-port", &PUSH.to_string()]);
         command.args(["--lease-duration", lease, "--renew-deadline", deadline, "--retry-period", retry]);
         command.args(&self.common.more).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        self.child = Some(command.spawn().with_context(|| format!("{command:?}"))?);
+        self.child = Some(ChildGuard::spawn(&mut command)?);
         Ok(())
     }
 
@@ -158,7 +155,7 @@ impl Replica {
     /// # Errors
     /// When it does not run.
     pub fn process(&self) -> Result<u32> {
-        Ok(self.child.as_ref().with_context(|| format!("controller {} does not run", self.number))?.id())
+        Ok(self.child.as_ref().with_context(|| format!("controller {} does not run", self.number))?.0.id())
     }
 
     /// Sends a signal.
@@ -174,10 +171,7 @@ impl Replica {
     /// # Errors
     /// When it does not run.
     pub fn kill(&mut self) -> Result<()> {
-        let mut child = self.child.take().context("it does not run")?;
-        child.kill()?;
-        child.wait()?;
-        Ok(())
+        self.child.take().map(drop).context("it does not run")
     }
 
     /// Asks it to end (SIGTERM) and waits until it has, with exit code 0.
@@ -187,16 +181,8 @@ impl Replica {
     pub fn end(&mut self) -> Result<()> {
         self.send(Signal::TERM)?;
         let mut child = self.child.take().context("it does not run")?;
-        let mut status = None;
-        let ended = until(END, "the controller ends", || {
-            status = child.try_wait()?;
-            Ok(status.is_some())
-        });
-        if ended.is_err() {
-            child.kill()?;
-        }
-        ended.with_context(|| self.said())?;
-        ensure!(status.is_some_and(|status| status.success()), "it ended with {status:?}\n{}", self.said());
+        let status = child.wait(END).with_context(|| self.said())?;
+        ensure!(status.success(), "it ended with {status:?}\n{}", self.said());
         Ok(())
     }
 
@@ -207,9 +193,7 @@ impl Replica {
 
     /// The end of its log.
     pub fn said(&self) -> String {
-        let text = fs::read_to_string(self.log()).unwrap_or_default();
-        let lines: Vec<_> = text.lines().rev().take(25).collect();
-        format!("controller {}:\n{}", self.number, lines.into_iter().rev().collect::<Vec<_>>().join("\n"))
+        format!("controller {}:\n{}", self.number, tail(&self.log(), 25))
     }
 
     /// The sum of a metric over all its labels in `labels`.
@@ -233,20 +217,6 @@ impl Replica {
 
     /// Whether it says that it is ready to take over.
     pub async fn is_ready(&self) -> bool {
-        ready(&self.socket()).await
-    }
-}
-
-async fn ready(socket: &Path) -> bool {
-    crate::http_client::unix_get(socket, "/readyz").await.is_ok_and(|reply| reply.status == 200)
-}
-
-impl Drop for Replica {
-    fn drop(&mut self) {
-        if let Some(child) = &mut self.child {
-            // It may have ended, or be stopped.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        unix_get(&self.socket(), "/readyz").await.is_ok_and(|reply| reply.status == 200)
     }
 }

@@ -57,16 +57,14 @@ impl Ground {
         settings: &cluster::Settings,
     ) -> Result<Option<Ground>> {
         let Some(plane) = ControlPlane::start(what, settings)? else { return Ok(None) };
-        plane.enter()?;
-        // After the move, so that its threads are there too.
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        let runtime = plane.enter()?;
         let api_server = ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None };
         let client = runtime.block_on(api_server.client())?;
         // As the chart does: a Lease without a holder is free at once.
         plane.kubectl(&["create", "namespace", "scalws"])?;
         let lease =
             "{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: scalws-controller, namespace: scalws}}";
-        plane.kubectl_reading(lease, &["apply", "--filename", "-"])?;
+        plane.apply(lease)?;
 
         let folder = tempfile::tempdir()?;
         let authority = folder.path().join("authority");

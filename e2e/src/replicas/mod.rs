@@ -12,7 +12,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use controller::Replica;
 use crowd::Crowd;
 use ground::Ground;
@@ -21,13 +21,13 @@ use proxy::Proxy;
 use scalwsctl::up::echo::endpoints::Endpoint;
 use scalwsctl::up::echo::server::{self, Owner};
 use tempfile::TempDir;
+use testkit::until;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use translate::{FleetName, FleetSettings, Settings};
 use world::{STILL, World};
 
 use crate::cluster::ControlPlane;
-use crate::process::until;
 use crate::traffic::{Plan, Target, Traffic};
 
 /// Controllers.
@@ -174,19 +174,8 @@ impl Scene {
     /// When they are not in time.
     pub fn served_above(&self, epoch: u64) -> Result<Instant> {
         let (board, agents) = (self.crowd.board(), self.crowd.len());
-        let end = Instant::now() + LIMIT;
-        while board.served(epoch + 1) < agents {
-            if Instant::now() > end {
-                bail!(
-                    "{} of {agents} are served above epoch {epoch}: {}\n{}",
-                    board.served(epoch + 1),
-                    board.describe(),
-                    self.said()
-                );
-            }
-            // sleep: looks again until it holds, within the limit.
-            std::thread::sleep(Duration::from_millis(2));
-        }
+        until(LIMIT, &format!("all agents are served above epoch {epoch}"), || Ok(board.served(epoch + 1) >= agents))
+            .with_context(|| format!("{}\n{}", board.describe(), self.said()))?;
         Ok(Instant::now())
     }
 
@@ -225,11 +214,6 @@ impl Times {
     /// Adds one.
     pub fn add(&mut self, time: Duration) {
         self.0.push(time);
-    }
-
-    /// The longest.
-    pub fn longest(&self) -> Duration {
-        self.0.iter().max().copied().unwrap_or_default()
     }
 
     /// Least, median, longest, and how many fall into each half second.

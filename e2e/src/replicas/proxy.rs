@@ -2,18 +2,18 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
 
-use crate::process::program;
+use crate::process::{Below, ChildGuard, below, program, tail};
 
 /// The pair. Dropping it kills both.
 #[derive(Debug)]
 pub struct Proxy {
+    children: Vec<ChildGuard>,
     volume: TempDir,
-    children: Vec<Child>,
     logs: PathBuf,
 }
 
@@ -66,13 +66,20 @@ impl Proxy {
     fn spawn(&mut self, mut command: Command) -> Result<()> {
         let log = fs::OpenOptions::new().create(true).append(true).open(&self.logs)?;
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        self.children.push(command.spawn().with_context(|| format!("{command:?}"))?);
+        self.children.push(ChildGuard::spawn(&mut command)?);
         Ok(())
     }
 
     /// What they share: the volume, with the sockets `admin.sock` of `scalwsd` and `agent.sock` of the agent.
     pub fn volume(&self) -> &Path {
         self.volume.path()
+    }
+
+    /// Returns the `scalwsd` or `scalws-agent` process.
+    pub fn process(&self, program: &str) -> Result<Below> {
+        let volume = self.volume().display().to_string();
+        let mut children = below(std::process::id().cast_signed()).into_iter();
+        children.find(|child| child.is(program) && child.command.contains(&volume)).context("it does not run")
     }
 
     /// Where Prometheus finds the metrics of both, `IP:PORT`.
@@ -87,18 +94,6 @@ impl Proxy {
 
     /// What both said.
     pub fn said(&self) -> String {
-        let text = fs::read_to_string(&self.logs).unwrap_or_default();
-        let lines: Vec<_> = text.lines().rev().take(15).collect();
-        format!("the proxy and its agent:\n{}", lines.into_iter().rev().collect::<Vec<_>>().join("\n"))
-    }
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        for child in &mut self.children {
-            // It may have ended by itself.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        format!("the proxy and its agent:\n{}", tail(&self.logs, 15))
     }
 }

@@ -1,7 +1,5 @@
 //! Objects in an API server that change all the time, and what the last of each change was.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -26,22 +24,12 @@ const AT_ONCE: usize = 16;
 /// The pause after a write that failed.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The last serial that was written of each route's endpoints and of each route's path.
-#[derive(Clone, Debug, Default)]
-pub struct Written {
-    /// By the number of the route.
-    pub endpoints: BTreeMap<u64, u64>,
-    /// By the number of the route.
-    pub paths: BTreeMap<u64, u64>,
-}
-
 /// The objects, and who writes them.
 #[derive(Clone)]
 pub struct World {
     client: Client,
     routes: u64,
     endpoints: u64,
-    written: Arc<Mutex<Written>>,
 }
 
 /// The host of a route.
@@ -90,7 +78,7 @@ impl World {
     /// # Errors
     /// When the API server refuses something.
     pub async fn create(client: Client, routes: u64, endpoints: u64, still: &str) -> Result<World> {
-        let world = World { client, routes, endpoints, written: Arc::default() };
+        let world = World { client, routes, endpoints };
         let class = json!({
             "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": { "name": "nginx" },
             "spec": { "controller": "scalws.io/ingress-controller" },
@@ -140,16 +128,6 @@ impl World {
             .await
     }
 
-    /// How many routes change.
-    pub fn routes(&self) -> u64 {
-        self.routes
-    }
-
-    /// The last of what was written.
-    pub fn written(&self) -> Written {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
     /// Gives the endpoints of a route this serial.
     ///
     /// # Errors
@@ -158,9 +136,7 @@ impl World {
         let name = format!("app-{number}");
         let endpoints = slice(&name, &self.addresses(number, serial))["endpoints"].clone();
         let path = format!("/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices/{name}-1");
-        self.patch(&path, &json!({ "endpoints": endpoints })).await?;
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).endpoints.insert(number, serial);
-        Ok(())
+        self.patch(&path, &json!({ "endpoints": endpoints })).await
     }
 
     /// Gives a path of a route this serial.
@@ -171,9 +147,7 @@ impl World {
         let name = format!("app-{number}");
         let spec = ingress(&name, &host(number), &["/".to_owned(), format!("/v{serial}")])["spec"].clone();
         let path = format!("/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/ingresses/{name}");
-        self.patch(&path, &json!({ "spec": spec })).await?;
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).paths.insert(number, serial);
-        Ok(())
+        self.patch(&path, &json!({ "spec": spec })).await
     }
 
     /// Changes something every so often until it is told to stop, on this runtime: endpoints, and each tenth time a path.

@@ -4,6 +4,7 @@ use controller::leader::election::{Effect, Elector, Input, Moment, Settings, Sta
 use controller::leader::leadership::Office;
 use controller::report::AgentNews;
 use push::server_session::{Event, Role};
+use testkit::Rng;
 use translate::FleetName;
 
 use super::api::Api;
@@ -11,7 +12,6 @@ use super::faults::Faults;
 use super::lease::{Lease, Request};
 use super::ledger::Ledger;
 use super::pipeline::{Memory, Pipeline};
-use super::rng::Rng;
 use super::watches::Watches;
 
 /// Lease duration, renew deadline and retry period, in milliseconds: short, as runs are.

@@ -1,8 +1,7 @@
 //! The clocks of one machine: one that never goes back and has a rate of its own, and a time of day that jumps.
 
 use controller::leader::election::Moment;
-
-use super::rng::Rng;
+use testkit::Rng;
 
 /// An hour, in microseconds.
 const HOUR_US: u64 = 3_600_000_000;

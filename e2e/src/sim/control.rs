@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use push::server_session::Role;
+use testkit::Rng;
 
 use super::api::{Api, List};
 use super::candidate::{Candidate, TIMES, World};
@@ -12,7 +13,6 @@ use super::lease::Lease;
 use super::ledger::Ledger;
 use super::manifests::Objects;
 use super::pipeline::Memory;
-use super::rng::Rng;
 
 /// Rates of clocks, in percent, that never differ by more than the lease duration does from the renew deadline.
 const ALIKE: (u64, u64) = (80, 125);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::rng::Rng;
+use testkit::Rng;
 
 /// The faults of a run.
 #[derive(Clone, Copy, Debug, Default)]

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use controller::leader::election::{Failed, Input, Observed, Record, WriteFailed};
+use testkit::Rng;
 
 use super::faults::Faults;
-use super::rng::Rng;
 
 /// What is asked.
 #[derive(Clone, Debug)]

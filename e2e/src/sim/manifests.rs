@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 use serde_json::{Value, json};
+use testkit::Rng;
 use translate::{FleetName, FleetSettings, Object, Settings};
-
-use super::rng::Rng;
 
 /// The objects of a cluster.
 pub(crate) type Objects = BTreeMap<ObjectRef, Arc<Object>>;

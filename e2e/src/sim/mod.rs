@@ -17,7 +17,6 @@ mod manifests;
 mod node;
 mod pipeline;
 mod proxy;
-mod rng;
 mod scenarios;
 mod watches;
 
@@ -26,6 +25,7 @@ use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::{AgentMessage, ControllerMessage};
 use push::Version;
 use push::server_session::{self, Agent, ServerSession};
+use testkit::Rng;
 
 use candidate::Candidate;
 use control::Control;
@@ -33,7 +33,6 @@ use faults::Faults;
 use manifests::Objects;
 use node::Node;
 use proxy::Readings;
-pub use rng::Rng;
 
 /// Messages that a link holds before the sender waits.
 const LINK: usize = 12;

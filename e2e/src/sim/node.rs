@@ -11,6 +11,7 @@ use proxy_api::{Digest, Key};
 use push::Version;
 use push::agent_session::{self as session, Timings};
 use push::server_session::{Role, ServerSession};
+use testkit::Rng;
 use translate::FleetName;
 
 mod oracle;
@@ -19,7 +20,6 @@ use oracle::marks_of;
 
 use super::faults::Faults;
 use super::proxy::{Proxy, Readings, Volume};
-use super::rng::Rng;
 
 /// How long the first answer of a controller may take, in milliseconds, where there are others.
 const ANSWER_MS: u64 = 1_000;

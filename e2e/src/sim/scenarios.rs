@@ -13,22 +13,6 @@ const AGREE_MS: u64 = 120_000;
 const HANDOVER_MS: u64 = 4_500;
 
 impl Simulation {
-    /// Every scenario, each on a cluster of its own.
-    ///
-    /// # Errors
-    /// The first thing that does not hold. Panics on what must never happen.
-    pub fn scenarios(seed: u64) -> Result<(), String> {
-        Simulation::new(seed).members_pass_a_stuck_reload()?;
-        Simulation::new(seed).others_pass_a_stuck_reload()?;
-        Simulation::new(seed).refused_bytes_stay_refused()?;
-        Simulation::new(seed).what_failed_in_passing_is_repeated()?;
-        Simulation::new(seed).routes_and_members_come_and_go_in_order()?;
-        Simulation::new(seed).a_handover_waits_for_no_heartbeat()?;
-        Simulation::new(seed).a_new_leader_does_not_believe_a_short_list()?;
-        Simulation::new(seed).a_new_leader_first_learns_what_it_missed()?;
-        Simulation::new(seed).a_deposed_leader_changes_nobody()
-    }
-
     /// Turns for so many virtual milliseconds.
     fn pass(&mut self, ms: u64) {
         let end = self.now + ms;
@@ -55,11 +39,7 @@ impl Simulation {
         let fleet = manifests::fleets()[0].clone();
         self.nodes[0].proxy.refuses = true;
         self.change(&fleet);
-        let end = self.now + 30_000;
-        while self.now < end {
-            self.now += 5;
-            self.turn();
-        }
+        self.pass(30_000);
         self.nodes[0].proxy.refuses = false;
         self.change(&fleet);
         self.settle(AGREE_MS)
@@ -74,11 +54,8 @@ impl Simulation {
         let (namespace, fleet) = (NAMESPACES[0][0], manifests::fleets()[0].clone());
         self.nodes[0].reload_ms = 9_000;
         self.change(&fleet);
-        let reload = self.now + 1_000;
-        while self.now < reload {
-            self.now += 5;
-            self.turn();
-        }
+        self.pass(1_000);
+        let reload = self.now;
         manifests::move_kept(&mut self.objects, namespace, &mut self.mark);
         while self.now < reload + 5_000 {
             self.now += 5;

@@ -3,10 +3,10 @@
 use controller::source::cluster::{
     Class, Event, Failure, KINDS, KindWatch, Moment, Out, Pace, Request, RequestId, Version,
 };
+use testkit::Rng;
 
 use super::api::{self, Api, List};
 use super::faults::Faults;
-use super::rng::Rng;
 
 /// A list or a watch that is being answered.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 //! What the agents of a swarm have reached, and when the last of them reached it.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use proxy_api::Digest;
 use push::Version;
 
@@ -72,8 +72,6 @@ struct Staleness {
     samples: u64,
 }
 
-/// How often [`Board::wait_current`] looks.
-const LOOK: Duration = Duration::from_millis(5);
 const BUCKET: Duration = Duration::from_micros(100);
 const BUCKETS: usize = 100_000;
 
@@ -85,12 +83,8 @@ pub struct Board {
 }
 
 impl Board {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn with_agent(&self, agent: usize, change: impl FnOnce(&mut State, usize)) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.agents.len() <= agent {
             state.agents.resize(agent + 1, Reached::default());
             state.passed.resize(agent + 1, false);
@@ -170,37 +164,37 @@ impl Board {
 
     /// How many agents have a stream that is served and hold this.
     pub fn holding(&self, roots: (Digest, Digest)) -> usize {
-        self.lock().agents.iter().filter(|agent| agent.live && agent.roots == Some(roots)).count()
+        self.state.lock().agents.iter().filter(|agent| agent.live && agent.roots == Some(roots)).count()
     }
 
     /// How many agents are served in this epoch or a later one.
     pub fn served(&self, epoch: u64) -> usize {
-        self.lock().agents.iter().filter(|agent| agent.live && agent.epoch >= epoch).count()
+        self.state.lock().agents.iter().filter(|agent| agent.live && agent.epoch >= epoch).count()
     }
 
     /// The highest epoch that an agent is served in.
     pub fn epoch(&self) -> u64 {
-        self.lock().agents.iter().map(|agent| agent.epoch).max().unwrap_or(0)
+        self.state.lock().agents.iter().map(|agent| agent.epoch).max().unwrap_or(0)
     }
 
     /// Counts a message.
     pub fn count(&self, count: impl FnOnce(&mut Counts)) {
-        count(&mut self.lock().counts);
+        count(&mut self.state.lock().counts);
     }
 
     /// The messages so far.
     pub fn counts(&self) -> Counts {
-        self.lock().counts
+        self.state.lock().counts
     }
 
     /// The highest generation that an agent runs.
     pub fn generation(&self) -> u64 {
-        self.lock().agents.iter().map(|agent| agent.generation).max().unwrap_or(0)
+        self.state.lock().agents.iter().map(|agent| agent.generation).max().unwrap_or(0)
     }
 
     /// Begins to wait for a mark. Call it before the change.
     pub fn expect(&self, mark: Mark) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.mark = Some(mark);
         state.passed.fill(false);
         (state.count, state.last) = (0, None);
@@ -208,44 +202,33 @@ impl Board {
 
     /// Waits until so many agents passed the mark; gives when the last one did.
     pub fn wait_passed(&self, agents: usize, limit: Duration) -> Option<Instant> {
-        let state = self.lock();
-        let (state, timeout) = self
-            .changed
-            .wait_timeout_while(state, limit, |state| state.count < agents)
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
+        let timeout = self.changed.wait_while_for(&mut state, |state| state.count < agents, limit);
         if timeout.timed_out() { None } else { state.last }
     }
 
     /// Waits until so many agents run what they were told, in this epoch or a later one, with so many member sets. Looks
     /// now and then only, so that waiting takes little from what is measured; [`Board::reached_at`] is exact.
     pub fn wait_current(&self, epoch: u64, sets: usize, agents: usize, limit: Duration) -> bool {
-        let end = Instant::now() + limit;
-        loop {
-            let state = self.lock();
+        let all_current = || {
+            let state = self.state.lock();
             let target = state.agents.iter().map(|agent| (agent.epoch, agent.target)).max().unwrap_or_default();
             let current = |agent: &&Reached| {
                 agent.live && agent.epoch >= epoch && (agent.epoch, agent.generation) >= target && agent.sets >= sets
             };
-            if state.agents.iter().filter(current).count() >= agents {
-                return true;
-            }
-            drop(state);
-            if Instant::now() > end {
-                return false;
-            }
-            // sleep: looks again until it holds, within the limit.
-            std::thread::sleep(LOOK);
-        }
+            Ok(state.agents.iter().filter(current).count() >= agents)
+        };
+        testkit::until(limit, "all agents are current", all_current).is_ok()
     }
 
     /// When an agent last reached a configuration or a further member set.
     pub fn reached_at(&self) -> Option<Instant> {
-        self.lock().reached_at
+        self.state.lock().reached_at
     }
 
     /// Where the agents are, for people.
     pub fn describe(&self) -> String {
-        let state = self.lock();
+        let state = self.state.lock();
         let live = state.agents.iter().filter(|agent| agent.live).count();
         let least = state.agents.iter().map(|agent| (agent.epoch, agent.generation, agent.sets)).min();
         format!("{live} live, the least has (epoch, generation, sets) {least:?}, {:?}", state.counts)
@@ -254,24 +237,19 @@ impl Board {
     /// Begins to measure staleness, for serials from this one on, which so many sets take in turn.
     pub fn measure_staleness(&self, first: u64, sets: u64) {
         let (written, buckets) = (Vec::new(), vec![0; BUCKETS]);
-        self.lock().staleness = Some(Staleness { first, sets, written, buckets, samples: 0 });
+        self.state.lock().staleness = Some(Staleness { first, sets, written, buckets, samples: 0 });
     }
 
     /// The next serial is written now.
     pub fn written(&self) {
-        if let Some(staleness) = &mut self.lock().staleness {
+        if let Some(staleness) = &mut self.state.lock().staleness {
             staleness.written.push(Instant::now());
         }
     }
 
-    /// How many figures there are.
-    pub fn samples(&self) -> u64 {
-        self.lock().staleness.as_ref().map_or(0, |staleness| staleness.samples)
-    }
-
     /// The percentiles of staleness (shares of 1), to 0.1 ms.
     pub fn staleness(&self, shares: &[f64]) -> Vec<Duration> {
-        let state = self.lock();
+        let state = self.state.lock();
         let Some(staleness) = &state.staleness else { return Vec::new() };
         shares.iter().map(|share| staleness.percentile(*share)).collect()
     }
@@ -294,12 +272,6 @@ impl Staleness {
     }
 
     fn percentile(&self, share: f64) -> Duration {
-        #[allow(
-            clippy::cast_precision_loss,
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "a rank among counted samples"
-        )]
         let rank = (self.samples as f64 * share).ceil() as u64;
         let mut seen = 0;
         for (bucket, count) in self.buckets.iter().enumerate() {

@@ -92,7 +92,7 @@ impl Supervisor {
         let child = child.with_context(|| format!("{command:?}"))?;
         let Enrollment { enroll, push, .. } = self.enrollment;
         let mut controller = Controller { child, began, supervisor: Arc::clone(self) };
-        process::until(START, "the controller listens", || {
+        testkit::until(START, "the controller listens", || {
             if let Some(status) = controller.child.try_wait()? {
                 bail!("the controller ended: {status}: {}", fs::read_to_string(&self.log).unwrap_or_default());
             }

@@ -19,7 +19,8 @@ pub struct Held {
     pub members: MemberTree,
     /// The member sets.
     pub sets: BTreeMap<Arc<str>, MemberSet>,
-    bodies: HashMap<Key, Bytes>,
+    /// The resource bodies.
+    pub bodies: HashMap<Key, Bytes>,
 }
 
 impl LocalState for Held {

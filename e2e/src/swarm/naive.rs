@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
@@ -16,6 +16,7 @@ use controller::auth::SERVER_NAME;
 use controller::fleets::convert;
 use futures_util::{Stream, StreamExt};
 use manifests::Directory;
+use parking_lot::Mutex;
 use pki::join_token::JoinKey;
 use pki::{AgentIdentity, Ca};
 use prost::Message;
@@ -59,7 +60,7 @@ pub fn serve(manifests: &Path, ca_dir: &Path, addresses: [SocketAddr; 2]) -> Res
         let line = line?;
         let Some((number, serial)) = line.split_once(' ') else { continue };
         let (number, serial): (usize, u64) = (number.parse()?, serial.parse()?);
-        move_endpoint(&mut state.lock().unwrap_or_else(PoisonError::into_inner), number, serial);
+        move_endpoint(&mut state.lock(), number, serial);
         changed.send_modify(|count| *count += 1);
     }
     Ok(())
@@ -152,7 +153,7 @@ impl Push for Naive {
         let snapshots = futures_util::stream::unfold((state, changed), |(state, mut changed)| async move {
             changed.changed().await.ok()?;
             let transfer = *changed.borrow_and_update();
-            let messages = snapshot(&state.lock().unwrap_or_else(PoisonError::into_inner), transfer);
+            let messages = snapshot(&state.lock(), transfer);
             Some((futures_util::stream::iter(messages.into_iter().map(Ok)), (state, changed)))
         });
         Ok(Response::new(Box::pin(snapshots.flatten())))

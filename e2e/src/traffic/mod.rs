@@ -7,12 +7,13 @@ mod report;
 pub mod scene;
 mod websocket;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
@@ -102,10 +103,6 @@ struct Run {
     over: AtomicBool,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Running traffic. Dropping it ends it.
 #[derive(Debug)]
 pub struct Traffic {
@@ -123,7 +120,7 @@ impl Traffic {
         let idle = plan.targets.iter().map(|_| Mutex::default()).collect();
         let run = Arc::new(Run {
             plan,
-            tls: client::tls()?,
+            tls: client::tls(),
             began: Instant::now(),
             doing: Mutex::new("nothing".into()),
             report: Mutex::default(),
@@ -142,7 +139,7 @@ impl Traffic {
 
     /// Says what the run does from now on; failures are noted with it.
     pub fn doing(&self, what: &str) {
-        *lock(&self.run.doing) = what.into();
+        *self.run.doing.lock() = what.into();
     }
 
     /// When the traffic began, for who measures on its clock.
@@ -157,7 +154,7 @@ impl Traffic {
 
     /// How many requests were answered until now.
     pub fn answered(&self) -> usize {
-        lock(&self.run.report).answered()
+        self.run.report.lock().answered()
     }
 
     /// Ends it: no more requests, those under way are waited for. Gives what happened.
@@ -166,7 +163,7 @@ impl Traffic {
     /// When the traffic could not run.
     pub fn stop(mut self) -> Result<Report> {
         self.end()?;
-        Ok(std::mem::take(&mut *lock(&self.run.report)))
+        Ok(std::mem::take(&mut *self.run.report.lock()))
     }
 
     fn end(&mut self) -> Result<()> {
@@ -190,7 +187,7 @@ impl Run {
         for (number, target) in self.plan.targets.iter().enumerate() {
             for _ in 0..self.plan.kept(target) {
                 let open = self.open(target, true).await.map_err(|kind| anyhow!("{}: {kind:?}", target.host))?;
-                lock(&self.idle[number]).push(open);
+                self.idle[number].lock().push(open);
             }
         }
         let mut tick = tokio::time::interval(Duration::from_secs(1) / self.plan.per_second.max(1));
@@ -213,21 +210,21 @@ impl Run {
         }
         while under_way.join_next().await.is_some() {}
         self.over.store(true, Ordering::SeqCst);
-        self.idle.iter().for_each(|idle| lock(idle).clear());
+        self.idle.iter().for_each(|idle| idle.lock().clear());
         Ok(())
     }
 
     /// One request, from the decision to send it to the whole answer.
     async fn one(self: Arc<Run>, number: usize, way: Way) {
         let target = &self.plan.targets[number];
-        let (began, doing) = (self.began.elapsed(), lock(&self.doing).clone());
+        let (began, doing) = (self.began.elapsed(), self.doing.lock().clone());
         let result = tokio::time::timeout(self.plan.limit, self.exchange(number, way)).await;
         let ended = self.began.elapsed();
-        let mut report = lock(&self.report);
+        let mut report = self.report.lock();
         match result.unwrap_or(Err(Kind::Timeout)) {
             Ok(()) => report.answer(way, target.tls.is_some(), ended.saturating_sub(began)),
             Err(kind) => {
-                let after = lock(&self.doing).clone();
+                let after = self.doing.lock().clone();
                 report.failed.push(Failed { began, ended, kind, way, host: target.host.clone(), doing, after });
             }
         }
@@ -250,14 +247,14 @@ impl Run {
         }
         result?;
         if way == Way::Kept {
-            lock(&self.idle[number]).push(open);
+            self.idle[number].lock().push(open);
         }
         Ok(())
     }
 
     /// A kept connection that is idle and was not closed. Those that were are let go: their end is counted.
     fn idle(&self, number: usize) -> Option<Open> {
-        let mut idle = lock(&self.idle[number]);
+        let mut idle = self.idle[number].lock();
         // The oldest first, so that each is used.
         while !idle.is_empty() {
             let open = idle.remove(0);
@@ -275,8 +272,8 @@ impl Run {
             // How it ended is told by the request on it, if there is one.
             let _ended = driver.await;
             if kept && !run.over.load(Ordering::SeqCst) {
-                let doing = lock(&run.doing).clone();
-                lock(&run.report).closed.push(Closed { at: run.began.elapsed(), host, doing });
+                let doing = run.doing.lock().clone();
+                run.report.lock().closed.push(Closed { at: run.began.elapsed(), host, doing });
             }
         });
         Ok(open)

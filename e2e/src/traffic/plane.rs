@@ -9,7 +9,7 @@ use push::grpc::client::{self, Credentials, Link};
 use scalwsctl::up::enrollment::Enrollment;
 use tempfile::TempDir;
 
-use super::scene::metric;
+use crate::http_client::metric;
 use crate::process::{SOON, program};
 
 /// A running controller. Dropped, it is killed.

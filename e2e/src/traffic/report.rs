@@ -103,11 +103,17 @@ impl Report {
     pub fn within(&self, share: f64) -> Duration {
         let mut took = self.took.clone();
         took.sort_unstable();
-        // The share is between 0 and 1, and there are far fewer than 2^52.
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, clippy::cast_precision_loss)]
         let place = (took.len() as f64 * share) as usize;
         let micros = took.get(place.min(took.len().saturating_sub(1))).copied().unwrap_or(0);
         Duration::from_micros(u64::from(micros))
+    }
+
+    /// Prints the report, and fails if a request failed or a keep-alive connection was closed.
+    pub fn ensure_undisturbed(&self) -> anyhow::Result<()> {
+        eprintln!("{self}");
+        anyhow::ensure!(self.failed.is_empty(), "requests failed: {:#?}", self.failed);
+        anyhow::ensure!(self.closed.is_empty(), "keep-alive connections were closed: {:#?}", self.closed);
+        Ok(())
     }
 
     /// The failed requests that `explains` does not explain.

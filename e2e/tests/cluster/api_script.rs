@@ -12,9 +12,7 @@ use fake_apiserver::script::{answers, differences, run, write};
 fn a_real_api_server_answers_the_script_as_it_was_recorded() -> Result<()> {
     let what = "the script of requests, on a real API server";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
-    plane.enter()?;
-    // After the move, so that its threads are there too.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = plane.enter()?;
     let connector = Connector::admin(&plane.keys())?;
     let connect = || async { connector.open().await.map_err(|error| format!("{error:#}")) };
     let forget = || plane.forget().map_err(|error| format!("{error:#}"));

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use e2e::cluster::helm;
-use e2e::machine::not_run::not_run;
+use e2e::cluster::{CONTROLLER_RBAC, helm};
 use serde_json::Value;
+use testkit::not_run;
 
 /// The release of the snapshots, and its namespace; that of a fleet alone, which is another one.
 const NAMES: [&str; 3] = ["scalws", "--namespace", "scalws-system"];
@@ -70,7 +70,7 @@ fn the_charts_are_what_was_reviewed() -> Result<()> {
         let reviewed = fs::read_to_string(&path).unwrap_or_default();
         ensure!(
             reviewed == rendered,
-            "{} is not what the chart renders: `UPDATE_SNAPSHOTS=1 cargo test -p e2e --test charts`, and read the difference",
+            "{} is not what the chart renders: `UPDATE_SNAPSHOTS=1 cargo xtask test --cluster charts::`, and read the difference",
             path.display()
         );
         objects(&rendered)?;
@@ -78,7 +78,7 @@ fn the_charts_are_what_was_reviewed() -> Result<()> {
     }
     ensure!(seen >= 4, "only {seen} snapshots");
 
-    let documented = objects(include_str!("../../../docs/reference/controller-rights.yaml"))?;
+    let documented = objects(CONTROLLER_RBAC)?;
     let rendered = objects(&render(NAMES, &[])?.map_err(|said| anyhow::anyhow!(said))?)?;
     for kind in ["ClusterRole", "Role"] {
         let (chart, documented) = (rules(&rendered, kind)?, rules(&documented, kind)?);

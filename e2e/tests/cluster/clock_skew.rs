@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use e2e::http_client::{Connection, get};
+use e2e::http_client::{Connection, connected_agents, get};
 use e2e::machine::clock::{Clocks, PROGRAMS};
-use e2e::process::{Options, until};
+use e2e::process::Options;
 use e2e::shop::{Shop, ingress, ingress_tls, tls_secret};
-use e2e::traffic::scene::{Scene, scaled};
+use e2e::traffic::scene::Scene;
 use http::StatusCode;
-use serde_json::Value;
+use testkit::until;
 
 const HOUR: i64 = 3_600;
 /// Within this everything works again after a clock was set: a certificate of the controller that is out of its time is replaced
@@ -20,11 +20,7 @@ const WELL: Duration = Duration::from_secs(25);
 async fn connected(scene: &Scene) -> Result<usize> {
     let socket = &scene.up.file().controller_socket;
     // While it is started again, nobody answers.
-    let Ok(mut connection) = Connection::open_unix(socket).await else { return Ok(0) };
-    let view: Value = serde_json::from_slice(&connection.get("localhost", "/debug/agents").await?.body)?;
-    let fleets = view["fleets"].as_array().into_iter().flatten();
-    let agents = fleets.filter_map(|fleet| fleet["agents"].as_array()).flatten();
-    Ok(agents.filter(|agent| agent["connected"] == true).count())
+    if Connection::open_unix(socket).await.is_ok() { connected_agents(socket).await } else { Ok(0) }
 }
 
 /// An edit with a certificate, which has to be live, and the way back.
@@ -54,8 +50,7 @@ async fn works(scene: &Scene, what: &str, number: &mut u32) -> Result<()> {
     {
         scene.traffic.doing(&format!("{what}: {program} {argument} is started again"));
         let began = Instant::now();
-        let (victim, _) = scene.kill(program, argument)?;
-        scene.is_back(&victim, argument)?;
+        scene.up.restart(program, argument)?;
         let mut seen = 0;
         loop {
             seen = connected(scene).await?.max(seen);
@@ -89,7 +84,7 @@ async fn clocks_that_are_set_while_everything_runs_lock_nobody_out() -> Result<(
         ("the controller's clock an hour ahead", &["scalws-controller"], HOUR),
         ("the agents' clock an hour back, the controller's an hour ahead", &["scalws-agent"], -HOUR),
     ];
-    if scaled(0, 1) == 1 {
+    if testkit::nightly() {
         steps.extend([
             ("all clocks right once more", all, 0),
             ("the agents' clock an hour ahead", &["scalws-agent"], HOUR),
@@ -104,11 +99,7 @@ async fn clocks_that_are_set_while_everything_runs_lock_nobody_out() -> Result<(
         clocks.set(programs, seconds)?;
         works(&scene, what, &mut number).await?;
     }
-    let report = scene.end()?;
-    eprintln!("clocks: {report}");
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    scene.end()?.ensure_undisturbed()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,8 +110,7 @@ async fn who_is_refused_because_of_time_is_said_and_is_well_when_the_clock_is_ri
     // No certificate of this controller is good for it.
     scene.traffic.doing("the agents' clock is a month ahead");
     clocks.set(&["scalws-agent"], 30 * 24 * HOUR)?;
-    let (victim, _) = scene.kill("scalws-agent", "replica-0")?;
-    scene.is_back(&victim, "replica-0")?;
+    scene.up.restart("scalws-agent", "replica-0")?;
     until(WELL, "the agent says that a certificate is out of its time", || {
         Ok(scene.up.said().lines().any(|line| line.contains("replica-0/agent") && line.contains("expired")))
     })
@@ -135,14 +125,9 @@ async fn who_is_refused_because_of_time_is_said_and_is_well_when_the_clock_is_ri
     // The certificates of the agents have ended for it: it says so, and they get new ones.
     scene.traffic.doing("all clocks 30 hours ahead, and another controller");
     clocks.set(&PROGRAMS, 30 * HOUR)?;
-    let (victim, _) = scene.kill("scalws-controller", "")?;
-    scene.is_back(&victim, "")?;
+    scene.up.restart("scalws-controller", "")?;
     edit(&scene, &mut number).await?;
     let said = scene.up.said();
     ensure!(said.contains("refused because of the time"), "the controller does not say whom it refuses\n{said}");
-    let report = scene.end()?;
-    eprintln!("clocks a month and 30 hours ahead: {report}");
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    scene.end()?.ensure_undisturbed()
 }

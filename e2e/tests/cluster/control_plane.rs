@@ -24,7 +24,7 @@ fn a_control_plane_keeps_what_it_was_given_through_faults_and_ends_with_the_test
     let what = "a real API server whose processes are killed and hang";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
     plane.kubectl(&["create", "namespace", "shop"])?;
-    plane.kubectl_reading(INGRESS, &["apply", "--filename", "-"])?;
+    plane.apply(INGRESS)?;
     ensure!(ingresses(&plane)? == "shop/web web.example.com", "what was made is listed: {}", ingresses(&plane)?);
 
     // Down until it is started, and nothing answers meanwhile.

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use e2e::cluster::{ControlPlane, Pod, Settings};
-use e2e::process::until;
+use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
+use e2e::http_client::connected_agents;
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::relay::{Relay, Way};
 use pki::{AgentIdentity, Ca, bundle_from_pem};
@@ -23,23 +23,16 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::until;
 use tokio::runtime::Runtime;
 use zeroize::Zeroizing;
 
-/// The rights that are documented.
-const RIGHTS: &str = include_str!("../../../docs/reference/controller-rights.yaml");
-/// The API server, in its own network.
-const SERVER: &str = "127.0.0.1:6443";
-/// The controller's way there: an address that the server's certificate names.
-const WAY: &str = "127.0.0.1:7443";
 /// Where the controller listens.
 const CONTROLLER: &str = "127.0.0.1";
 const ENROLL: u16 = 9443;
 const PUSH: u16 = 9444;
 /// Within this anything happens that needs no waiting, on a slow machine.
 const SOON: Duration = Duration::from_secs(30);
-/// A kind that is not served is looked for every 15 to 30 s.
-const LOOKED_FOR: Duration = Duration::from_secs(50);
 /// A stream whose reason is gone ends within this.
 const REVOKED: Duration = Duration::from_secs(10);
 /// The API server keeps what it found of a token for 10 s.
@@ -63,11 +56,6 @@ struct Scene {
     plane: ControlPlane,
     folder: TempDir,
     runtime: Runtime,
-}
-
-/// Makes an object and gives its UID.
-fn create(plane: &ControlPlane, object: &Value) -> Result<String> {
-    plane.kubectl_reading(&object.to_string(), &["create", "--filename", "-", "--output", "jsonpath={.metadata.uid}"])
 }
 
 /// An owner reference, as a controller writes it.
@@ -122,22 +110,11 @@ fn redeclare(plane: &ControlPlane, workload: &str) -> Result<()> {
 
 /// A Deployment with one ReplicaSet; gives the owners of its pods.
 fn deploy(plane: &ControlPlane, namespace: &str, name: &str) -> Result<Value> {
-    let deployment = create(plane, &workload("Deployment", namespace, name, json!([])))?;
+    let deployment = plane.create(&workload("Deployment", namespace, name, json!([])))?;
     let set = format!("{name}-1");
     let owners = owned_by("Deployment", name, &deployment);
-    let uid = create(plane, &workload("ReplicaSet", namespace, &set, owners))?;
+    let uid = plane.create(&workload("ReplicaSet", namespace, &set, owners))?;
     Ok(owned_by("ReplicaSet", &set, &uid))
-}
-
-/// A token of the service account `edge`.
-fn token(plane: &ControlPlane, namespace: &str, arguments: &[&str]) -> Result<String> {
-    let token = plane.kubectl(&[&["create", "token", "edge", "--namespace", namespace], arguments].concat())?;
-    Ok(token.trim().to_owned())
-}
-
-/// The token that a kubelet would give a pod for our audience.
-fn token_of(plane: &ControlPlane, namespace: &str, pod: &str) -> Result<String> {
-    token(plane, namespace, &[AUDIENCE, &["--bound-object-kind", "Pod", "--bound-object-name", pod]].concat())
 }
 
 /// The same token as the API server would have signed it so long ago, good for ten minutes, with its own key.
@@ -170,22 +147,20 @@ fn methods() -> Result<Vec<String>> {
 
 fn start(what: &str, arguments: &[&str]) -> Result<Option<Scene>> {
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
-    plane.enter()?;
-    // After the move, so that its threads are there too.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    plane.kubectl_reading(RIGHTS, &["apply", "--filename", "-"])?;
+    let runtime = plane.enter()?;
+    plane.apply(CONTROLLER_RBAC)?;
     plane.define_fleets()?;
     for namespace in ["proxies", "tenant"] {
         plane.kubectl(&["create", "namespace", namespace])?;
         plane.kubectl(&["create", "serviceaccount", "edge", "--namespace", namespace])?;
-        create(&plane, &fleet(namespace, "edge"))?;
+        plane.create(&fleet(namespace, "edge"))?;
     }
-    plane.kubectl_reading(CLASS, &["apply", "--filename", "-"])?;
-    let way = Relay::start(runtime.handle(), WAY.parse()?, SERVER.parse()?)?;
+    plane.apply(CLASS)?;
+    let way = Relay::start(runtime.handle(), API_RELAY.parse()?, API_SERVER.parse()?)?;
     let pod = controller(&plane, &runtime, arguments)?;
     let scene = Scene { pod, way, plane, folder: tempfile::tempdir()?, runtime };
-    scene.until(SOON, "the controller is ready", || Ok(scene.pod.is_well()))?;
-    scene.until(LOOKED_FOR, "it leads, and has the fleets", || {
+    scene.pod.until(SOON, "the controller is ready", || Ok(scene.pod.is_well()))?;
+    scene.pod.until(DISCOVERY_TIMEOUT, "it leads, and has the fleets", || {
         Ok(scene.pod.metric("scalws_controller_leader", "")? == 1.0 && scene.has_fleet("proxies/edge")?)
     })?;
     Ok(Some(scene))
@@ -194,16 +169,10 @@ fn start(what: &str, arguments: &[&str]) -> Result<Option<Scene>> {
 fn controller(plane: &ControlPlane, runtime: &Runtime, arguments: &[&str]) -> Result<Pod> {
     let own = plane.kubectl(&["create", "token", "scalws-controller", "--namespace", "scalws"])?;
     let arguments = [&["--agent-auth", "pod-token"], arguments].concat();
-    Pod::start(runtime.handle(), plane, WAY.parse()?, own.trim(), &arguments)
+    Pod::start(runtime.handle(), plane, API_RELAY.parse()?, own.trim(), &arguments)
 }
 
 impl Scene {
-    fn until(&self, limit: Duration, what: &str, holds: impl FnMut() -> Result<bool>) -> Result<Duration> {
-        let began = Instant::now();
-        until(limit, what, holds).with_context(|| format!("{:?}\n{}", self.pod.readyz(), self.pod.log()))?;
-        Ok(began.elapsed())
-    }
-
     fn has_fleet(&self, name: &str) -> Result<bool> {
         let config = self.pod.view("/debug/config")?;
         Ok(config["fleets"].as_array().context("no fleets")?.iter().any(|fleet| fleet["name"] == name))
@@ -284,11 +253,8 @@ impl Scene {
     }
 
     /// How many agents have a stream.
-    fn connected(&self) -> Result<f64> {
-        let agents = self.pod.view("/debug/agents")?;
-        let fleets = agents["fleets"].as_array().context("no fleets")?;
-        let all = fleets.iter().filter_map(|fleet| fleet["agents"].as_array()).flatten();
-        Ok(all.filter(|agent| agent["connected"] == true).count() as f64)
+    fn connected(&self) -> Result<usize> {
+        self.runtime.block_on(connected_agents(&self.pod.socket()))
     }
 
     fn proxy(&self, bundle: &str, token: &str) -> Result<Proxy> {
@@ -303,8 +269,8 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
     let Some(scene) = start("tokens of pods at a real API server, good ones and bad ones", &[])? else { return Ok(()) };
     let plane = &scene.plane;
     let owners = deploy(plane, "proxies", "edge")?;
-    let uid = create(plane, &pod("proxies", "edge-1-a", owners.clone()))?;
-    let good = token_of(plane, "proxies", "edge-1-a")?;
+    let uid = plane.create(&pod("proxies", "edge-1-a", owners.clone()))?;
+    let good = plane.pod_token("proxies", "edge", "edge-1-a")?;
 
     scene.is_refused("no token", "", &[])?;
     scene.is_refused("no token at all, in words", "let me in", &["not_authenticated"])?;
@@ -313,45 +279,49 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
     let ended = aged(plane, &good, Duration::from_secs(3_600))?;
     scene.is_refused("the pod's token, which has expired", &ended, &["not_authenticated"])?;
     let of_pod = ["--bound-object-kind", "Pod", "--bound-object-name", "edge-1-a"];
-    let for_api = token(plane, "proxies", &of_pod)?;
+    let for_api = plane.token("proxies", "edge", &of_pod)?;
     scene.is_refused("the pod's token for the API server", &for_api, &["not_authenticated"])?;
-    let for_other = token(plane, "proxies", &[&["--audience", "vault"], &of_pod[..]].concat())?;
+    let for_other = plane.token("proxies", "edge", &[&["--audience", "vault"], &of_pod[..]].concat())?;
     scene.is_refused("the pod's token for somebody else", &for_other, &["not_authenticated"])?;
-    let unbound = token(plane, "proxies", AUDIENCE)?;
+    let unbound = plane.token("proxies", "edge", AUDIENCE)?;
     scene.is_refused("a token of the service account, of no pod", &unbound, &["not_pod_bound"])?;
 
-    create(plane, &pod("proxies", "labelled", json!([])))?;
-    let token = token_of(plane, "proxies", "labelled")?;
+    plane.create(&pod("proxies", "labelled", json!([])))?;
+    let token = plane.pod_token("proxies", "edge", "labelled")?;
     scene.is_refused("a pod that has the fleet's labels and service account", &token, &["no_workload"])?;
-    create(plane, &pod("proxies", "forged", owned_by("ReplicaSet", "edge-1", "00000000-0000-0000-0000-000000000000")))?;
-    let token = token_of(plane, "proxies", "forged")?;
+    plane.create(&pod(
+        "proxies",
+        "forged",
+        owned_by("ReplicaSet", "edge-1", "00000000-0000-0000-0000-000000000000"),
+    ))?;
+    let token = plane.pod_token("proxies", "edge", "forged")?;
     scene.is_refused("a pod that names the fleet's ReplicaSet with another UID", &token, &["no_workload"])?;
     let others = deploy(plane, "proxies", "other")?;
-    create(plane, &pod("proxies", "other-1-a", others))?;
-    let token = token_of(plane, "proxies", "other-1-a")?;
+    plane.create(&pod("proxies", "other-1-a", others))?;
+    let token = plane.pod_token("proxies", "edge", "other-1-a")?;
     scene.is_refused("a pod of a workload beside the fleet's", &token, &["not_declared"])?;
     let tenants = deploy(plane, "tenant", "edge")?;
-    create(plane, &pod("tenant", "edge-1-a", tenants))?;
-    let token = token_of(plane, "tenant", "edge-1-a")?;
+    plane.create(&pod("tenant", "edge-1-a", tenants))?;
+    let token = plane.pod_token("tenant", "edge", "edge-1-a")?;
     scene.is_refused("a pod of a fleet that no class names", &token, &["no_consent"])?;
-    create(plane, &fleet("proxies", "twin"))?;
-    scene.until(SOON, "the twin is there", || scene.has_fleet("proxies/twin"))?;
+    plane.create(&fleet("proxies", "twin"))?;
+    scene.pod.until(SOON, "the twin is there", || scene.has_fleet("proxies/twin"))?;
     scene.is_refused("a pod whose workload two fleets declare", &good, &["ambiguous"])?;
     plane.kubectl(&["delete", "proxyfleet", "twin", "--namespace", "proxies"])?;
-    scene.until(SOON, "the twin is gone", || Ok(!scene.has_fleet("proxies/twin")?))?;
+    scene.pod.until(SOON, "the twin is gone", || Ok(!scene.has_fleet("proxies/twin")?))?;
     let mut ending = pod("proxies", "ending", owners.clone());
     ending["metadata"]["finalizers"] = json!(["test.scalws.io/held"]);
-    create(plane, &ending)?;
-    let token = token_of(plane, "proxies", "ending")?;
+    plane.create(&ending)?;
+    let token = plane.pod_token("proxies", "edge", "ending")?;
     plane.kubectl(&["delete", "pod", "ending", "--namespace", "proxies", "--wait=false"])?;
     scene.is_refused("a pod that is ending", &token, &["pod_ended"])?;
-    create(plane, &pod("proxies", "ended", owners.clone()))?;
-    let token = token_of(plane, "proxies", "ended")?;
+    plane.create(&pod("proxies", "ended", owners.clone()))?;
+    let token = plane.pod_token("proxies", "edge", "ended")?;
     let ended = r#"{"status": {"phase": "Failed"}}"#;
     plane.kubectl(&["patch", "pod", "ended", "--namespace", "proxies", "--subresource", "status", "--patch", ended])?;
     scene.is_refused("a pod that has ended", &token, &["pod_ended"])?;
-    create(plane, &pod("proxies", "gone", owners))?;
-    let token = token_of(plane, "proxies", "gone")?;
+    plane.create(&pod("proxies", "gone", owners))?;
+    let token = plane.pod_token("proxies", "edge", "gone")?;
     plane.kubectl(&["delete", "pod", "gone", "--namespace", "proxies", "--force", "--grace-period=0"])?;
     scene.is_refused("a pod that is gone", &token, &["not_authenticated", "no_pod"])?;
 
@@ -374,30 +344,30 @@ fn whoever_loses_its_pod_its_workload_its_fleet_or_its_class_loses_its_stream() 
     let (began, before) = (Instant::now(), scene.watches()?);
     let plane = &scene.plane;
     let owners = deploy(plane, "proxies", "edge")?;
-    create(plane, &pod("proxies", "edge-1-a", owners.clone()))?;
-    let token = token_of(plane, "proxies", "edge-1-a")?;
+    plane.create(&pod("proxies", "edge-1-a", owners.clone()))?;
+    let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
     let proxy = scene.proxy(&scene.pod.trust()?, &token)?;
-    let has_stream = |has: bool| scene.connected().map(|connected| (connected == 1.0) == has);
+    let has_stream = |has: bool| scene.connected().map(|connected| (connected == 1) == has);
     let said = || proxy.said();
-    scene.until(SOON, "the proxy is served", || has_stream(true)).with_context(said)?;
+    scene.pod.until(SOON, "the proxy is served", || has_stream(true)).with_context(said)?;
 
     plane.kubectl(&["delete", "ingressclass", "edge"])?;
-    let took = scene.until(REVOKED, "without a class it has no stream", || has_stream(false)).with_context(said)?;
+    let took = scene.pod.until(REVOKED, "without a class it has no stream", || has_stream(false)).with_context(said)?;
     eprintln!("class gone: stream ended after {:.1} s", took.as_secs_f64());
-    plane.kubectl_reading(CLASS, &["apply", "--filename", "-"])?;
-    scene.until(SOON, "with the class it is served again", || has_stream(true)).with_context(said)?;
+    plane.apply(CLASS)?;
+    scene.pod.until(SOON, "with the class it is served again", || has_stream(true)).with_context(said)?;
 
     plane.kubectl(&["delete", "proxyfleet", "edge", "--namespace", "proxies"])?;
-    let took = scene.until(REVOKED, "without a fleet it has no stream", || has_stream(false)).with_context(said)?;
+    let took = scene.pod.until(REVOKED, "without a fleet it has no stream", || has_stream(false)).with_context(said)?;
     eprintln!("fleet gone: stream ended after {:.1} s", took.as_secs_f64());
-    create(plane, &fleet("proxies", "edge"))?;
-    scene.until(SOON, "with the fleet it is served again", || has_stream(true)).with_context(said)?;
+    plane.create(&fleet("proxies", "edge"))?;
+    scene.pod.until(SOON, "with the fleet it is served again", || has_stream(true)).with_context(said)?;
 
     redeclare(plane, "other")?;
-    let took = scene.until(REVOKED, "a pod of the old workload has no stream", || has_stream(false));
+    let took = scene.pod.until(REVOKED, "a pod of the old workload has no stream", || has_stream(false));
     eprintln!("workload replaced: stream ended after {:.1} s", took.with_context(said)?.as_secs_f64());
     redeclare(plane, "edge")?;
-    scene.until(SOON, "with its workload it is served again", || has_stream(true)).with_context(said)?;
+    scene.pod.until(SOON, "with its workload it is served again", || has_stream(true)).with_context(said)?;
 
     // What a ReplicaSet does when the labels of a pod are changed, so that somebody can look into it.
     let own = |owners: &Value| {
@@ -405,17 +375,18 @@ fn whoever_loses_its_pod_its_workload_its_fleet_or_its_class_loses_its_stream() 
         plane.kubectl(&["patch", "pod", "edge-1-a", "--namespace", "proxies", "--type", "merge", "--patch", &patch])
     };
     own(&Value::Null)?;
-    let took = scene.until(REVOKED, "a pod of no workload has no stream", || has_stream(false)).with_context(said)?;
+    let took =
+        scene.pod.until(REVOKED, "a pod of no workload has no stream", || has_stream(false)).with_context(said)?;
     eprintln!("pod released: stream ended after {:.1} s", took.as_secs_f64());
     own(&owners)?;
-    scene.until(SOON, "with its owner it is served again", || has_stream(true)).with_context(said)?;
+    scene.pod.until(SOON, "with its owner it is served again", || has_stream(true)).with_context(said)?;
     let per_second = (scene.watches()? - before) / began.elapsed().as_secs_f64();
     eprintln!("watches of classes and fleets: {per_second:.2} a second");
     ensure!(per_second < 1.5, "{per_second} watches a second");
 
     let credentials = scene.enroll(&token)?.map_err(|error| anyhow::anyhow!("{error}\n{}", scene.pod.log()))?;
     plane.kubectl(&["delete", "pod", "edge-1-a", "--namespace", "proxies", "--force", "--grace-period=0"])?;
-    let took = scene.until(REVOKED, "without a pod it has no stream", || has_stream(false)).with_context(said)?;
+    let took = scene.pod.until(REVOKED, "without a pod it has no stream", || has_stream(false)).with_context(said)?;
     eprintln!("pod gone: stream ended after {:.1} s", took.as_secs_f64());
     // A certificate that is good for a day is good for nothing.
     let address = format!("{CONTROLLER}:{PUSH}");
@@ -423,7 +394,7 @@ fn whoever_loses_its_pod_its_workload_its_fleet_or_its_class_loses_its_stream() 
         Ok(_) => bail!("a certificate of a pod that is gone opens a stream\n{}", scene.pod.log()),
         Err(error) => ensure!(matches!(&error, ClientError::Refused(said) if said == "not permitted"), "{error}"),
     }
-    scene.until(KEPT, "its token is refused", || {
+    scene.pod.until(KEPT, "its token is refused", || {
         Ok(matches!(scene.enroll(&token)?, Err(ClientError::Refused(said)) if said == "enrollment refused"))
     })?;
     ensure!(has_stream(false)?, "it has a stream again\n{}", proxy.said());
@@ -436,9 +407,10 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
     let Some(scene) = start(what, &[])? else { return Ok(()) };
     let plane = &scene.plane;
     let owners = deploy(plane, "proxies", "edge")?;
-    create(plane, &pod("proxies", "edge-1-a", owners.clone()))?;
-    create(plane, &pod("proxies", "edge-1-b", owners))?;
-    let (token, other) = (token_of(plane, "proxies", "edge-1-a")?, token_of(plane, "proxies", "edge-1-b")?);
+    plane.create(&pod("proxies", "edge-1-a", owners.clone()))?;
+    plane.create(&pod("proxies", "edge-1-b", owners))?;
+    let (token, other) =
+        (plane.pod_token("proxies", "edge", "edge-1-a")?, plane.pod_token("proxies", "edge", "edge-1-b")?);
     let good = scene.enroll(&token)?.with_context(|| scene.pod.log())?;
     let gone = scene.enroll(&other)?.with_context(|| scene.pod.log())?;
     // The same names, signed by somebody else.
@@ -450,7 +422,7 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
     let foreign = Credentials { chain: signed.chain, key: key.into(), ..good.clone() };
     plane.kubectl(&["delete", "pod", "edge-1-b", "--namespace", "proxies", "--force", "--grace-period=0"])?;
     let sync = "/scalws.push.v1.Push/Sync";
-    scene.until(REVOKED, "the certificate of the pod that is gone opens nothing", || {
+    scene.pod.until(REVOKED, "the certificate of the pod that is gone opens nothing", || {
         let connected = scene.runtime.block_on(client::connect(&format!("{CONTROLLER}:{PUSH}"), &gone));
         Ok(matches!(connected, Err(ClientError::Refused(said)) if said == "not permitted"))
     })?;
@@ -493,11 +465,11 @@ fn whoever_is_withdrawn_unseen_on_a_dead_connection_loses_its_stream_in_time() -
     let Some(scene) = start(what, &[])? else { return Ok(()) };
     let plane = &scene.plane;
     let owners = deploy(plane, "proxies", "edge")?;
-    create(plane, &pod("proxies", "edge-1-a", owners))?;
-    let token = token_of(plane, "proxies", "edge-1-a")?;
+    plane.create(&pod("proxies", "edge-1-a", owners))?;
+    let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
     let proxy = scene.proxy(&scene.pod.trust()?, &token)?;
     let said = || proxy.said();
-    let served = |when: &str| scene.until(SOON, when, || Ok(scene.connected()? == 1.0)).with_context(said);
+    let served = |when: &str| scene.pod.until(SOON, when, || Ok(scene.connected()? == 1)).with_context(said);
     served("the proxy is served")?;
 
     // The lead may be lost and won again by this: that ends no stream, and the reason in the log tells one from the other.
@@ -506,13 +478,14 @@ fn whoever_is_withdrawn_unseen_on_a_dead_connection_loses_its_stream_in_time() -
         let before = reasons();
         scene.way.forget();
         withdraw()?;
-        let took = scene.until(REVOKED, &format!("{what}: its stream ends because of that"), || Ok(reasons() > before));
+        let took =
+            scene.pod.until(REVOKED, &format!("{what}: its stream ends because of that"), || Ok(reasons() > before));
         eprintln!("{what}, unseen: stream ended after {:.1} s", took.with_context(said)?.as_secs_f64());
         Ok(())
     };
     let revoked = "its pod is gone, or its fleet";
     unseen("class gone", revoked, &|| plane.kubectl(&["delete", "ingressclass", "edge"]).map(drop))?;
-    plane.kubectl_reading(CLASS, &["apply", "--filename", "-"])?;
+    plane.apply(CLASS)?;
     served("with the class it is served again")?;
     unseen("workload replaced", revoked, &|| redeclare(plane, "other"))?;
     redeclare(plane, "edge")?;
@@ -520,7 +493,7 @@ fn whoever_is_withdrawn_unseen_on_a_dead_connection_loses_its_stream_in_time() -
     unseen("fleet gone", "the fleet is none any more", &|| {
         plane.kubectl(&["delete", "proxyfleet", "edge", "--namespace", "proxies"]).map(drop)
     })?;
-    create(plane, &fleet("proxies", "edge"))?;
+    plane.create(&fleet("proxies", "edge"))?;
     served("with the fleet it is served again")?;
     unseen("pod gone", revoked, &|| {
         let pod = ["delete", "pod", "edge-1-a", "--namespace", "proxies", "--force", "--grace-period=0"];
@@ -547,28 +520,32 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
     let plane = &scene.plane;
     let ports = ["--enroll-port", "9543", "--push-port", "9544"];
     let second = controller(plane, &scene.runtime, &[&SHORT[..], &ports].concat())?;
-    scene.until(SOON, "the other replica is ready", || Ok(second.is_well())).with_context(|| second.log())?;
-    scene.until(SOON, "the bundle is there for everybody", || Ok(scene.bundle().is_ok_and(|text| !text.is_empty())))?;
+    scene.pod.until(SOON, "the other replica is ready", || Ok(second.is_well())).with_context(|| second.log())?;
+    scene
+        .pod
+        .until(SOON, "the bundle is there for everybody", || Ok(scene.bundle().is_ok_and(|text| !text.is_empty())))?;
     let first = scene.bundle()?;
     let owners = deploy(plane, "proxies", "edge")?;
-    create(plane, &pod("proxies", "edge-1-a", owners))?;
-    let token = token_of(plane, "proxies", "edge-1-a")?;
+    plane.create(&pod("proxies", "edge-1-a", owners))?;
+    let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
     for port in [ENROLL, 9543] {
         scene.enroll_at(port, &first, &token)?.with_context(|| format!("port {port}: {}", scene.pod.log()))?;
     }
     let proxy = scene.proxy(&first, &token)?;
     let said = || proxy.said();
-    let served = || Ok(scene.connected()? == 1.0);
-    scene.until(SOON, "the proxy is served", served).with_context(said)?;
+    let served = || Ok(scene.connected()? == 1);
+    scene.pod.until(SOON, "the proxy is served", served).with_context(said)?;
 
     // Deleted by mistake: a new authority would make strangers of all agents.
     let secret = ["secret", "ca", "--namespace", "scalws"];
     plane.kubectl(&[&["delete"], &secret[..]].concat())?;
     let get = [&["get"], &secret[..], &["--output", r"jsonpath={.data.ca\.key}"]].concat();
-    scene.until(SOON, "the Secret is there again", || Ok(plane.kubectl(&get).is_ok_and(|text| !text.is_empty())))?;
+    scene
+        .pod
+        .until(SOON, "the Secret is there again", || Ok(plane.kubectl(&get).is_ok_and(|text| !text.is_empty())))?;
     let key = plane.kubectl(&get)?;
     plane.kubectl(&[&["patch"], &secret[..], &["--patch", r#"{"data": {"ca.key": "Tk8gS0VZ"}}"#]].concat())?;
-    scene.until(SOON, "it is said that the Secret cannot be used", || {
+    scene.pod.until(SOON, "it is said that the Secret cannot be used", || {
         Ok(scene.pod.log().contains("the Secret holds no authority") && second.log().contains("ca.key cannot be used"))
     })?;
     scene.enroll_at(ENROLL, &first, &token)?.context("a Secret that cannot be used took the authority away")?;
@@ -576,13 +553,13 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
         .kubectl(&[&["patch"], &secret[..], &["--patch", &format!(r#"{{"data": {{"ca.key": "{key}"}}}}"#)]].concat())?;
 
     let life = Duration::from_secs(120);
-    scene.until(life, "the next one is announced, and the first signs", || {
+    scene.pod.until(life, "the next one is announced, and the first signs", || {
         Ok(scene.trusts(&first)? == (2, true, true))
     })?;
-    scene.until(life, "the next one signs, and the first is trusted", || {
+    scene.pod.until(life, "the next one signs, and the first is trusted", || {
         Ok(scene.trusts(&first)? == (2, true, false))
     })?;
-    scene.until(life, "the next one is alone", || Ok(scene.trusts(&first)? == (1, false, false)))?;
+    scene.pod.until(life, "the next one is alone", || Ok(scene.trusts(&first)? == (1, false, false)))?;
     let next = scene.bundle()?;
     for port in [ENROLL, 9543] {
         scene.enroll_at(port, &next, &token)?.with_context(|| format!("port {port}: {}", scene.pod.log()))?;
@@ -592,7 +569,7 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
         );
     }
     // The agent that came under the first authority is still here, and has not been started again.
-    scene.until(SOON, "the proxy is served under the next one", served).with_context(said)?;
+    scene.pod.until(SOON, "the proxy is served under the next one", served).with_context(said)?;
     let ends = scene.pod.metric("scalws_controller_ca_expiration_timestamp_seconds", "")?;
     ensure!(ends > 1.7e9, "the end of the authority is in the metrics: {ends}");
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs_f64();
@@ -604,7 +581,7 @@ fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_un
     // Who cannot read the Secret does not know who signs next, and what it signs may be worth nothing.
     scene.way.set(Way::Silent);
     let unsure = || second.metric("scalws_controller_enrollments_total", "result=\"ca_stale\"");
-    let took = scene.until(SOON, "a replica that is cut off from the Secret signs no more", || {
+    let took = scene.pod.until(SOON, "a replica that is cut off from the Secret signs no more", || {
         ensure!(scene.enroll_at(9543, &next, &token)?.is_err(), "it signs without the API server");
         Ok(unsure()? > 0.0)
     })?;

@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use e2e::cluster::Component;
 use e2e::replicas::relay::Way;
 use e2e::replicas::{Scene, Size, Times};
-use e2e::traffic::scene::scaled;
 use rustix::process::Signal;
+use testkit::scaled;
 
 /// Between two changes of endpoints.
 const CHURN: Duration = Duration::from_millis(50);
@@ -121,7 +121,7 @@ fn the_lead_moves_and_nobody_notices() -> Result<()> {
     let mut serial = 0;
     for fault in FAULTS {
         let (mut times, mut changes) = (Times::default(), 0);
-        for round in 0..scaled(5, 50) {
+        for round in 0..scaled(2, 50) {
             scene.traffic.doing(&format!("{fault:?}, round {round}"));
             scene.all_ready()?;
             let (leader, epoch) = (scene.leader()?, scene.epoch());

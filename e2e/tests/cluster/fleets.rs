@@ -4,18 +4,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use e2e::cluster::{ControlPlane, Pod, Settings};
-use e2e::process::{scalwsctl, until};
+use e2e::cluster::{API_SERVER, CONTROLLER_RBAC, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
+use e2e::process::scalwsctl;
 use serde_json::{Value, json};
+use testkit::until;
 
-/// The rights that are documented.
-const RIGHTS: &str = include_str!("../../../docs/reference/controller-rights.yaml");
-/// The API server, in its own network.
-const SERVER: &str = "127.0.0.1:6443";
 /// Within this anything happens that needs no waiting, on a slow machine.
 const SOON: Duration = Duration::from_secs(30);
-/// A kind that is not served is looked for every 15 to 30 s.
-const LOOKED_FOR: Duration = Duration::from_secs(50);
 /// The fleet of the test.
 const FLEET: &str = "proxies/edge";
 
@@ -249,27 +244,23 @@ fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
 fn a_proxy_fleet_is_checked_by_the_api_server_and_taken_up_and_dropped_by_the_controller() -> Result<()> {
     let what = "ProxyFleet at a real API server";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
-    plane.enter()?;
-    // After the move, so that its threads are there too.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    plane.kubectl_reading(RIGHTS, &["apply", "--filename", "-"])?;
+    let runtime = plane.enter()?;
+    plane.apply(CONTROLLER_RBAC)?;
     for namespace in ["proxies", "shop"] {
         plane.kubectl(&["create", "namespace", namespace])?;
     }
-    plane.kubectl_reading(SHOP, &["apply", "--filename", "-"])?;
+    plane.apply(SHOP)?;
     let token = plane.kubectl(&["create", "token", "scalws-controller", "--namespace", "scalws"])?;
-    let mut pod = Pod::start(runtime.handle(), &plane, SERVER.parse()?, token.trim(), &[])?;
-    let wait = |limit, what: &str, holds: &mut dyn FnMut() -> Result<bool>| {
-        until(limit, what, holds).with_context(|| format!("{:?}\n{}", pod.readyz(), pod.log()))
-    };
-    wait(SOON, "the controller is ready without the definition", &mut || Ok(pod.is_well()))?;
+    let mut pod = Pod::start(runtime.handle(), &plane, API_SERVER.parse()?, token.trim(), &[])?;
+
+    pod.until(SOON, "the controller is ready without the definition", || Ok(pod.is_well()))?;
     ensure!(served(&pod, "Ingress/shop/web")? == "refused" && resources(&pod)?.is_none(), "its fleet is not there yet");
     ensure!(served(&pod, "Ingress/shop/elsewhere")? == "full", "the fleet of the command line is");
 
     define(&plane)?;
     the_definition_holds(&plane)?;
-    wait(LOOKED_FOR, "the fleet is taken up", &mut || Ok(resources(&pod)?.is_some()))?;
-    wait(SOON, "the Ingress is served", &mut || Ok(served(&pod, "Ingress/shop/web")? == "full"))?;
+    pod.until(DISCOVERY_TIMEOUT, "the fleet is taken up", || Ok(resources(&pod)?.is_some()))?;
+    pod.until(SOON, "the Ingress is served", || Ok(served(&pod, "Ingress/shop/web")? == "full"))?;
     ensure!(served(&pod, "ProxyFleet/proxies/edge")? == "full", "{:?}", pod.view("/v1/status"));
     let mut has = resources(&pod)?.context("the fleet went")?;
     has.retain(|resource| resource.starts_with("listener/") || resource.starts_with("fragment/"));
@@ -284,22 +275,22 @@ fn a_proxy_fleet_is_checked_by_the_api_server_and_taken_up_and_dropped_by_the_co
     let well = |text: &str| {
         text.starts_with("0 ") && !text.starts_with("0 0") && text.ends_with(" Accepted Consented Live True True False")
     };
-    wait(SOON, "the leader writes the status", &mut || Ok(well(&shown()?)))?;
+    pod.until(SOON, "the leader writes the status", || Ok(well(&shown()?)))?;
     plane.kubectl(&["delete", "ingressclass", "edge"])?;
-    wait(SOON, "the class goes, and that is written", &mut || {
+    pod.until(SOON, "the class goes, and that is written", || {
         Ok(shown()?.ends_with(" Accepted Consented Live True False False"))
     })?;
     let columns = plane.kubectl(&["get", "proxyfleets", "edge", "--namespace", "proxies", "--no-headers"])?;
     ensure!(words(columns.lines().next())[..3] == ["edge", "0", "0"], "{columns}");
-    plane.kubectl_reading(SHOP, &["apply", "--filename", "-"])?;
+    plane.apply(SHOP)?;
 
     apply(&plane, &fleet("edge", workload(), None))?;
-    wait(SOON, "the ports change", &mut || {
+    pod.until(SOON, "the ports change", || {
         Ok(resources(&pod)?.is_some_and(|all| all.contains(&"listener/tcp/443".to_owned())))
     })?;
     plane.kubectl(&["delete", "proxyfleet", "edge", "--namespace", "proxies"])?;
-    wait(SOON, "the fleet is dropped", &mut || Ok(resources(&pod)?.is_none()))?;
-    wait(SOON, "and that is said", &mut || Ok(served(&pod, "Ingress/shop/web")? == "refused"))?;
+    pod.until(SOON, "the fleet is dropped", || Ok(resources(&pod)?.is_none()))?;
+    pod.until(SOON, "and that is said", || Ok(served(&pod, "Ingress/shop/web")? == "refused"))?;
     ensure!(served(&pod, "Ingress/shop/elsewhere")? == "full", "another fleet goes on");
     a_migration_is_examined(&plane)?;
     pod.is_unharmed()

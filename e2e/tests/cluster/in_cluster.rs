@@ -4,26 +4,18 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use e2e::cluster::{Component, ControlPlane, Pod, Settings};
-use e2e::process::until;
+use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, Component, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
 use e2e::replicas::relay::{Relay, Way};
 use fake_apiserver::changes::{NAMESPACE, SAMPLES};
+use testkit::until;
 use tokio::runtime::Runtime;
 
-/// The rights that are documented.
-const RIGHTS: &str = include_str!("../../../docs/reference/controller-rights.yaml");
-/// The way of the pod to the API server: an address that the server's certificate names.
-const WAY: &str = "127.0.0.1:7443";
-/// The API server itself.
-const SERVER: &str = "127.0.0.1:6443";
 /// Within this anything happens that needs no waiting, on a slow machine.
 const SOON: Duration = Duration::from_secs(30);
 /// The longest wait between two tries of a watch is 10 s; the rest is for a slow machine.
 const TRIED_AGAIN: Duration = Duration::from_secs(25);
 /// No server at all is looked for every 2 to 4 s, and one that has just come up may refuse once or twice.
 const BACK: Duration = Duration::from_secs(15);
-/// A kind that is not served is looked for every 15 to 30 s.
-const LOOKED_FOR: Duration = Duration::from_secs(50);
 /// A token is read again from its file within this.
 const TOKEN_IS_READ: Duration = Duration::from_secs(60);
 /// So long the API server may go on taking a token whose Secret is gone: it keeps answers for 10 s, and sees the end of the Secret by a
@@ -49,22 +41,15 @@ impl Scene {
         eprintln!("{:5.1} s  {what}", self.began.elapsed().as_secs_f64());
     }
 
-    /// Waits for something; says how it stands with the controller if it never comes.
-    fn until(&self, limit: Duration, what: &str, holds: impl FnMut() -> Result<bool>) -> Result<Duration> {
-        let began = Instant::now();
-        until(limit, what, holds).with_context(|| format!("{:?}\n{}", self.pod.readyz(), self.pod.log()))?;
-        Ok(began.elapsed())
-    }
-
     fn until_known(&self, limit: Duration, name: &str, known: bool) -> Result<Duration> {
         let what = format!("{name} is {}", if known { "known" } else { "gone" });
-        self.until(limit, &what, || Ok(self.pod.world()?.contains(name) == known))
+        self.pod.until(limit, &what, || Ok(self.pod.world()?.contains(name) == known))
     }
 
     /// Makes or edits an object of a kind. Gives its name in the controller's world.
     fn put(&self, kind: &str, name: &str) -> Result<String> {
         let sample = SAMPLES.iter().find(|sample| sample.kind == kind).context("a kind that is followed")?;
-        self.plane.kubectl_reading(&sample.object(name, 1).to_string(), &["apply", "--filename", "-"])?;
+        self.plane.apply(&sample.object(name, 1).to_string())?;
         Ok(format!("{kind}/{}/{name}", sample.namespace()))
     }
 
@@ -80,22 +65,18 @@ impl Scene {
 fn token(plane: &ControlPlane, secret: &str) -> Result<String> {
     plane.kubectl(&["create", "secret", "generic", secret, "--namespace", "scalws"])?;
     let bound = ["--bound-object-kind", "Secret", "--bound-object-name", secret, "--duration", "10m"];
-    let token =
-        plane.kubectl(&[&["create", "token", "scalws-controller", "--namespace", "scalws"], &bound[..]].concat())?;
-    Ok(token.trim().to_owned())
+    plane.token("scalws", "scalws-controller", &bound)
 }
 
 /// Starts everything; gives the token that the controller has, too.
 fn start(what: &str) -> Result<Option<(Scene, String)>> {
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
-    plane.enter()?;
-    // After the move, so that its threads are there too.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    plane.kubectl_reading(RIGHTS, &["apply", "--filename", "-"])?;
+    let runtime = plane.enter()?;
+    plane.apply(CONTROLLER_RBAC)?;
     plane.kubectl(&["create", "namespace", NAMESPACE])?;
     let token = token(&plane, "first")?;
-    let relay = Relay::start(runtime.handle(), WAY.parse()?, SERVER.parse()?)?;
-    let pod = Pod::start(runtime.handle(), &plane, WAY.parse()?, &token, &[])?;
+    let relay = Relay::start(runtime.handle(), API_RELAY.parse()?, API_SERVER.parse()?)?;
+    let pod = Pod::start(runtime.handle(), &plane, API_RELAY.parse()?, &token, &[])?;
     Ok(Some((Scene { pod, relay, plane, began: Instant::now(), _runtime: runtime }, token)))
 }
 
@@ -103,11 +84,11 @@ fn start(what: &str) -> Result<Option<(Scene, String)>> {
 fn has_all_that_it_needs(scene: &Scene) -> Result<()> {
     let names = ["Ingress", "IngressClass", "Service", "EndpointSlice", "Secret", "ConfigMap", "Namespace"];
     let names = names.iter().map(|kind| scene.put(kind, "first")).collect::<Result<Vec<_>>>()?;
-    scene.until(SOON, "the controller is ready", || Ok(scene.pod.is_well()))?;
+    scene.pod.until(SOON, "the controller is ready", || Ok(scene.pod.is_well()))?;
     for name in names {
         scene.until_known(SOON, &name, true)?;
     }
-    scene.until(SOON, "it leads", || Ok(scene.pod.metric("scalws_controller_leader", "")? == 1.0))?;
+    scene.pod.until(SOON, "it leads", || Ok(scene.pod.metric("scalws_controller_leader", "")? == 1.0))?;
     ensure!(!scene.pod.log().contains("the kind is not followed"), "{}", scene.pod.log());
     scene.say("ready and leading with the documented rights");
     Ok(())
@@ -115,19 +96,19 @@ fn has_all_that_it_needs(scene: &Scene) -> Result<()> {
 
 /// Without the right to one kind the others go on, and it is said; with it again everything is well without a restart.
 fn loses_a_right_and_gets_it_again(scene: &Scene) -> Result<()> {
-    let fewer = RIGHTS.replace("services, secrets, configmaps", "services, configmaps");
-    ensure!(fewer != RIGHTS, "the rights name Secrets in another way");
-    scene.plane.kubectl_reading(&fewer, &["apply", "--filename", "-"])?;
+    let fewer = CONTROLLER_RBAC.replace("services, secrets, configmaps", "services, configmaps");
+    ensure!(fewer != CONTROLLER_RBAC, "the rights name Secrets in another way");
+    scene.plane.apply(&fewer)?;
     // A watch that is open stays; the next one is refused.
     scene.cut();
     let said = "Secret is not followed; what was known stays in force: HTTP 403";
-    scene.until(SOON, "the refusal is told", || {
+    scene.pod.until(SOON, "the refusal is told", || {
         let (status, text) = scene.pod.readyz()?;
         ensure!(status == 200, "it has what it needs to serve, and is not ready: {text}");
         Ok(text.contains(said) && text.lines().count() == 2)
     })?;
     let metric = |name: &str, labels: &str| scene.pod.metric(name, labels);
-    scene.until(SOON, "the refusal is counted", || {
+    scene.pod.until(SOON, "the refusal is counted", || {
         Ok(metric("scalws_controller_watch_restarts_total", "kind=\"Secret\",reason=\"forbidden\"")? > 1.0)
     })?;
     ensure!(
@@ -144,31 +125,22 @@ fn loses_a_right_and_gets_it_again(scene: &Scene) -> Result<()> {
     scene.until_known(SOON, &other, true)?;
     let world = scene.pod.world()?;
     ensure!(world.contains("Secret/shop/first") && !world.contains(&hidden), "what was known stays: {world:?}");
-    scene.plane.kubectl_reading(RIGHTS, &["apply", "--filename", "-"])?;
+    scene.plane.apply(CONTROLLER_RBAC)?;
     let time = scene.until_known(TRIED_AGAIN, &hidden, true)?;
-    scene.until(SOON, "it is well again", || Ok(scene.pod.is_well()))?;
+    scene.pod.until(SOON, "it is well again", || Ok(scene.pod.is_well()))?;
     scene.say(&format!("allowed again: known after {:.1} s", time.as_secs_f64()));
     Ok(())
-}
-
-/// Gives the API server the definitions of the Gateway API.
-fn define(scene: &Scene) -> Result<()> {
-    let definitions: Vec<String> =
-        SAMPLES.iter().filter(|sample| sample.is_custom()).map(|sample| sample.definition().to_string()).collect();
-    scene.plane.kubectl_reading(&definitions.join("\n---\n"), &["apply", "--filename", "-"])?;
-    let established = ["wait", "--for=condition=Established", "--all", "customresourcedefinitions", "--timeout=30s"];
-    scene.plane.kubectl(&established).map(drop)
 }
 
 /// Kinds whose definitions came after the start are followed; when one goes, its objects do, and that is said.
 fn definitions_come_and_go(scene: &Scene, defined: Instant) -> Result<()> {
     let (gateway, route) = (scene.put("Gateway", "late")?, scene.put("HTTPRoute", "late")?);
-    scene.until_known(LOOKED_FOR, &gateway, true)?;
-    scene.until_known(LOOKED_FOR, &route, true)?;
+    scene.until_known(DISCOVERY_TIMEOUT, &gateway, true)?;
+    scene.until_known(DISCOVERY_TIMEOUT, &route, true)?;
     scene.say(&format!("kinds defined {:.0} s ago are followed", defined.elapsed().as_secs_f64()));
     scene.plane.kubectl(&["delete", "customresourcedefinition", "httproutes.gateway.networking.k8s.io"])?;
     scene.until_known(SOON, &route, false)?;
-    scene.until(SOON, "it is told that the kind is absent", || {
+    scene.pod.until(SOON, "it is told that the kind is absent", || {
         let absent = "kind=\"HTTPRoute\",state=\"absent\"";
         Ok(scene.pod.metric("scalws_controller_watches", absent)? == 1.0)
     })?;
@@ -176,7 +148,7 @@ fn definitions_come_and_go(scene: &Scene, defined: Instant) -> Result<()> {
     let absent = |line: &str| line.contains("does not serve this kind") && line.contains("\"HTTPRoute\"");
     ensure!(log.lines().filter(|line| absent(line)).count() >= 2, "before it came and after it went\n{log}");
     // Other kinds may be refused for a moment while the API server arranges itself anew.
-    scene.until(SOON, "the other kinds are followed", || Ok(scene.pod.is_well()))?;
+    scene.pod.until(SOON, "the other kinds are followed", || Ok(scene.pod.is_well()))?;
     ensure!(scene.pod.world()?.contains(&gateway), "a definition went, and took an object of another kind with it");
     scene.say("a definition went, and its objects with it");
     Ok(())
@@ -193,7 +165,7 @@ fn api_server_goes_away_and_comes_back(scene: &Scene) -> Result<()> {
     scene.relay.set(Way::Open);
     let gone = Instant::now();
     let waiting = || scene.pod.metric("scalws_controller_watches", "state=\"waiting\"");
-    scene.until(SOON, "it is told that nothing is followed", || {
+    scene.pod.until(SOON, "it is told that nothing is followed", || {
         let (status, text) = scene.pod.readyz()?;
         ensure!(status == 200, "it is not ready without an API server: {text}");
         Ok(text.contains("Ingress is not followed; what was known stays in force: ") && waiting()? >= 8.0)
@@ -208,7 +180,7 @@ fn api_server_goes_away_and_comes_back(scene: &Scene) -> Result<()> {
     scene.plane.start_again(Component::ApiServer)?;
     scene.plane.wait_ready()?;
     let meanwhile = scene.put("ConfigMap", "meanwhile")?;
-    let time = scene.until(BACK, "everything is followed again", || {
+    let time = scene.pod.until(BACK, "everything is followed again", || {
         Ok(scene.pod.readyz().is_ok_and(|(status, text)| status == 200 && !text.contains("is not followed")))
     })?;
     scene.until_known(BACK, &meanwhile, true)?;
@@ -218,7 +190,7 @@ fn api_server_goes_away_and_comes_back(scene: &Scene) -> Result<()> {
         time.as_secs_f64()
     ));
     let time = scene.until_known(SHOWN_TWICE, &format!("Gateway/{NAMESPACE}/late"), false)?;
-    scene.until(SOON, "it is well again", || Ok(scene.pod.is_well()))?;
+    scene.pod.until(SOON, "it is well again", || Ok(scene.pod.is_well()))?;
     scene.say(&format!("the last Gateway, which went unseen, was gone {:.1} s later", time.as_secs_f64()));
     let after: Vec<_> = before.difference(&scene.pod.world()?).cloned().collect();
     ensure!(after == [format!("Gateway/{NAMESPACE}/late")], "nothing else went: {after:?}");
@@ -235,7 +207,7 @@ fn goes_on_with_another_token(scene: &Scene, replaced: Instant, first: &str) -> 
     let token = format!("--token={first}");
     let nobody = ["--kubeconfig=/dev/null", "--server=https://127.0.0.1:6443", "--insecure-skip-tls-verify", &token];
     let mut last = String::new();
-    let refused = scene.until(TOKEN_ENDS, "the first token is refused", || {
+    let refused = scene.pod.until(TOKEN_ENDS, "the first token is refused", || {
         let asked = scene.plane.kubectl(&[&nobody[..], &["get", "ingresses", "--all-namespaces"]].concat());
         last = asked.unwrap_or_else(|error| format!("{error:#}"));
         // What it says depends on whether it remembers which kinds the server has.
@@ -246,7 +218,7 @@ fn goes_on_with_another_token(scene: &Scene, replaced: Instant, first: &str) -> 
     scene.cut();
     let after = scene.put("Service", "after")?;
     scene.until_known(SOON, &after, true)?;
-    scene.until(SOON, "everything is followed", || Ok(scene.pod.is_well()))?;
+    scene.pod.until(SOON, "everything is followed", || Ok(scene.pod.is_well()))?;
     ensure!(!scene.pod.log().contains("HTTP 401"), "{}", scene.pod.log());
     scene.say("the first token is refused, and the controller has the second");
     Ok(())
@@ -260,7 +232,7 @@ fn a_controller_in_a_pod_serves_on_whatever_happens_to_its_rights_its_token_and_
     let second = token(&scene.plane, "second")?;
     scene.pod.give_token(&second)?;
     let replaced = Instant::now();
-    define(&scene)?;
+    scene.plane.define_sample_kinds()?;
     let defined = Instant::now();
     loses_a_right_and_gets_it_again(&scene)?;
     definitions_come_and_go(&scene, defined)?;

@@ -20,4 +20,5 @@ mod slow_link;
 mod status_accuracy;
 mod status_writes;
 mod telemetry;
+mod top;
 mod two_fleets;

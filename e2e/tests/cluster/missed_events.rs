@@ -7,23 +7,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use controller::source::api_server::{ApiServer, Connections};
 use controller::source::cluster::{Cluster, KindWatchSettings, Pace, WatchStates};
-use e2e::cluster::{ControlPlane, Settings};
-use e2e::process::until;
+use e2e::cluster::{API_RELAY, API_SERVER, ControlPlane, Settings};
 use e2e::replicas::relay::{Relay, Way};
-use e2e::traffic::scene::scaled;
 use fake_apiserver::changes::{self, Act, Change, SAMPLES, Sample};
 use http::{Method, Request};
 use kube::Client;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
+use testkit::{scaled, until};
 use tokio::runtime::Runtime;
 use translate::Object;
 
-/// The way of the controller to the API server: an address that the server's certificate names.
-const WAY: &str = "127.0.0.1:7443";
-/// The API server itself.
-const SERVER: &str = "127.0.0.1:6443";
 /// Changes behind each fault of the way.
 const BEHIND_EACH: usize = 5;
 /// Within this a change is seen after the heal, on a slow machine.
@@ -166,24 +161,19 @@ fn differences(held: &Objects, truth: &Objects) -> Vec<String> {
 fn what_happens_behind_a_cut_or_dead_way_to_a_real_api_server_is_always_seen() -> Result<()> {
     let what = "changes behind cut watches of a real API server";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
-    plane.enter()?;
-    // After the move, so that its threads are there too.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = plane.enter()?;
     let folder = tempfile::tempdir()?;
-    let text = std::fs::read_to_string(plane.kubeconfig())?.replace("192.0.2.10:6443", WAY);
-    ensure!(text.contains(WAY), "the kubeconfig names another server: {text}");
+    let text = std::fs::read_to_string(plane.kubeconfig())?.replace("192.0.2.10:6443", API_RELAY);
+    ensure!(text.contains(API_RELAY), "the kubeconfig names another server: {text}");
     let over_the_way = folder.path().join("kubeconfig");
     std::fs::write(&over_the_way, text)?;
     let connections =
         |kubeconfig| runtime.block_on(ApiServer { kubeconfig: Some(kubeconfig), context: None }.connections());
     let writer = Writer { runtime: &runtime, client: connections(plane.kubeconfig())?.client().clone() };
     plane.kubectl(&["create", "namespace", changes::NAMESPACE])?;
-    let definitions: Vec<String> =
-        SAMPLES.iter().filter(|sample| sample.is_custom()).map(|sample| sample.definition().to_string()).collect();
-    plane.kubectl_reading(&definitions.join("\n---\n"), &["apply", "--filename", "-"])?;
-    plane.kubectl(&["wait", "--for=condition=Established", "--all", "customresourcedefinitions", "--timeout=30s"])?;
+    plane.define_sample_kinds()?;
 
-    let relay = Relay::start(runtime.handle(), WAY.parse()?, SERVER.parse()?)?;
+    let relay = Relay::start(runtime.handle(), API_RELAY.parse()?, API_SERVER.parse()?)?;
     let mut follower = Follower::start(&runtime, &connections(over_the_way)?)?;
     follower.catch_up()?;
     let mut random = StdRng::seed_from_u64(0x5ca1ab1e);
@@ -225,7 +215,7 @@ fn what_happens_behind_a_cut_or_dead_way_to_a_real_api_server_is_always_seen() -
         }
     }
     let (restarts, expired) = (follower.restarts(None) - before, follower.restarts(Some("expired")));
-    ensure!(restarts > u64::from(rounds), "watches ended only {restarts} times, so this shows little");
+    ensure!(restarts > rounds, "watches ended only {restarts} times, so this shows little");
     ensure!(expired > 0, "no watch had to begin anew, so this shows less than it could");
     eprintln!(
         "{number} changes behind {rounds} faults in {:.0} s, {restarts} watches ended, {expired} had to list anew, none lost; seen \

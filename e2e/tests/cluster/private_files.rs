@@ -11,14 +11,14 @@ use agent::volume::is_in_memory;
 use anyhow::{Context, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use e2e::machine::not_run::not_run;
 use e2e::machine::trace::{Act, Trace};
-use e2e::process::{Options, SOON, STOP, Up, program, send, until};
+use e2e::process::{ChildGuard, Options, SOON, STOP, program, send};
 use e2e::shop::{Shop, ingress_tls, tls_secret};
 use fake_apiserver::Server;
 use fake_apiserver::http::Running;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use testkit::until;
 
 /// How long a key may outlive its last use.
 const GONE: Duration = Duration::from_secs(10);
@@ -55,21 +55,14 @@ fn gone(runtime: &Path, key: &str, since: Instant, what: &str) -> Result<()> {
 
 #[test]
 fn keys_are_written_to_private_files_in_memory_only_and_go_with_their_last_use() -> Result<()> {
-    let trace = match Trace::new()? {
-        Ok(trace) => trace,
-        Err(why) => {
-            not_run("which files keys are written to", &why);
-            return Ok(());
-        }
-    };
+    let Some(trace) = Trace::new("which files keys are written to")? else { return Ok(()) };
     let shop = Shop::copy()?;
     let host = "private.example.com";
     let secrets = (0..3).map(|_| Ok(tls_secret("shop", "private", host)?.1)).collect::<Result<Vec<String>>>()?;
     let keys = secrets.iter().map(|secret| key_in(secret)).collect::<Result<Vec<String>>>()?;
     shop.write("shop/private-tls.yaml", &secrets[0])?;
     shop.write("shop/private.yaml", &ingress_tls("shop", "private", host, "web", 80, "private"))?;
-    let up = Up::start(&shop.manifests(), &shop.state(), &Options { within: trace.within(), ..Options::default() })?;
-    up.wait()?;
+    let up = shop.up(&Options { within: trace.within(), ..Options::default() })?;
     let runtime = up.file().runtime_dir.clone();
     ensure!(holders(&runtime, &keys[0])? == 2, "both proxies have the key");
     let ours = rustix::process::geteuid().as_raw();
@@ -116,13 +109,7 @@ fn keys_are_written_to_private_files_in_memory_only_and_go_with_their_last_use()
 /// A controller in a cluster has the keys of all tenants and of its authority, and a state directory on a disk.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
-    let trace = match Trace::new()? {
-        Ok(trace) => trace,
-        Err(why) => {
-            not_run("which files a controller writes keys to", &why);
-            return Ok(());
-        }
-    };
+    let Some(trace) = Trace::new("which files a controller writes keys to")? else { return Ok(()) };
     let api = Running::start(Server::default()).await?;
     let (_, secret) = tls_secret("shop", "private", "private.example.com")?;
     for text in [&secret, &ingress_tls("shop", "private", "private.example.com", "web", 80, "private")] {
@@ -155,18 +142,14 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
         .args(["--push-port", "0", "--http", "8080", "--https", "8443"])
         .stdin(Stdio::null())
         .stderr(fs::File::create(at("log"))?);
-    let mut controller = command.spawn()?;
+    let mut controller = ChildGuard::spawn(&mut command)?;
     let status = folder.path().join("state/status/objects.json");
     let all = until(SOON, "the controller says what it serves, and has an authority", || {
         let served = fs::read_to_string(&status).is_ok_and(|text| text.contains("Ingress/shop/private"));
         Ok(served && api.with(|server| server.object("secrets", "scalws", "ca").is_some()))
     });
-    send(i32::try_from(controller.id())?, Signal::TERM)?;
-    let mut ended = None;
-    until(SOON, "it ends", || {
-        ended = controller.try_wait()?;
-        Ok(ended.is_some())
-    })?;
+    send(i32::try_from(controller.0.id())?, Signal::TERM)?;
+    controller.wait(SOON)?;
     all.with_context(|| fs::read_to_string(at("log")).unwrap_or_default())?;
     let folder = fs::canonicalize(folder.path())?;
     let written = Written::read(trace, &[&folder], Path::new("/nonexistent"), &[key_in(&secret)?])?;

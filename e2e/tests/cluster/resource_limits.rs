@@ -9,12 +9,11 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
 use e2e::machine::descriptors::allow_more;
-use e2e::machine::not_run::not_run;
-use e2e::process::{Options, SOON, Up, send, until};
+use e2e::process::{Options, SOON};
 use e2e::shop::{Shop, ingress, ingress_tls, tls_secret};
 use e2e::traffic::scene::Scene;
 use http::StatusCode;
-use rustix::process::Signal;
+use testkit::{not_run, until};
 
 /// A file system in memory at a path, until it is dropped.
 struct Mounted(PathBuf);
@@ -52,26 +51,15 @@ impl Drop for Mounted {
     }
 }
 
-fn nothing_failed(scene: Scene, what: &str) -> Result<()> {
-    let report = scene.end()?;
-    eprintln!("{what}: {report}");
-    assert!(report.failed.is_empty(), "{what}: {:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{what}: {:#?}", report.closed);
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_volume_keeps_what_it_has_and_takes_the_rest_when_there_is_room() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = Up::start(&shop.manifests(), &shop.state(), &Options { replicas: 1, ..Options::default() })?;
-    up.wait()?;
+    let up = shop.up(&Options { replicas: 1, ..Options::default() })?;
     let volume = up.file().runtime_dir.join("r0");
     let Some(small) = Mounted::new(&volume, "size=512k,mode=0700", "the volume is full") else { return up.stop() };
     // Both begin anew on the small one.
     for (program, argument) in [("scalws-agent", "replica-0"), ("scalwsd", "/r0")] {
-        let victim = up.find(program, argument)?;
-        send(victim.pid, Signal::KILL)?;
-        until(SOON, "it is started again", || Ok(up.find(program, argument).is_ok_and(|c| c.pid != victim.pid)))?;
+        up.restart(program, argument)?;
     }
     up.wait()?;
     let scene = Scene::over(shop, up, |_, _| Vec::new())?;
@@ -104,7 +92,7 @@ async fn a_full_volume_keeps_what_it_has_and_takes_the_rest_when_there_is_room()
     ensure!(refusing == 0.0, "{refusing} agents are still counted as refusing");
     scene.answered(50)?;
     drop(small);
-    nothing_failed(scene, "the volume is full")
+    scene.end()?.ensure_undisturbed()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,7 +115,7 @@ async fn a_state_directory_that_cannot_be_written_stops_no_change_and_no_request
     ensure!(failures >= 1.0, "no metric counts that the state cannot be written");
     // A new controller cannot raise the epoch, and serves nobody until it can; the proxies go on.
     scene.traffic.doing("the controller cannot start");
-    let (_, _) = scene.kill("scalws-controller", "")?;
+    scene.up.kill("scalws-controller", "")?;
     scene.answered(200)?;
     ensure!(scene.up.wait_output("300ms")?.status.code() == Some(1), "a controller without an epoch serves");
     scene.traffic.doing("the state directory can be written again");
@@ -136,9 +124,7 @@ async fn a_state_directory_that_cannot_be_written_stops_no_change_and_no_request
     scene.shop.remove("shop/new.yaml")?;
     scene.up.wait()?;
     scene.answered(50)?;
-    let report = scene.traffic.stop()?;
-    eprintln!("the state directory is read-only: {report}");
-    assert!(report.failed.is_empty() && report.closed.is_empty(), "{:#?} {:#?}", report.failed, report.closed);
+    scene.traffic.stop()?.ensure_undisturbed()?;
     scene.up.stop()
 }
 
@@ -201,5 +187,5 @@ async fn a_controller_or_agent_without_descriptors_changes_nothing_and_catches_u
         ensure!(scene.up.find(program, argument)? == process, "{program} was started again");
         scene.answered(50)?;
     }
-    nothing_failed(scene, "controller and agent without descriptors")
+    scene.end()?.ensure_undisturbed()
 }

@@ -3,13 +3,14 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use e2e::http_client::{Connection, get};
+use e2e::http_client::{get, unix_json};
 use e2e::machine::link::{Conditions, Link};
-use e2e::process::{Options, SOON, Up, stderr, until};
+use e2e::process::{Options, SOON, Up, stderr};
 use e2e::shop::{Shop, ingress};
-use e2e::traffic::scene::{Scene, scaled};
+use e2e::traffic::scene::Scene;
 use http::StatusCode;
 use serde_json::Value;
+use testkit::{scaled, until};
 
 /// 200 ms from one end to the other and back, and one packet of twenty is lost in each direction.
 const SLOW: Conditions =
@@ -18,8 +19,7 @@ const SEED: u64 = 5;
 
 /// What the controller knows of the agent behind the link, and the version that it should run.
 async fn behind_the_link(scene: &Scene) -> Result<(Value, String)> {
-    let mut connection = Connection::open_unix(&scene.up.file().controller_socket).await?;
-    let view: Value = serde_json::from_slice(&connection.get("localhost", "/debug/agents").await?.body)?;
+    let view = unix_json(&scene.up.file().controller_socket, "/debug/agents").await?;
     let fleet = view["fleets"][0].clone();
     let agent = fleet["agents"].as_array().into_iter().flatten().find(|agent| agent["name"] == "replica-0").cloned();
     Ok((agent.context("replica-0 is not known")?, fleet["version"].as_str().unwrap_or_default().to_owned()))
@@ -40,9 +40,7 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
     let programs = link.behind("replica-0")?;
     let shop = Shop::copy()?;
     let began = Instant::now();
-    let up =
-        Up::start(&shop.manifests(), &shop.state(), &Options { programs: programs.folder(), ..Options::default() })?;
-    up.wait()?;
+    let up = shop.up(&Options { programs: programs.folder(), ..Options::default() })?;
     let first = began.elapsed();
     let scene = Scene::over(shop, up, |_, _| Vec::new())?;
 
@@ -83,14 +81,12 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
     let report = scene.end().context("the end")?;
     eprintln!(
         "a link with 200 ms and 5 % of loss: all live {first:?} after the start; {turns} hosts, each live within {:?}; {turns} members, \
-         each within {:?}; {packets:?}\n{report}",
+         each within {:?}; {packets:?}",
         worst(&routes),
         worst(&members)
     );
     ensure!(packets.lost > 0 && packets.crowded == 0, "the link is not what it should be: {packets:?}");
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    report.ensure_undisturbed()
 }
 
 /// So many Ingresses with so many paths of so many bytes are the large configuration: 20 MB.
@@ -206,16 +202,13 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     let once = said(&scene.up, 0, "a controller serves this agent");
     ensure!(once == 1, "the agent was served {once} times\n{}", scene.up.said());
     let report = scene.end()?;
-    eprintln!("{report}");
     ensure!(carried > 19e6, "only {carried} bytes of configuration went out");
     ensure!(
         changes.len() >= 5,
         "only {} changes of members were served while the configuration was under way",
         changes.len()
     );
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    report.ensure_undisturbed()
 }
 
 #[test]
@@ -240,13 +233,8 @@ fn a_configuration_that_takes_long_over_a_lossy_link_is_live_in_the_end_and_sent
     let (took, carried) = (began.elapsed(), sent()? - before);
     ensure!(waited.status.success(), "after {took:?} and {carried} bytes: {}\n{}", stderr(&waited), scene.up.said());
     let report = scene.end()?;
-    eprintln!(
-        "{objects} objects of 0.5 MB over a link with loss: {carried} bytes in {took:?}; {:?}\n{report}",
-        link.packets()
-    );
+    eprintln!("{objects} objects of 0.5 MB over a link with loss: {carried} bytes in {took:?}; {:?}", link.packets());
     // Nothing was begun again.
     ensure!(carried < f64::from(objects) * 530_000.0, "{carried} bytes were sent for {objects} objects of 512,000");
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    report.ensure_undisturbed()
 }

@@ -7,21 +7,21 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use e2e::cluster::{ControlPlane, Pod, Settings};
+use e2e::cluster::{API_SERVER, ControlPlane, Pod, Settings};
 use e2e::http_client::Connection;
-use e2e::process::{Below, below, events_in, until};
+use e2e::process::{Below, below, events_in};
 use e2e::replicas::proxy::Proxy;
 use e2e::secrets::{Secrets, Seen, files, views};
+use e2e::shop::Pair;
 use pki::{Ca, bundle_from_pem};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::until;
 use tokio::runtime::Runtime;
 
 /// What the chart makes of its defaults, and of a fleet alone.
 const FIRST: &str = include_str!("../../../charts/scalws/snapshots/defaults.yaml");
 const SECOND: &str = include_str!("../../../charts/scalws/snapshots/another-fleet.yaml");
-/// The API server, in its own network.
-const SERVER: &str = "127.0.0.1:6443";
 /// Where the controllers listen.
 const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
 /// Where the controllers are.
@@ -50,21 +50,13 @@ const FLEETS: [Fleet; 2] = [
     Fleet { namespace: "proxies", deployment: "edge-default", class: "edge", https: 8443, team: "blog" },
 ];
 
-/// A certificate with its key.
-struct Pair {
-    certificate: String,
-    key: String,
-}
-
 impl Fleet {
     fn host(&self) -> String {
         format!("{}.example.com", self.team)
     }
 
     fn pair(&self) -> Result<Pair> {
-        let key = rcgen::KeyPair::generate()?;
-        let certificate = rcgen::CertificateParams::new(vec![self.host()])?.self_signed(&key)?;
-        Ok(Pair { certificate: certificate.pem(), key: key.serialize_pem() })
+        Pair::new(&self.host())
     }
 
     /// An Ingress with TLS, and a Service for it.
@@ -107,11 +99,10 @@ impl Fleet {
             owner["controller"] = json!(true);
             let metadata = json!({ "name": self.class, "namespace": self.namespace, "ownerReferences": [owner] });
             let object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec });
-            let made = plane.kubectl_reading(&object.to_string(), &["create", "--filename=-", uid])?;
+            let made = plane.create(&object)?;
             owner = json!({ "apiVersion": version, "kind": kind, "name": self.class, "uid": made });
         }
-        let bound = ["--bound-object-kind", "Pod", "--bound-object-name", self.class, "--audience", "scalws.io/agent"];
-        token(plane, self.namespace, self.deployment, &bound)
+        plane.pod_token(self.namespace, self.deployment, self.class)
     }
 
     /// The certificates that its proxies are told to trust; none if nobody told them.
@@ -131,11 +122,6 @@ impl Fleet {
 
 fn apply(plane: &ControlPlane, namespace: &str, objects: &str) -> Result<()> {
     plane.kubectl_reading(objects, &["apply", "--namespace", namespace, "--filename", "-"]).map(drop)
-}
-
-fn token(plane: &ControlPlane, namespace: &str, account: &str, arguments: &[&str]) -> Result<String> {
-    let token = plane.kubectl(&[&["create", "token", account, "--namespace", namespace], arguments].concat())?;
-    Ok(token.trim().to_owned())
 }
 
 /// What a ProxyFleet says of the certificates in its namespace.
@@ -171,7 +157,7 @@ impl Scene {
     }
 
     fn controller(&mut self) -> Result<()> {
-        let token = token(&self.plane, HOME, "scalws-controller", &[])?;
+        let token = self.plane.token(HOME, "scalws-controller", &[])?;
         self.secrets.add("a token of the controllers", signature(&token)?);
         let (own, certificate) = (CONTROLLERS[self.controllers.len()], format!("{CERTIFICATE}s"));
         let [fleet, lease, authority, trust] =
@@ -187,7 +173,7 @@ impl Scene {
         ];
         let runtime = self.runtime.handle();
         let pod =
-            Pod::start_logging(runtime, &self.plane, SERVER.parse()?, &token, arguments.as_flattened(), Some(LOG))?;
+            Pod::start_logging(runtime, &self.plane, API_SERVER.parse()?, &token, arguments.as_flattened(), Some(LOG))?;
         self.controllers.push(pod);
         self.until("the controller is ready", || Ok(self.controllers.iter().all(Pod::is_well)))
     }
@@ -260,9 +246,7 @@ fn last(text: &str) -> String {
 /// name of ours, and a third fleet came without the chart.
 fn start(what: &str) -> Result<Option<Scene>> {
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
-    plane.enter()?;
-    // After the move, so that its threads are there too.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = plane.enter()?;
     plane.define_fleets()?;
     for namespace in [HOME, "proxies", "tenant", "shop", "blog"] {
         plane.kubectl(&["create", "namespace", namespace])?;
@@ -289,7 +273,7 @@ fn start(what: &str) -> Result<Option<Scene>> {
         }),
     ];
     for object in objects.iter().chain(&FLEETS.each_ref().map(Fleet::ingress)) {
-        plane.kubectl_reading(&object.to_string(), &["create", "--filename=-"])?;
+        plane.create(object)?;
     }
     apply(&plane, HOME, FIRST)?;
     apply(&plane, "proxies", SECOND)?;

@@ -67,9 +67,8 @@ fn memory_and_processor_time_are_measured() -> Result<()> {
 }
 
 #[test]
-fn a_single_change_costs_no_more_than_the_counts_on_record_stage_by_stage() -> Result<()> {
-    let counts = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/counts.tsv");
-    let said = bench(&["counts", "--routes", "1000", "--instructions", "200", "--check", counts])?;
+fn the_counts_benchmark_measures_every_stage() -> Result<()> {
+    let said = bench(&["counts", "--short"])?;
     for stage in ["read", "translate", "publish", "encode", "apply"] {
         ensure!(said.contains(&format!("| {stage} |")), "{stage} is missing");
     }

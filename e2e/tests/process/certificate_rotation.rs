@@ -3,8 +3,9 @@
 use anyhow::{Result, ensure};
 use e2e::process::Options;
 use e2e::shop::{Shop, ingress_tls, tls_secret};
-use e2e::traffic::scene::{Scene, scaled};
+use e2e::traffic::scene::Scene;
 use e2e::traffic::{Plan, Target, Traffic, Trusted};
+use testkit::scaled;
 
 const HOST: &str = "rotating.example.com";
 
@@ -39,10 +40,8 @@ fn a_certificate_that_is_rotated_is_the_right_one_in_every_handshake() -> Result
     }
     let hands = hands.stop()?;
     let report = scene.end()?;
-    eprintln!("{rotations} rotations; handshakes: {hands}\nothers: {report}");
+    eprintln!("{rotations} rotations; handshakes: {hands}");
     ensure!(hands.answered() > 50, "only {} handshakes", hands.answered());
     assert!(hands.failed.is_empty(), "{:#?}", hands.failed);
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    report.ensure_undisturbed()
 }

@@ -5,9 +5,8 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use e2e::operator::Operator;
-use e2e::process::{Options, Up, send};
+use e2e::process::{Options, Up};
 use e2e::shop::{Shop, ingress};
-use rustix::process::Signal;
 use serde_json::Value;
 
 /// A cluster that nobody runs.
@@ -72,27 +71,6 @@ fn an_up_is_never_taken_for_the_cluster_nor_the_cluster_for_it() -> Result<()> {
     operator.types("status --context other", 2, &["other"])?;
     operator.types("status --context prod --state .scalws", 2, &["cannot be used with"])?;
     operator.types("dump .kube/config --state .scalws", 1, &["exists"])?;
-    up.stop()
-}
-
-#[test]
-fn top_shows_who_is_stuck_and_when_it_hears_nothing() -> Result<()> {
-    let (shop, operator, up) = start()?;
-    operator.types("top", 1, &["needs a terminal"])?;
-    let Some(top) = operator.opens("top")? else { return up.stop() };
-    top.shows(&["local `up`", "2 current", "> replica-0"])?;
-    let (agent, controller) = (up.find("scalws-agent", "replica-1")?, up.find("scalws-controller", "")?);
-    send(agent.pid, Signal::STOP)?;
-    shop.write("shop/late.yaml", &ingress("shop", "late", "late.example.com", "web", 80))?;
-    top.shows(&["1 current", "> replica-1"])?;
-    send(controller.pid, Signal::STOP)?;
-    top.shows(&["STALE"])?;
-    send(controller.pid, Signal::KILL)?;
-    // The next controller has never heard of it.
-    top.shows(&["1 current", "> replica-1", "not connected"])?;
-    send(agent.pid, Signal::CONT)?;
-    top.shows(&["2 current"])?;
-    top.quit()?;
     up.stop()
 }
 

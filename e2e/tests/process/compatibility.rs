@@ -3,31 +3,32 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use e2e::http_client::Connection;
-use e2e::process::{Options, SOON, Up, program, until};
+use e2e::process::{ChildGuard, Options, SOON, program};
 use e2e::shop::{Shop, ingress};
+use e2e::swarm::held::Held;
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::digest::leaf;
-use proxy_api::members::MemberSet;
 use proxy_api::{Digest, Key, MemberTree, Tree};
-use push::agent_session::{self, AgentSession, Effect, HelloFacts, LocalState, MembersChange, Transfer};
+use push::agent_session::{self, AgentSession, Effect, HelloFacts, LocalState, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Agent, Event, Role, ServerSession};
-use push::{Prefix, Secret, Version};
+use push::{Secret, Version};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use testkit::until;
 
 /// What to do when one of these tests fails.
 const WHAT_TO_DO: &str = "The format changed in a way that breaks a release which is out. Keep reading what it wrote: make the new form an \
     addition (a new field number, a new kind of record, a higher schema version only where the new thing is used). When the old form is \
-    read again, freeze the new one beside it: RECORD_RELEASE=<version> cargo test -p e2e --test survive_releases";
+    read again, freeze the new one beside it: RECORD_RELEASE=<version> cargo xtask test compatibility::";
 /// The variable that has a new fixture recorded.
 const RECORD: &str = "RECORD_RELEASE";
 
@@ -116,22 +117,20 @@ fn change(publication: &Publication) -> Result<FleetChange> {
 /// What an agent holds, without a disk.
 #[derive(Default)]
 struct Volume {
-    tree: Tree,
+    held: Held,
     secrets: BTreeSet<Digest>,
     named: BTreeMap<Key, Vec<Digest>>,
-    bodies: BTreeMap<Key, Bytes>,
-    member_tree: MemberTree,
-    sets: BTreeMap<Arc<str>, MemberSet>,
+
     applied: Option<Version>,
 }
 
 impl LocalState for Volume {
     fn tree(&self) -> &Tree {
-        &self.tree
+        &self.held.tree
     }
 
     fn members(&self) -> &MemberTree {
-        &self.member_tree
+        &self.held.members
     }
 
     fn has_secret(&self, digest: &Digest) -> bool {
@@ -139,7 +138,7 @@ impl LocalState for Volume {
     }
 
     fn body(&self, key: &Key) -> Option<Bytes> {
-        self.bodies.get(key).cloned()
+        self.held.bodies.get(key).cloned()
     }
 }
 
@@ -147,40 +146,27 @@ impl Volume {
     fn apply(&mut self, transfer: &Transfer) -> Result<()> {
         self.secrets.extend(transfer.blobs.iter().map(|(digest, _)| *digest));
         for key in &transfer.removes {
-            self.tree.remove(key);
+            self.held.tree.remove(key);
             self.named.remove(key);
-            self.bodies.remove(key);
+            self.held.bodies.remove(key);
         }
         for put in &transfer.puts {
-            self.tree.insert(put.key.clone(), leaf(&put.key, &put.body));
+            self.held.tree.insert(put.key.clone(), leaf(&put.key, &put.body));
             self.named.insert(put.key.clone(), put.secrets.clone());
-            self.bodies.insert(put.key.clone(), put.body.clone());
+            self.held.bodies.insert(put.key.clone(), put.body.clone());
         }
-        ensure!(self.tree.root() == transfer.root, "a transfer leads to another root than the one it names");
+        ensure!(self.held.tree.root() == transfer.root, "a transfer leads to another root than the one it names");
         self.applied = Some(transfer.version);
         let named: BTreeSet<Digest> = self.named.values().flatten().copied().collect();
         self.secrets.retain(|secret| named.contains(secret));
         Ok(())
     }
 
-    fn change_members(&mut self, set: &Arc<str>, change: &MembersChange, digest: Prefix) -> Result<()> {
-        if *change == MembersChange::Drop {
-            self.sets.remove(set);
-            self.member_tree.remove(set);
-            return Ok(());
-        }
-        let now = change.result(set, self.sets.get(set)).context("a difference without its base")?;
-        ensure!(digest.fits(&now.digest), "{set} has another digest than its message names");
-        self.member_tree.insert(Arc::clone(set), now.digest);
-        self.sets.insert(Arc::clone(set), now);
-        Ok(())
-    }
-
     fn reached(&mut self) -> Reached {
         Reached {
             version: self.applied.map(|version| version.to_string()).unwrap_or_default(),
-            root: self.tree.root().to_string(),
-            member_root: self.member_tree.root().to_string(),
+            root: self.held.tree.root().to_string(),
+            member_root: self.held.members.root().to_string(),
             secrets: self.secrets.iter().map(ToString::to_string).collect(),
         }
     }
@@ -227,8 +213,8 @@ impl Half {
                     Some((version, root))
                 }
                 Effect::Members { seq, set, change, digest } => {
-                    self.volume.change_members(&set, &change, digest)?;
-                    let root = self.volume.member_tree.root();
+                    ensure!(self.volume.held.change(&set, &change, digest), "{set}: wrong base or digest");
+                    let root = self.volume.held.members.root();
                     effects.extend(self.session.step(now, Input::MembersApplied { seq, root }, &self.volume));
                     None
                 }
@@ -305,7 +291,7 @@ fn record(into: &Path) -> Result<()> {
             server.step(now, server_session::Input::Tick, &mut fleet);
         }
     }
-    ensure!(agent.volume.tree.root() == fleet.root(), "the story does not end");
+    ensure!(agent.volume.held.tree.root() == fleet.root(), "the story does not end");
     fs::create_dir_all(into)?;
     let text = lines.iter().map(|line| Ok(serde_json::to_string(line)? + "\n")).collect::<Result<String>>()?;
     fs::write(into.join("conversation.jsonl"), text)?;
@@ -373,7 +359,7 @@ fn controller_of_today(release: &Path) -> Result<(Reached, bool)> {
 
 /// `volume.json`: what `scalwsd` and the agent of that release said of the volume.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct Held {
+struct VolumeState {
     version: String,
     root: String,
     member_root: String,
@@ -403,37 +389,26 @@ fn record_volume(into: &Path) -> Result<()> {
     let shop = Shop::copy()?;
     shop.write("shop/disabled.yaml", &ingress("shop", "disabled", "disabled.example.com", "nobody", 80))?;
     let options = Options { replicas: 1, http: PORTS.0, https: PORTS.1, ..Options::default() };
-    let up = Up::start(&shop.manifests(), &shop.state(), &options)?;
-    up.wait()?;
+    let up = shop.up(&options)?;
     // A second transaction in the journals.
     shop.write("shop/more.yaml", &ingress("shop", "more", "more.example.com", "web", 80))?;
     shop.write("shop/web.yaml", &shop.read("shop/web.yaml")?.replacen("{ready: true}", "{ready: false}", 1))?;
     up.wait()?;
     copy(&up.file().runtime_dir.join("r0"), &into.join("volume"))?;
     up.stop()?;
-    let held = held(into)?;
-    fs::write(into.join("volume.json"), serde_json::to_string_pretty(&held)? + "\n")?;
+    let state = volume_state(into)?;
+    fs::write(into.join("volume.json"), serde_json::to_string_pretty(&state)? + "\n")?;
     Ok(())
 }
 
-/// A `scalwsd` that ends with the test.
-struct Proxy(Child);
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// What today's `scalwsd` and agent say of the volume of that release.
-fn held(release: &Path) -> Result<Held> {
+fn volume_state(release: &Path) -> Result<VolumeState> {
     let folder = tempfile::tempdir_in("/dev/shm")?;
     let (volume, admin) = (folder.path().join("volume"), folder.path().join("admin.sock"));
     copy(&release.join("volume"), &volume)?;
     let mut command = Command::new(program("scalwsd")?);
     command.arg("run").arg("--volume").arg(&volume).arg("--admin").arg(&admin).arg("--allow-loopback");
-    let _proxy = Proxy(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
+    let _proxy = ChildGuard(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let ask = |path: &str| -> Result<Value> {
         let reply = runtime.block_on(async { Connection::open_unix(&admin).await?.get("localhost", path).await })?;
@@ -462,7 +437,7 @@ fn held(release: &Path) -> Result<Held> {
         "today's agent misses something, such as a key: {root} was accepted, {} is held",
         facts.root
     );
-    let held = Held {
+    let state = VolumeState {
         version: version.to_string(),
         root: text(&config["root"]),
         member_root: text(&upstreams["root"]),
@@ -470,9 +445,9 @@ fn held(release: &Path) -> Result<Held> {
         not_live: own.map(|entry| format!("{}: {}", entry.resource, entry.code)).collect(),
     };
     let (agents, sets) = (facts.root.to_string(), facts.member_root.to_string());
-    ensure!(agents == held.root, "today's agent finds {agents} and scalwsd runs {}", held.root);
-    ensure!(sets == held.member_root, "today's agent finds the members {sets} and scalwsd has {}", held.member_root);
-    Ok(held)
+    ensure!(agents == state.root, "today's agent finds {agents} and scalwsd runs {}", state.root);
+    ensure!(sets == state.member_root, "today's agent finds the members {sets} and scalwsd has {}", state.member_root);
+    Ok(state)
 }
 
 #[test]
@@ -482,8 +457,8 @@ fn the_volume_of_each_release_is_read_and_run_as_it_was_then() -> Result<()> {
     }
     for release in releases()? {
         let name = release.display();
-        let wanted: Held = serde_json::from_slice(&fs::read(release.join("volume.json"))?)?;
-        let got = held(&release).with_context(|| format!("{name}: {WHAT_TO_DO}"))?;
+        let wanted: VolumeState = serde_json::from_slice(&fs::read(release.join("volume.json"))?)?;
+        let got = volume_state(&release).with_context(|| format!("{name}: {WHAT_TO_DO}"))?;
         ensure!(got == wanted, "{name}: the volume is {got:?}, not {wanted:?}. {WHAT_TO_DO}");
         eprintln!("{name}: {} with {} member sets runs", wanted.version, wanted.sets.len());
     }

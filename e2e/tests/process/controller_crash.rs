@@ -4,8 +4,9 @@ use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
 use e2e::process::{Options, send};
 use e2e::shop::{Shop, ingress};
-use e2e::traffic::scene::{Scene, scaled};
+use e2e::traffic::scene::Scene;
 use rustix::process::Signal;
+use testkit::scaled;
 
 const SENT: &str = "scalws_controller_sent_bytes_total";
 const CONFIGURATION: &str = "lane=\"configuration\"";
@@ -35,15 +36,14 @@ async fn a_controller_that_dies_hangs_or_restarts_is_not_noticed() -> Result<()>
 
     for turn in 0..scaled(3, 50) {
         scene.traffic.doing(&format!("kill -9 of the controller, {turn}"));
-        let (victim, _) = scene.kill("scalws-controller", "")?;
-        scene.is_back(&victim, "")?;
+        scene.up.restart("scalws-controller", "")?;
         nothing_again(&scene, "kill -9").await?;
     }
 
     scene.traffic.doing("SIGTERM of the controller");
     let victim = scene.up.find("scalws-controller", "")?;
     send(victim.pid, Signal::TERM)?;
-    scene.is_back(&victim, "")?;
+    scene.up.wait_restarted(&victim, "")?;
     nothing_again(&scene, "a restart").await?;
 
     // It hangs, with the connections of the agents open. What changes meanwhile comes when it goes on.
@@ -52,7 +52,7 @@ async fn a_controller_that_dies_hangs_or_restarts_is_not_noticed() -> Result<()>
     send(stopped.pid, Signal::STOP)?;
     scene.shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", "web", 80))?;
     // 200 a second.
-    scene.answered(usize::try_from(scaled(400, 12_000))?)?;
+    scene.answered(scaled(400, 12_000))?;
     send(stopped.pid, Signal::CONT)?;
     scene.traffic.doing("after SIGSTOP");
     scene.up.wait()?;
@@ -65,15 +65,10 @@ async fn a_controller_that_dies_hangs_or_restarts_is_not_noticed() -> Result<()>
 
     // Killed while an agent is away: who comes later is current, too.
     scene.traffic.doing("kill -9 of the controller and of an agent");
-    let (agent, _) = scene.kill("scalws-agent", "replica-1")?;
-    let (victim, _) = scene.kill("scalws-controller", "")?;
-    scene.is_back(&victim, "")?;
-    scene.is_back(&agent, "replica-1")?;
+    let agent = scene.up.kill("scalws-agent", "replica-1")?;
+    scene.up.restart("scalws-controller", "")?;
+    scene.up.wait_restarted(&agent, "replica-1")?;
     nothing_again(&scene, "the death of both").await?;
 
-    let report = scene.end().context("the end")?;
-    eprintln!("{report}");
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    scene.end()?.ensure_undisturbed()
 }

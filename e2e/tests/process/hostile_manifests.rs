@@ -9,16 +9,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
-use e2e::process::{Options, SOON, Up, scalwsctl, send, stderr, until};
+use e2e::process::{Options, SOON, Up, scalwsctl, send, stderr};
 use e2e::shop::{Shop, ingress};
 use http::StatusCode;
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat};
 use rustix::process::Signal;
+use testkit::until;
 
 fn start(shop: &Shop) -> Result<Up> {
-    let up = Up::start(&shop.manifests(), &shop.state(), &Options { replicas: 1, ..Options::default() })?;
-    up.wait()?;
-    Ok(up)
+    shop.up(&Options { replicas: 1, ..Options::default() })
 }
 
 /// The folder goes on working: a new Ingress is served, an old one still is, and nothing panicked.
@@ -171,23 +170,6 @@ async fn folders_too_deep_to_name_stop_nobody() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_as_large_as_may_be_holds_no_change_of_others_up() -> Result<()> {
-    let shop = Shop::copy()?;
-    let up = start(&shop)?;
-    let object = |n: usize| format!("---\napiVersion: v1\nkind: Nothing\nmetadata: {{name: m{n}}}\nspec: [\n");
-    shop.write("flood.yaml", &(0..50_000).map(object).collect::<String>())?;
-    shop.write("many.yaml", &(0..20_000).map(object).map(|o| o.replace("spec: [\n", "")).collect::<String>())?;
-    let begin = Instant::now();
-    goes_on(&shop, &up, "after.example.com").await?;
-    ensure!(begin.elapsed() < Duration::from_secs(10), "a change of somebody else took {:?}", begin.elapsed());
-    let events = up.events("File//flood.yaml")?;
-    ensure!(events.len() == 1_001 && events[1_000].contains("49000 more findings"), "{:?}", events.last());
-    let length = up.status()?.to_string().len();
-    ensure!(length < 2 << 20, "the status has {length} bytes");
-    up.stop()
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_folder_that_goes_away_and_comes_back_loses_nothing() -> Result<()> {
     let shop = Shop::copy()?;
     let up = start(&shop)?;
@@ -241,9 +223,7 @@ async fn an_empty_folder_is_served_as_such_unless_a_controller_finds_it_after_it
     send(controller.pid, Signal::STOP)?;
     fs::rename(shop.manifests().join("shop"), full.join("shop"))?;
     send(controller.pid, Signal::KILL)?;
-    until(SOON, "the controller is started again", || {
-        Ok(up.find("scalws-controller", "").is_ok_and(|c| c.pid != controller.pid))
-    })?;
+    up.wait_restarted(&controller, "")?;
     let begin = Instant::now();
     let held = up.wait_output("60s")?;
     ensure!(begin.elapsed() < SOON, "a wait for a held world took {:?}", begin.elapsed());
@@ -257,4 +237,26 @@ async fn an_empty_folder_is_served_as_such_unless_a_controller_finds_it_after_it
     ensure!(is_empty(&up)?, "an empty folder has objects");
     assert_eq!(get(up.file().http, "assets.example.com", "/").await?.status, StatusCode::NOT_FOUND);
     up.stop()
+}
+
+/// These tests measure latency.
+mod serial {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_file_as_large_as_may_be_holds_no_change_of_others_up() -> Result<()> {
+        let shop = Shop::copy()?;
+        let up = start(&shop)?;
+        let object = |n: usize| format!("---\napiVersion: v1\nkind: Nothing\nmetadata: {{name: m{n}}}\nspec: [\n");
+        shop.write("flood.yaml", &(0..50_000).map(object).collect::<String>())?;
+        shop.write("many.yaml", &(0..20_000).map(object).map(|o| o.replace("spec: [\n", "")).collect::<String>())?;
+        let begin = Instant::now();
+        goes_on(&shop, &up, "after.example.com").await?;
+        ensure!(begin.elapsed() < Duration::from_secs(10), "a change of somebody else took {:?}", begin.elapsed());
+        let events = up.events("File//flood.yaml")?;
+        ensure!(events.len() == 1_001 && events[1_000].contains("49000 more findings"), "{:?}", events.last());
+        let length = up.status()?.to_string().len();
+        ensure!(length < 2 << 20, "the status has {length} bytes");
+        up.stop()
+    }
 }

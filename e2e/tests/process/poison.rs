@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
-use e2e::process::{Options, SOON, Up, events_in, send, until};
+use e2e::process::{Options, SOON, Up, events_in};
 use e2e::shop::{Shop, ingress};
 use http::StatusCode;
-use rustix::process::Signal;
+use testkit::until;
 
 /// Good Ingresses beside the bad object.
 const GOOD: usize = 200;
@@ -22,14 +22,6 @@ fn full_shop() -> Result<Shop> {
         shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &format!("{name}.example.com"), "web", 80))?;
     }
     Ok(shop)
-}
-
-/// The same, live.
-fn crowd() -> Result<(Shop, Up)> {
-    let shop = full_shop()?;
-    let up = Up::start(&shop.manifests(), &shop.state(), &Options::default())?;
-    up.wait()?;
-    Ok((shop, up))
 }
 
 /// Adds an Ingress of somebody else and gives how long it took until a request saw it.
@@ -99,7 +91,8 @@ async fn usual(shop: &Shop, up: &Up, turns: std::ops::Range<usize>) -> Result<Du
 }
 
 async fn poison_is_set_aside(service: &str, word: &str, most: usize) -> Result<()> {
-    let (shop, up) = crowd()?;
+    let shop = full_shop()?;
+    let up = shop.up(&Options::default())?;
     let before = usual(&shop, &up, 0..5).await?;
     shop.write("shop/poison.yaml", &poisoned(service))?;
     for turn in 5..8 {
@@ -116,11 +109,7 @@ async fn poison_is_set_aside(service: &str, word: &str, most: usize) -> Result<(
 
     // What is known of it survives whoever knew it.
     for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "replica-0"), ("scalwsd", "/r1")] {
-        let victim = up.find(program, argument)?;
-        send(victim.pid, Signal::KILL)?;
-        until(SOON, &format!("{program} is started again"), || {
-            Ok(up.find(program, argument).is_ok_and(|c| c.pid != victim.pid))
-        })?;
+        up.restart(program, argument)?;
         up.wait()?;
     }
     someone_else_changes(&shop, &up, 13).await?;
@@ -144,21 +133,6 @@ async fn poison_is_set_aside(service: &str, word: &str, most: usize) -> Result<(
     up.stop()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_proxies_refuse_hurts_only_its_owner() -> Result<()> {
-    poison_is_set_aside("scalws-test-refuse", "refused", 0).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_kills_proxies_does_so_twice_at_most_and_hurts_only_its_owner() -> Result<()> {
-    poison_is_set_aside("scalws-test-abort", "stopped a proxy", 2).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_body_on_which_proxies_panic_is_set_aside_like_one_that_kills_them() -> Result<()> {
-    poison_is_set_aside("scalws-test-panic", "stopped a proxy", 2).await
-}
-
 /// Waits until both proxies answer requests for a host so.
 async fn both_answer(up: &Up, host: &str, status: StatusCode) -> Result<()> {
     let (start, mut right) = (Instant::now(), 0);
@@ -174,8 +148,7 @@ async fn both_answer(up: &Up, host: &str, status: StatusCode) -> Result<()> {
 async fn while_a_load_hangs_members_change_and_then_its_body_is_set_aside() -> Result<()> {
     let (shop, limit) = (full_shop()?, "6000".to_owned());
     let options = Options { variables: vec![("SCALWS_TEST_LOAD_LIMIT_MS".to_owned(), limit)], ..Options::default() };
-    let up = Up::start(&shop.manifests(), &shop.state(), &options)?;
-    up.wait()?;
+    let up = shop.up(&options)?;
     someone_else_changes(&shop, &up, 0).await?;
     let ready = shop.read("shop/assets.yaml")?;
     let none = ready.replace("ready: true", "ready: false");
@@ -206,8 +179,7 @@ async fn while_a_load_hangs_members_change_and_then_its_body_is_set_aside() -> R
 async fn a_body_that_kills_is_set_aside_even_when_it_is_there_from_the_start() -> Result<()> {
     let shop = full_shop()?;
     shop.write("shop/poison.yaml", &poisoned("scalws-test-abort"))?;
-    let up = Up::start(&shop.manifests(), &shop.state(), &Options::default())?;
-    up.wait()?;
+    let up = shop.up(&Options::default())?;
     the_owner_is_told(&up, "stopped a proxy")?;
     is_set_aside(&up).await?;
     let died = deaths(&up);
@@ -273,46 +245,70 @@ fn file_of(reference: &str) -> String {
     format!("shop/bad-{}.yaml", reference.split('/').next().unwrap_or_default().to_lowercase())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn malformed_objects_of_every_kind_are_named_hold_nobody_up_and_recover() -> Result<()> {
-    let (shop, up) = crowd()?;
-    let assets = shop.read("shop/assets.yaml")?;
-    let address = assets.split(['[', ']']).find(|part| part.starts_with("127.")).context("no address")?;
-    let good = |text: &str| text.replace("ADDRESS", address);
-    let before = usual(&shop, &up, 0..5).await?;
-    // First as they are when they come malformed, then as good ones that go bad: those stay as they were.
-    for round in 0..2_usize {
-        for (reference, text, word, wrong) in MALFORMED {
-            ensure!(text.contains(word), "{reference}");
-            shop.write(&file_of(reference), &good(text).replace(word, wrong))?;
-        }
-        let turns = 5 + 10 * round..10 + 10 * round;
-        let took = usual(&shop, &up, turns).await?;
-        ensure!(took < OTHERS && took < before * 3 + Duration::from_millis(100), "{took:?}, without them {before:?}");
-        up.wait()?;
-        let status = up.status()?;
-        for (reference, ..) in MALFORMED {
-            for place in [reference.to_owned(), format!("File//{}", file_of(reference))] {
-                let events = events_in(&status, &place)?;
-                let told = events.iter().any(|e| e.starts_with("Warning ") && e.contains(reference));
-                ensure!(told, "{place}: {events:?}");
-            }
-        }
-        // Without a last good version its host belongs to nobody, and the catch-all of the example answers.
-        let expected = if round == 0 { "blog/lost-and-found" } else { "shop/assets" };
-        assert_eq!(get(up.file().http, "bad.example.com", "/").await?.echo("service"), expected);
-        assert_eq!(get(up.file().http, "good-199.example.com", "/").await?.echo("service"), "shop/web");
+/// These tests measure latency.
+mod serial {
+    use super::*;
 
-        for (reference, text, ..) in MALFORMED {
-            shop.write(&file_of(reference), &good(text))?;
-        }
-        up.wait()?;
-        let status = up.status()?;
-        for (reference, ..) in MALFORMED {
-            ensure!(events_in(&status, &format!("File//{}", file_of(reference))).is_err(), "{reference} is mended");
-        }
-        assert_eq!(get(up.file().http, "bad.example.com", "/").await?.echo("service"), "shop/assets", "mended");
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_body_that_proxies_refuse_hurts_only_its_owner() -> Result<()> {
+        poison_is_set_aside("scalws-test-refuse", "refused", 0).await
     }
-    ensure!(!up.said().contains("panicked"), "{}", up.said());
-    up.stop()
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_body_that_kills_proxies_does_so_twice_at_most_and_hurts_only_its_owner() -> Result<()> {
+        poison_is_set_aside("scalws-test-abort", "stopped a proxy", 2).await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_body_on_which_proxies_panic_is_set_aside_like_one_that_kills_them() -> Result<()> {
+        poison_is_set_aside("scalws-test-panic", "stopped a proxy", 2).await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn malformed_objects_of_every_kind_are_named_hold_nobody_up_and_recover() -> Result<()> {
+        let shop = full_shop()?;
+        let up = shop.up(&Options::default())?;
+        let assets = shop.read("shop/assets.yaml")?;
+        let address = assets.split(['[', ']']).find(|part| part.starts_with("127.")).context("no address")?;
+        let good = |text: &str| text.replace("ADDRESS", address);
+        let before = usual(&shop, &up, 0..5).await?;
+        // First as they are when they come malformed, then as good ones that go bad: those stay as they were.
+        for round in 0..2_usize {
+            for (reference, text, word, wrong) in MALFORMED {
+                ensure!(text.contains(word), "{reference}");
+                shop.write(&file_of(reference), &good(text).replace(word, wrong))?;
+            }
+            let turns = 5 + 10 * round..10 + 10 * round;
+            let took = usual(&shop, &up, turns).await?;
+            ensure!(
+                took < OTHERS && took < before * 3 + Duration::from_millis(100),
+                "{took:?}, without them {before:?}"
+            );
+            up.wait()?;
+            let status = up.status()?;
+            for (reference, ..) in MALFORMED {
+                for place in [reference.to_owned(), format!("File//{}", file_of(reference))] {
+                    let events = events_in(&status, &place)?;
+                    let told = events.iter().any(|e| e.starts_with("Warning ") && e.contains(reference));
+                    ensure!(told, "{place}: {events:?}");
+                }
+            }
+            // Without a last good version its host belongs to nobody, and the catch-all of the example answers.
+            let expected = if round == 0 { "blog/lost-and-found" } else { "shop/assets" };
+            assert_eq!(get(up.file().http, "bad.example.com", "/").await?.echo("service"), expected);
+            assert_eq!(get(up.file().http, "good-199.example.com", "/").await?.echo("service"), "shop/web");
+
+            for (reference, text, ..) in MALFORMED {
+                shop.write(&file_of(reference), &good(text))?;
+            }
+            up.wait()?;
+            let status = up.status()?;
+            for (reference, ..) in MALFORMED {
+                ensure!(events_in(&status, &format!("File//{}", file_of(reference))).is_err(), "{reference} is mended");
+            }
+            assert_eq!(get(up.file().http, "bad.example.com", "/").await?.echo("service"), "shop/assets", "mended");
+        }
+        ensure!(!up.said().contains("panicked"), "{}", up.said());
+        up.stop()
+    }
 }

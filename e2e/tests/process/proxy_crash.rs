@@ -2,13 +2,14 @@
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
-use e2e::process::{Options, SOON, send, until};
+use e2e::process::{Options, SOON, send};
 use e2e::shop::{Shop, ingress};
 use e2e::traffic::Report;
 use e2e::traffic::deaths::{Death, Deaths};
-use e2e::traffic::scene::{Scene, scaled};
+use e2e::traffic::scene::Scene;
 use http::StatusCode;
 use rustix::process::Signal;
+use testkit::{scaled, until};
 
 /// Every failed request was under way when a proxy died, on a connection of that proxy; says how many each death took.
 fn explained(report: &Report, deaths: &[Death]) {
@@ -28,16 +29,16 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
     let mut killed = 0;
     for turn in 0..scaled(5, 100) {
         scene.traffic.doing(&format!("kill -9 of scalwsd, {turn}"));
-        let (victim, _) = scene.kill("scalwsd", "/r0")?;
+        let victim = scene.up.kill("scalwsd", "/r0")?;
         killed += 1;
         // It waits in the queue of the listening socket, which the supervisor holds.
         let service = get(scene.up.file().http, "assets.example.com", "/").await?.echo("service");
         assert_eq!(service, "shop/assets");
-        scene.is_back(&victim, "/r0")?;
+        scene.up.wait_restarted(&victim, "/r0")?;
         scene.up.wait()?;
         // What waited is served before the next one dies. The supervisor pauses for up to 2 s after many deaths in a row,
         // and 200 requests a second come meanwhile.
-        scene.answered(scaled(60, 460) as usize)?;
+        scene.answered(scaled(60, 460))?;
     }
 
     // The members change, and then nobody can tell the next one: it reads what was accepted last.
@@ -50,7 +51,7 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
         send(process.pid, Signal::STOP)?;
     }
     scene.traffic.doing("kill -9 of scalwsd while controller and agent are stopped");
-    scene.kill("scalwsd", "/r0")?;
+    scene.up.kill("scalwsd", "/r0")?;
     killed += 1;
     for _ in 0..8 {
         let answer = get(scene.up.file().http, "assets.example.com", "/").await?;
@@ -102,8 +103,7 @@ async fn proxies_that_die_while_they_load_again_and_again_keep_serving_the_other
     ensure!((1..=most).contains(&deaths), "{deaths} deaths for {rounds} bodies, each may kill each proxy twice");
     // A newcomer is not killed by what is known.
     scene.traffic.doing("kill -9 of scalwsd after that");
-    let (victim, _) = scene.kill("scalwsd", "/r1")?;
-    scene.is_back(&victim, "/r1")?;
+    scene.up.restart("scalwsd", "/r1")?;
     scene.up.wait()?;
     until(SOON, "the restart is said", || Ok(died(&scene.up.said()) > deaths)).context("restart")?;
     scene.answered(100)?;

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use e2e::http_client::Connection;
+use e2e::http_client::unix_json;
 use e2e::process::{Options, Up};
 use e2e::shop::{Shop, ingress, ingress_tls, tls_secret};
-use e2e::traffic::scene::{Scene, at_rate, scaled};
+use e2e::traffic::scene::{Scene, at_rate};
 use proxy_api::Replay;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
+use testkit::scaled;
 
 const SEED: u64 = 4;
 /// Edits per second.
@@ -86,11 +87,7 @@ struct Final {
 }
 
 async fn look(up: &Up) -> Result<Final> {
-    let ask = async |socket: &std::path::Path, path: &str| -> Result<Value> {
-        let reply = Connection::open_unix(socket).await?.get("localhost", path).await?;
-        Ok(serde_json::from_slice(&reply.body)?)
-    };
-    let mut config = ask(&up.file().controller_socket, "/debug/config").await?;
+    let mut config = unix_json(&up.file().controller_socket, "/debug/config").await?;
     let fleets = config["fleets"].as_array_mut().context("no fleets")?;
     let mut published = Vec::new();
     for fleet in fleets {
@@ -115,9 +112,9 @@ async fn look(up: &Up) -> Result<Final> {
         };
         volumes.push(replay.resources.iter().map(body).collect());
         let socket = volume.join("admin.sock");
-        let config = ask(&socket, "/v1/config").await?;
+        let config = unix_json(&socket, "/v1/config").await?;
         ensure!(config["root"] == published[0].1, "replica {replica} runs another root: {config}");
-        running.push((config["not_live"].clone(), ask(&socket, "/v1/upstreams").await?));
+        running.push((config["not_live"].clone(), unix_json(&socket, "/v1/upstreams").await?));
         let names = fs::read_dir(volume.join("keys"))?.map(|e| Ok(e?.file_name().to_string_lossy().into_owned()));
         let mut names = names.collect::<Result<Vec<String>>>()?;
         names.sort();
@@ -140,13 +137,11 @@ async fn random_edits_disturb_nobody_and_end_where_a_cold_start_ends() -> Result
     scene.answered(50)?;
     let after_edits = look(&scene.up).await?;
     let (http, https) = (scene.up.file().http, scene.up.file().https);
+    eprintln!("{edits} edits at {RATE} per second (seed {SEED}, the last {late:?} late)");
     let Scene { shop, up, traffic } = scene;
-    let report = traffic.stop()?;
+    traffic.stop()?.ensure_undisturbed()?;
     ensure!(!up.said().contains("panicked"), "{}", up.said());
     up.stop()?;
-    eprintln!("{edits} edits at {RATE} a second (seed {SEED}, the last {late:?} late): {report}");
-    assert!(report.failed.is_empty(), "requests to hosts that nobody edited failed: {:#?}", report.failed);
-    assert!(report.closed.is_empty(), "kept connections were closed: {:#?}", report.closed);
 
     let cold = shop.state().with_extension("cold");
     let up = Up::start(&shop.manifests(), &cold, &Options { http, https, ..Options::default() })?;

@@ -5,9 +5,9 @@ use std::fs;
 use anyhow::{Result, ensure};
 use e2e::http_client::{Connection, get};
 use e2e::operator::Operator;
-use e2e::process::{Options, SOON, Up, scalwsctl, send, until};
+use e2e::process::{Options, Up, scalwsctl};
 use e2e::secrets::{Secrets, Seen, files, views};
-use e2e::shop::{Shop, ingress};
+use e2e::shop::{Pair, Shop, ingress_tls};
 use rustix::process::Signal;
 
 /// A password as people choose them. It is no part of anything else here.
@@ -18,31 +18,6 @@ const PASSWORD_BASE64: &str = "VHIwdWI0ZG9yLWNhbmFyeS0z";
 const NUMBER: &str = "73911e7204";
 /// The name that the canaries' certificates are for.
 const HOST: &str = "canary.example.com";
-
-/// A pair that nobody else has.
-struct Pair {
-    certificate: String,
-    key: String,
-}
-
-impl Pair {
-    fn new() -> Result<Pair> {
-        let key = rcgen::KeyPair::generate()?;
-        let certificate = rcgen::CertificateParams::new(vec![HOST.to_owned()])?.self_signed(&key)?;
-        Ok(Pair { certificate: certificate.pem(), key: key.serialize_pem() })
-    }
-
-    /// A Secret with this certificate and a key.
-    fn secret(&self, key: &str) -> String {
-        let block = |text: &str| text.trim_end().lines().map(|line| format!("    {line}\n")).collect::<String>();
-        format!(
-            "apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata: {{name: canary-tls, namespace: shop}}\n\
-             stringData:\n  tls.crt: |\n{}  tls.key: |\n{}",
-            block(&self.certificate),
-            block(key)
-        )
-    }
-}
 
 /// Secrets that are no TLS pair, whole and broken in the ways that people break them.
 fn passwords() -> Vec<(String, String)> {
@@ -71,12 +46,6 @@ fn passwords() -> Vec<(String, String)> {
         (format!("shop/pw-{name}.yaml"), format!("{head}{body}\n"))
     };
     bodies.into_iter().map(file).collect()
-}
-
-/// An Ingress with TLS.
-fn with_tls(name: &str, host: &str, secret: &str) -> String {
-    let tls = format!("spec:\n  tls: [{{hosts: [{host}], secretName: {secret}}}]\n");
-    ingress("shop", name, host, "web", 80).replace("spec:\n", &tls)
 }
 
 /// Everything that anybody can look at, with the name of the place.
@@ -117,27 +86,26 @@ async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Seen>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
     let shop = Shop::copy()?;
-    let (first, second) = (Pair::new()?, Pair::new()?);
-    shop.write("shop/canary-tls.yaml", &first.secret(&first.key))?;
-    shop.write("shop/canary.yaml", &with_tls("canary", HOST, "canary-tls"))?;
-    shop.write("shop/as-tls.yaml", &with_tls("as-tls", "as-tls.example.com", "pw-tls"))?;
+    let (first, second) = (Pair::new(HOST)?, Pair::new(HOST)?);
+    shop.write("shop/canary-tls.yaml", &first.secret("shop", "canary-tls", &first.key))?;
+    shop.write("shop/canary.yaml", &ingress_tls("shop", "canary", HOST, "web", 80, "canary-tls"))?;
+    shop.write("shop/as-tls.yaml", &ingress_tls("shop", "as-tls", "as-tls.example.com", "web", 80, "pw-tls"))?;
     for (name, text) in passwords() {
         shop.write(&name, &text)?;
     }
     // The most that the programs can say.
     let options = Options { log: Some("trace".to_owned()), ..Options::default() };
-    let up = Up::start(&shop.manifests(), &shop.state(), &options)?;
-    up.wait()?;
+    let up = shop.up(&options)?;
     let mut served = Connection::open_tls(up.file().https, HOST, &first.certificate).await?;
     assert_eq!(served.get(HOST, "/").await?.echo("service"), "shop/web");
 
     // Everything that moves keys: another pair, a key of somebody else, text that is no key, a file that is no YAML.
     for (text, served_by) in [
-        (second.secret(&second.key), Some(&second)),
-        (second.secret(&first.key), None),
-        (second.secret(PASSWORD), None),
-        (second.secret(&second.key).replace("stringData:", "stringData: ["), None),
-        (first.secret(&first.key), Some(&first)),
+        (second.secret("shop", "canary-tls", &second.key), Some(&second)),
+        (second.secret("shop", "canary-tls", &first.key), None),
+        (second.secret("shop", "canary-tls", PASSWORD), None),
+        (second.secret("shop", "canary-tls", &second.key).replace("stringData:", "stringData: ["), None),
+        (first.secret("shop", "canary-tls", &first.key), Some(&first)),
     ] {
         shop.write("shop/canary-tls.yaml", &text)?;
         up.wait()?;
@@ -148,11 +116,7 @@ async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
     }
     // Whoever dies gets its keys again.
     for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "replica-0"), ("scalwsd", "/r0")] {
-        let victim = up.find(program, argument)?;
-        send(victim.pid, Signal::KILL)?;
-        until(SOON, &format!("{program} is started again"), || {
-            Ok(up.find(program, argument).is_ok_and(|c| c.pid != victim.pid))
-        })?;
+        up.restart(program, argument)?;
         up.wait()?;
     }
     assert_eq!(get(up.file().http, "assets.example.com", "/").await?.echo("service"), "shop/assets");

@@ -6,21 +6,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::{Connection, get};
-use e2e::process::{Options, SOON, STOP, Up, lives, scalwsctl, send, stderr, until};
+use e2e::process::{Options, SOON, STOP, lives, scalwsctl, send, stderr};
+use e2e::secrets::files;
 use e2e::shop::{Shop, ingress};
 use http::StatusCode;
 use rustix::process::Signal;
-
-fn start(shop: &Shop) -> Result<Up> {
-    let up = Up::start(&shop.manifests(), &shop.state(), &Options::default())?;
-    up.wait()?;
-    Ok(up)
-}
+use testkit::until;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_shop_is_served_over_http_and_https() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = start(&shop)?;
+    let up = shop.up(&Options::default())?;
     let (http, https) = (up.file().http, up.file().https);
 
     let reply = get(http, "assets.example.com", "/logo.svg").await?;
@@ -45,7 +41,7 @@ async fn the_shop_is_served_over_http_and_https() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edit_is_live_after_wait_and_no_connection_drops() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = start(&shop)?;
+    let up = shop.up(&Options::default())?;
     let mut kept = Connection::open(up.file().http).await?;
     for turn in 0..10 {
         let (service, port) = if turn % 2 == 0 { ("web", 80) } else { ("assets", 8080) };
@@ -65,7 +61,7 @@ async fn an_edit_is_live_after_wait_and_no_connection_drops() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broken_manifest_hurts_only_its_object_and_the_status_names_it() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = start(&shop)?;
+    let up = shop.up(&Options::default())?;
     let http = up.file().http;
     let good = shop.read("shop/assets-ingress.yaml")?;
 
@@ -96,7 +92,7 @@ async fn a_broken_manifest_hurts_only_its_object_and_the_status_names_it() -> Re
 #[tokio::test(flavor = "multi_thread")]
 async fn whatever_is_killed_is_started_again_and_traffic_goes_on() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = start(&shop)?;
+    let up = shop.up(&Options::default())?;
     let http = up.file().http;
     let victims = [
         ("scalws-agent", "replica-0", "agent of replica-0"),
@@ -106,12 +102,7 @@ async fn whatever_is_killed_is_started_again_and_traffic_goes_on() -> Result<()>
         ("scalwsd", "/r1", "scalwsd of replica-1"),
     ];
     for (program, argument, name) in victims {
-        let victim = up.find(program, argument)?;
-        send(victim.pid, Signal::KILL)?;
-        until(SOON, &format!("the {name} is started again"), || {
-            Ok(up.find(program, argument).is_ok_and(|c| c.pid != victim.pid))
-        })
-        .with_context(|| up.said())?;
+        up.restart(program, argument)?;
         // The listening socket is the keeper's: even a connection that is made now is answered.
         // Who answered, not only that somebody did: the catch-all of the example answers for every host.
         let service = get(http, "assets.example.com", "/").await?.echo("service");
@@ -136,8 +127,7 @@ fn a_log_that_nobody_reads_stops_no_change_and_no_restart() -> Result<()> {
     let shop = Shop::copy()?;
     // Every line that there is fills the pipe soon.
     let options = Options { replicas: 1, log: Some("trace".to_owned()), ..Options::default() };
-    let up = Up::start(&shop.manifests(), &shop.state(), &options)?;
-    up.wait()?;
+    let up = shop.up(&options)?;
     let unread = up.unread();
     for turn in 0..40 {
         let (service, port) = if turn % 2 == 0 { ("web", 80) } else { ("assets", 8080) };
@@ -163,7 +153,7 @@ fn a_log_that_nobody_reads_stops_no_change_and_no_restart() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_connection_does_not_hold_up_the_end() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = start(&shop)?;
+    let up = shop.up(&Options::default())?;
     let mut idle = Connection::open(up.file().http).await?;
     assert_eq!(idle.get("assets.example.com", "/").await?.status, StatusCode::OK);
     let children = up.children();
@@ -181,7 +171,7 @@ async fn an_open_connection_does_not_hold_up_the_end() -> Result<()> {
 #[test]
 fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = start(&shop)?;
+    let up = shop.up(&Options::default())?;
     let children = up.children();
     let runtime = up.file().runtime_dir.clone();
     up.signal(Signal::KILL)?;
@@ -200,7 +190,7 @@ fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Res
     assert!(begin.elapsed() >= Duration::from_millis(300), "{:?}", begin.elapsed());
     assert!(stderr(&wait).contains("no live"), "{}", stderr(&wait));
 
-    let next = start(&shop)?;
+    let next = shop.up(&Options::default())?;
     assert!(!runtime.exists(), "the runtime directory of the killed one is still there");
     next.stop()
 }
@@ -223,7 +213,7 @@ fn what_cannot_start_says_why() -> Result<()> {
     assert!(stderr(&refused).contains(&port) && stderr(&refused).contains("taken"), "{}", stderr(&refused));
     assert_eq!(stderr(&refused).lines().count(), 1, "{}", stderr(&refused));
 
-    let first = start(&shop)?;
+    let first = shop.up(&Options::default())?;
     let second = up(&manifests, "0")?;
     assert_eq!(second.status.code(), Some(1));
     let said = stderr(&second);
@@ -236,7 +226,7 @@ fn what_cannot_start_says_why() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_world_that_vanishes_is_held_until_it_is_confirmed() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = start(&shop)?;
+    let up = shop.up(&Options::default())?;
     let http = up.file().http;
     let away = shop.manifests().with_extension("away");
     fs::rename(shop.manifests(), &away)?;
@@ -266,7 +256,7 @@ async fn a_world_that_vanishes_is_held_until_it_is_confirmed() -> Result<()> {
 #[test]
 fn no_key_or_token_is_in_arguments_state_or_log() -> Result<()> {
     let shop = Shop::copy()?;
-    let up = start(&shop)?;
+    let up = shop.up(&Options::default())?;
     let certificate = shop.read("shop/certificate.yaml")?;
     let key = certificate.split("PRIVATE KEY-----\n").nth(1).context("no key")?;
     let canary = key.lines().next().context("no key")?.trim().to_owned();
@@ -276,22 +266,10 @@ fn no_key_or_token_is_in_arguments_state_or_log() -> Result<()> {
     let status = up.status()?.to_string();
     up.stop()?;
     let mut texts = vec![arguments.join(" "), said, status];
-    read_all(&state, &mut texts)?;
+    texts.extend(files(&state)?.iter().map(|(_, bytes)| String::from_utf8_lossy(bytes).into_owned()));
     assert!(texts.len() > 4, "the state directory is empty");
     for text in texts {
         assert!(!text.contains(&canary) && !text.contains("PRIVATE KEY"), "{text}");
-    }
-    Ok(())
-}
-
-fn read_all(folder: &std::path::Path, out: &mut Vec<String>) -> Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            read_all(&path, out)?;
-        } else {
-            out.push(String::from_utf8_lossy(&fs::read(path)?).into_owned());
-        }
     }
     Ok(())
 }

@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
 use e2e::machine::programs::Programs;
-use e2e::process::{Options, SOON, Up, stderr, until};
+use e2e::process::{Options, SOON, Up, stderr};
 use e2e::shop::{Shop, ingress};
-use e2e::traffic::scene::{Scene, scaled};
+use e2e::traffic::scene::Scene;
 use http::StatusCode;
 use tempfile::TempDir;
+use testkit::{scaled, until};
 
 /// Programs that are of another release once they are started again while a file says so. One file for each program, or, for
 /// agents, for each replica.
@@ -69,12 +70,6 @@ fn refused(up: &Up) -> Result<Vec<String>> {
     Ok(all)
 }
 
-async fn restart(scene: &Scene, program: &str, argument: &str) -> Result<()> {
-    let (victim, _) = scene.kill(program, argument)?;
-    scene.is_back(&victim, argument)?;
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_newer_controller_is_served_by_old_agents_and_proxies_but_for_what_only_it_knows() -> Result<()> {
     let releases = Releases::new()?;
@@ -88,7 +83,7 @@ async fn a_newer_controller_is_served_by_old_agents_and_proxies_but_for_what_onl
     for turn in 0..scaled(1, 20) {
         scene.traffic.doing(&format!("a newer controller, {turn}"));
         releases.set("controller", "newer")?;
-        restart(&scene, "scalws-controller", "").await?;
+        scene.up.restart("scalws-controller", "")?;
         scene.up.wait()?;
         let known = refused(&scene.up)?;
         ensure!(
@@ -110,18 +105,14 @@ async fn a_newer_controller_is_served_by_old_agents_and_proxies_but_for_what_onl
         // Back to the older release: everything is live, on the same streams of the same agents.
         scene.traffic.doing(&format!("the controller as before, {turn}"));
         releases.set("controller", "")?;
-        restart(&scene, "scalws-controller", "").await?;
+        scene.up.restart("scalws-controller", "")?;
         scene.up.wait()?;
         ensure!(refused(&scene.up)?.is_empty(), "left over: {:?}", refused(&scene.up)?);
         ensure!(answers(&scene.up, "newer-field.example.com").await? == StatusCode::OK, "it is live again");
     }
     let broken = scene.up.said().lines().filter(|line| line.contains("closed the stream")).count();
     ensure!(broken == 0, "agents closed {broken} streams\n{}", scene.up.said());
-    let report = scene.end()?;
-    eprintln!("a newer controller: {report}");
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    scene.end()?.ensure_undisturbed()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -130,14 +121,14 @@ async fn a_newer_agent_works_and_one_that_shares_no_protocol_is_told_so_and_its_
     let scene = releases.start()?;
     scene.traffic.doing("a newer agent");
     releases.set("agent-0", "newer")?;
-    restart(&scene, "scalws-agent", "replica-0").await?;
+    scene.up.restart("scalws-agent", "replica-0")?;
     scene.shop.write("shop/first.yaml", &ingress("shop", "first", "first.example.com", "web", 80))?;
     scene.up.wait()?;
     ensure!(answers(&scene.up, "first.example.com").await? == StatusCode::OK, "it is live on both");
 
     scene.traffic.doing("an agent that shares no protocol");
     releases.set("agent-0", "incompatible")?;
-    restart(&scene, "scalws-agent", "replica-0").await?;
+    scene.up.restart("scalws-agent", "replica-0")?;
     let told = "Unsupported { what: \"protocol\" }";
     until(SOON, "the agent is told that its protocol is not supported", || Ok(scene.up.said().contains(told)))
         .with_context(|| scene.up.said())?;
@@ -154,12 +145,8 @@ async fn a_newer_agent_works_and_one_that_shares_no_protocol_is_told_so_and_its_
 
     scene.traffic.doing("an agent as before");
     releases.set("agent-0", "")?;
-    restart(&scene, "scalws-agent", "replica-0").await?;
+    scene.up.restart("scalws-agent", "replica-0")?;
     scene.up.wait()?;
     ensure!(answers(&scene.up, "second.example.com").await? == StatusCode::OK, "it catches up");
-    let report = scene.end()?;
-    eprintln!("newer agents: {report}");
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    scene.end()?.ensure_undisturbed()
 }

@@ -4,6 +4,7 @@
 use std::panic::catch_unwind;
 
 use e2e::sim::{Simulation, Tally};
+use testkit::scaled;
 
 /// Turns with faults and edits in each seed.
 const TURNS: u64 = 300;
@@ -53,11 +54,11 @@ fn run_all(seeds: std::ops::Range<u64>) -> (Tally, Vec<String>) {
 fn whatever_goes_wrong_every_agent_comes_to_hold_what_is_desired_and_never_goes_back() {
     let seeds = match number("SIM_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("SIM_SEEDS").unwrap_or(1_000),
+        None => 0..number("SIM_SEEDS").unwrap_or(scaled(30, 1_000)),
     };
     let count = seeds.end - seeds.start;
     let (did, failed) = run_all(seeds);
-    assert!(failed.is_empty(), "{}\nrun one again: SIM_SEED=N cargo test -p e2e --test simulation", failed.join("\n"));
+    assert!(failed.is_empty(), "{}\nrun one again: SIM_SEED=N cargo xtask test simulation::", failed.join("\n"));
     println!("{count} seeds: {:?}", did.counts());
     assert!(did.messages > 100 * count, "so few messages prove nothing: {did:?}");
     assert!(did.compactions >= count, "so few journals written anew prove nothing: {did:?}");
@@ -69,7 +70,7 @@ fn whatever_goes_wrong_every_agent_comes_to_hold_what_is_desired_and_never_goes_
 
 /// One thing that happens to a cluster at peace, with many seeds.
 fn scenario(run: fn(&mut Simulation) -> Result<(), String>) {
-    for seed in number("SIM_SEED").map_or(0..20, |seed| seed..seed + 1) {
+    for seed in number("SIM_SEED").map_or(0..scaled(2, 20), |seed| seed..seed + 1) {
         run(&mut Simulation::new(seed)).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
 }

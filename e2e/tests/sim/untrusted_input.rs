@@ -49,18 +49,9 @@ fn a_secret_is_stored_under_its_digest_only() -> Result<()> {
 
 /// Every file below a folder, seen from there, in order.
 fn files(top: &Path) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
-    let mut folders = vec![top.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder)? {
-            let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                folders.push(entry.path());
-            } else {
-                found.push(entry.path().strip_prefix(top)?.to_owned());
-            }
-        }
-    }
+    let all = e2e::secrets::files(top)?;
+    let mut found =
+        all.iter().map(|(path, _)| Ok(Path::new(path).strip_prefix(top)?.into())).collect::<Result<Vec<_>>>()?;
     found.sort();
     Ok(found)
 }

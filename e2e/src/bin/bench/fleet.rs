@@ -14,8 +14,8 @@ use rustix::process::Signal;
 
 use crate::handshake;
 use crate::plot::{Plot, Series};
-use crate::push::{LIMIT, System, ms, per, point};
-use crate::stats::{Samples, millis};
+use crate::push::{LIMIT, System};
+use crate::stats::{Samples, millis, ms, per, point};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
@@ -206,7 +206,7 @@ fn cold(options: &Options) -> Result<()> {
             options.cold_agents,
             all.as_secs_f64(),
             cpu.median().as_secs_f64(),
-            crate::push::median(peak) / 1024
+            crate::stats::median(peak) / 1024
         );
     }
     if let Some(folder) = &options.plots {
@@ -251,12 +251,12 @@ fn replay(options: &Options) -> Result<()> {
             for program in ["scalwsd", "scalws-agent"] {
                 process::send(up.find(program, "")?.pid, Signal::KILL)?;
             }
-            process::until(LIMIT, "the proxy answers as before", || {
+            testkit::until(LIMIT, "the proxy answers as before", || {
                 // A connection that it was killed on is no answer.
                 Ok(runtime.block_on(answer(&up)).is_ok_and(|now| now == right))
             })?;
             answers.add(began.elapsed());
-            process::until(LIMIT, "the agent is served again", || Ok(up.said().matches(SERVED).count() > served))?;
+            testkit::until(LIMIT, "the agent is served again", || Ok(up.said().matches(SERVED).count() > served))?;
             agents.add(began.elapsed());
             // sleep: a child that lives for a second is started at once the next time.
             std::thread::sleep(Duration::from_secs(2));

@@ -9,7 +9,8 @@ use e2e::swarm::usage::{self, Cpu};
 
 use crate::fleet;
 use crate::plot::{Plot, Series};
-use crate::push::{LIMIT, System, median, point};
+use crate::push::{LIMIT, System};
+use crate::stats::{median, point};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
@@ -99,7 +100,6 @@ fn controller(options: &Options) -> Result<()> {
             later.push(system.controller.memory()?.resident);
         }
         let mib = |values: &[u64]| median(values).div_ceil(1024);
-        #[allow(clippy::cast_precision_loss, reason = "MiB of a plot")]
         points.push(point(*routes, mib(&resident) as f64));
         println!("| {routes} | {} | {} | {} | {} |", 2 * routes, mib(&resident), mib(&peak), mib(&later));
     }
@@ -154,7 +154,6 @@ fn proxy(options: &Options) -> Result<()> {
             up.stop()?;
         }
         let [scalwsd, scalwsd_peak, agent, agent_peak, controller] = columns.map(|column| median(&column));
-        #[allow(clippy::cast_precision_loss, reason = "MiB of a plot")]
         points.push(point(*routes, (scalwsd + agent) as f64));
         println!(
             "| {routes} | {scalwsd} ({scalwsd_peak}) | {agent} ({agent_peak}) | {} | {controller} |",
@@ -192,11 +191,7 @@ fn idle(options: &Options) -> Result<()> {
         steady.push(micro_cores(&cpu, system.controller.pid(), began));
     }
     println!("\n| routes | idle cores | cores at {STEADY} changes/s |\n| --- | --- | --- |");
-    let cores = |values: &[u64]| {
-        #[allow(clippy::cast_precision_loss, reason = "millionths of a core")]
-        let cores = median(values) as f64 / 1e6;
-        cores
-    };
+    let cores = |values: &[u64]| median(values) as f64 / 1e6;
     println!("| {} | {:.4} | {:.4} |", options.idle, cores(&still), cores(&steady));
     Ok(())
 }
@@ -204,7 +199,5 @@ fn idle(options: &Options) -> Result<()> {
 /// Millionths of a core since an earlier look.
 fn micro_cores(before: &Cpu, pid: u32, began: Instant) -> u64 {
     let share = Cpu::of(pid).since(before).as_secs_f64() / began.elapsed().as_secs_f64();
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a share of a few cores")]
-    let millionths = (share * 1e6) as u64;
-    millionths
+    (share * 1e6) as u64
 }

@@ -8,8 +8,6 @@ mod footprint;
 mod handshake;
 mod plot;
 mod push;
-mod push_churn;
-mod push_naive;
 mod route;
 mod stats;
 mod translation;
@@ -43,7 +41,7 @@ enum What {
     #[command(hide = true, name = counts::VERB)]
     Single(counts::Single),
     /// The server that `push` compares with
-    #[command(hide = true, name = push_naive::VERB)]
+    #[command(hide = true, name = push::naive::VERB)]
     Naive {
         /// The folder of manifests.
         manifests: std::path::PathBuf,

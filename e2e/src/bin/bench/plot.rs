@@ -48,7 +48,6 @@ fn decades(values: impl Iterator<Item = f64> + Clone) -> (i32, i32) {
     if !least.is_finite() || least <= 0.0 {
         return (0, 1);
     }
-    #[allow(clippy::cast_possible_truncation, reason = "an exponent")]
     let (low, high) = (least.log10().floor() as i32, most.log10().ceil() as i32);
     (low, high.max(low + 1))
 }
@@ -148,7 +147,6 @@ impl Plot {
                     line(format!("<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3.5\" fill=\"{colour}\"/>"));
                 }
             }
-            #[allow(clippy::cast_precision_loss, reason = "a few lines of a legend")]
             let y = top + 10.0 + 20.0 * index as f64;
             let x = WIDTH - right + 16.0;
             line(format!(

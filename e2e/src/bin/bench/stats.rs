@@ -18,12 +18,6 @@ impl Samples {
     pub(crate) fn percentile(&self, share: f64) -> Duration {
         let mut sorted = self.0.clone();
         sorted.sort_unstable();
-        #[allow(
-            clippy::cast_precision_loss,
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "few samples"
-        )]
         let rank = ((sorted.len() as f64 * share).ceil() as usize).clamp(1, sorted.len().max(1));
         sorted.get(rank - 1).copied().unwrap_or_default()
     }
@@ -49,4 +43,24 @@ pub(crate) fn micros(time: Duration) -> String {
 /// Milliseconds with two digits.
 pub(crate) fn millis(time: Duration) -> String {
     format!("{:.2}", time.as_secs_f64() * 1e3)
+}
+
+/// A share of a time.
+pub(crate) fn per(time: Duration, count: usize) -> Duration {
+    time / u32::try_from(count.max(1)).unwrap_or(u32::MAX)
+}
+
+pub(crate) fn median(values: &[u64]) -> u64 {
+    let mut sorted = values.to_vec();
+    sorted.sort_unstable();
+    sorted.get(sorted.len() / 2).copied().unwrap_or(0)
+}
+
+pub(crate) fn ms(time: Duration) -> f64 {
+    time.as_secs_f64() * 1e3
+}
+
+/// For a plot.
+pub(crate) fn point(x: usize, y: f64) -> (f64, f64) {
+    (x as f64, y)
 }

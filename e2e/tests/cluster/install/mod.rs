@@ -12,11 +12,12 @@ use anyhow::{Context, Result, ensure};
 use e2e::cluster::{Component, ControlPlane, Settings};
 use e2e::http_client::get;
 use e2e::operator::Operator;
-use e2e::process::{send, until};
+use e2e::process::send;
 use e2e::replicas::relay::Relay;
 use e2e::shop::tls_secret;
 use e2e::traffic::{Plan, Protocol, Report, Target, Traffic, Trusted};
 use rustix::process::Signal;
+use testkit::{scaled, until};
 use tokio::runtime::Runtime;
 
 /// Where the release is.
@@ -36,7 +37,7 @@ const SECURE: &str = "secure.example.com";
 
 /// Three proxies, and lifetimes that let everything be replaced within minutes.
 const VALUES: &str = "fleet.replicas=3,fleet.service.type=ClusterIP,fleet.drain.delaySeconds=3,\
-                      controller.certificateLifetime=30s,controller.caLifetime=240s";
+                      controller.certificateLifetime=30s";
 
 /// With an Ingress of the first one's name, a controller of a later release sends a resource that proxies of this one cannot use.
 const DEMO: &str = "
@@ -106,7 +107,7 @@ impl Release {
 
     /// `helm install` or `upgrade`, with further values.
     fn helm(&self, verb: &str, changed: &str) -> Result<String> {
-        let values = format!("{VALUES},{changed}");
+        let values = format!("{VALUES},{}{changed}", scaled("", "controller.caLifetime=240s,"));
         let values = values.trim_end_matches(',');
         self.plane.helm(&[&[verb, "scalws", &charts("scalws"), "--set", values], NAMESPACE].concat())
     }
@@ -244,11 +245,14 @@ fn live(release: &Release, traffic: &Traffic) -> Result<()> {
     release.plane.kubectl(&["drain", &node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=180s"])?;
     release.is_rolled_out()?;
     release.plane.kubectl(&["uncordon", &node])?;
-    doing("the authority has been replaced");
-    until(REPLACED, "no certificate of the first authority is trusted", || {
-        let now = release.trust()?;
-        Ok(!now.is_empty() && !now.contains(first))
-    })?;
+    // The `enrollment` tests rotate the CA in every run.
+    if testkit::nightly() {
+        doing("the authority has been replaced");
+        until(REPLACED, "no certificate of the first authority is trusted", || {
+            let now = release.trust()?;
+            Ok(!now.is_empty() && !now.contains(first))
+        })?;
+    }
     release.is_current(0)?;
     doing("the end");
     Ok(())
@@ -360,9 +364,7 @@ fn targets(certificate: &str) -> Result<Vec<Target>> {
 fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     let what = "the charts on a real cluster of three nodes: install, upgrade, rotate, drain, lose a node, uninstall";
     let Some(plane) = ControlPlane::start(what, &Settings { nodes: 3, ..Settings::default() })? else { return Ok(()) };
-    plane.enter()?;
-    // After the move, so that its threads are there too.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime = plane.enter()?;
     plane.images("0.1.0", "")?;
     // As a later release.
     plane.images("0.2.0", "SCALWS_TEST_SKEW=newer")?;
@@ -380,8 +382,8 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     let notes = release.helm("install", "")?;
     ensure!(notes.contains("get proxyfleets"), "the notes say what to do next: {notes}");
     let (certificate, secret) = tls_secret("team", "secure", SECURE)?;
-    release.plane.kubectl_reading(&secret, &["apply", "--filename", "-"])?;
-    release.plane.kubectl_reading(DEMO, &["apply", "--filename", "-"])?;
+    release.plane.apply(&secret)?;
+    release.plane.apply(DEMO)?;
     release.is_rolled_out()?;
     release.plane.kubectl(&["rollout", "status", "deployment/web", "--namespace=team", "--timeout=90s"])?;
     let address = release.kubectl(&["get", "service", "scalws-default", "--output=jsonpath={.spec.clusterIP}"])?;

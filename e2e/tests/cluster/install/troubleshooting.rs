@@ -8,9 +8,10 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use e2e::operator::Operator;
-use e2e::process::{stderr, until};
+use e2e::process::stderr;
 use e2e::secrets::Secrets;
 use serde_json::{Value, json};
+use testkit::until;
 
 use super::{Release, SOON, programs_of};
 

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use e2e::process::until;
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::until;
 
 const LIMIT: Duration = Duration::from_secs(90);
 /// It reads descriptor 3 and writes 4. No name resolves, so nothing leaves the machine.

@@ -8,7 +8,7 @@ mod scene;
 
 use std::process::Command;
 
-use e2e::machine::not_run::not_run;
+use testkit::not_run;
 
 /// Whether a program is there; if not, `what` is named as not run.
 fn has(program: &str, what: &str) -> bool {

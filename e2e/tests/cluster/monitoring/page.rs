@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use e2e::http_client::get;
-use e2e::process::{Options, Up, send};
+use e2e::process::{Options, send};
 use e2e::shop::{Shop, ingress};
 use rustix::process::Signal;
 use serde_json::json;
@@ -55,8 +55,7 @@ fn it_names_a_stopped_proxy_leads_from_object_to_reason_and_says_when_it_is_stal
     let shop = Shop::copy()?;
     let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
     let more = vec!["--echo".to_owned(), format!("--status-page={port}")];
-    let up = Up::start(&shop.manifests(), &shop.state(), &Options { replicas: 20, more, ..Options::default() })?;
-    up.wait()?;
+    let up = shop.up(&Options { replicas: 20, more, ..Options::default() })?;
     let mut browser = Browser::open(&format!("http://127.0.0.1:{port}/"))?;
     browser.shows("#verdict", "Every proxy is current")?;
     browser.value("window.neverReloaded = true")?;

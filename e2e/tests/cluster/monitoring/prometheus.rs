@@ -1,13 +1,14 @@
 //! A real Prometheus that scrapes a scene every second and evaluates the rules as they are shipped.
 
 use std::fs;
-use std::process::{Child, Command};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
-use e2e::process::until;
+use e2e::process::ChildGuard;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::until;
 use tokio::runtime::Handle;
 
 use crate::monitoring::scene::{LIMIT, METRICS, Scene};
@@ -16,7 +17,7 @@ const PORT: u16 = 9090;
 
 /// Dropping it kills it.
 pub(crate) struct Prometheus {
-    child: Child,
+    _child: ChildGuard,
     runtime: Handle,
     _folder: TempDir,
 }
@@ -43,7 +44,8 @@ impl Prometheus {
         command.current_dir(folder.path()).args(["--config.file=configuration", "--storage.tsdb.path=data"]);
         let child =
             command.arg(format!("--web.listen-address=127.0.0.1:{PORT}")).stderr(fs::File::create(&log)?).spawn()?;
-        let prometheus = Prometheus { child, runtime: scene.runtime.handle().clone(), _folder: folder };
+        let prometheus =
+            Prometheus { _child: ChildGuard(child), runtime: scene.runtime.handle().clone(), _folder: folder };
         until(LIMIT, "all are scraped", || Ok(prometheus.query("up == 1").is_ok_and(|up| up.len() == 3)))
             .with_context(|| format!("{:?}\n{:?}", prometheus.ask("targets"), fs::read_to_string(log)))?;
         Ok(prometheus)
@@ -76,13 +78,5 @@ impl Prometheus {
             .filter(|alert| alert["labels"]["alertname"] == name)
             .cloned()
             .collect())
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -6,11 +6,12 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 use e2e::http_client::get;
-use e2e::process::{below, send, until};
+use e2e::process::send;
 use e2e::replicas::world::STILL;
 use e2e::shop::ingress;
-use rustix::process::{Signal, getpid};
+use rustix::process::Signal;
 use serde_json::Value;
+use testkit::until;
 
 use crate::monitoring::has;
 use crate::monitoring::prometheus::Prometheus;
@@ -143,7 +144,7 @@ fn queries() -> Result<Vec<(String, String)>> {
 /// Changes in both lanes, an object with a finding, and requests that succeed and fail.
 fn work(scene: &Scene, prometheus: &Prometheus) -> Result<()> {
     let broken = ingress("team", "broken", "broken.example.com", "missing", 80);
-    scene.plane.kubectl_reading(&broken, &["apply", "--filename=-"])?;
+    scene.plane.apply(&broken)?;
     scene.runtime.block_on(scene.world.change_path(0, 1))?;
     scene.runtime.block_on(scene.world.move_endpoint(1, 1))?;
     for _ in 0..300 {
@@ -190,11 +191,7 @@ fn every_query_has_data_and_the_alert_names_a_stopped_proxy() -> Result<()> {
     let (of_stuck, of_all): (Vec<_>, Vec<_>) = queries.iter().partition(|(query, _)| query.contains("agent_stuck"));
     get_data(&prometheus, &of_all)?;
 
-    let volume = scene.proxy.volume().display().to_string();
-    let agent = below(getpid().as_raw_pid())
-        .into_iter()
-        .find(|child| child.is("scalws-agent") && child.command.contains(&volume));
-    let agent = agent.context("no agent")?.pid;
+    let agent = scene.proxy.process("scalws-agent")?.pid;
     send(agent, Signal::STOP)?;
     let stopped = Instant::now();
     scene.runtime.block_on(scene.world.change_path(0, 2))?;

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use controller::source::api_server::ApiServer;
-use e2e::cluster::{ControlPlane, Pod, Settings};
+use e2e::cluster::{CONTROLLER_RBAC, ControlPlane, Pod, Settings};
 use e2e::http_client::get;
-use e2e::process::until;
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::world::{STILL, World};
 use scalwsctl::up::echo::endpoints::Endpoint;
 use scalwsctl::up::echo::server::{self, Owner};
 use tempfile::TempDir;
+use testkit::until;
 use tokio::runtime::Runtime;
 
 /// Within this anything happens, on a slow machine.
@@ -73,12 +73,10 @@ impl Scene {
     /// Waits until the proxy serves. None where there is no API server. This thread moves into its network.
     pub(crate) fn start(what: &str) -> Result<Option<Scene>> {
         let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
-        plane.enter()?;
-        // After the move, so that its threads are there too.
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        let runtime = plane.enter()?;
         let kubectl = |line: &str| plane.kubectl(&line.split(' ').chain(["--namespace=scalws"]).collect::<Vec<_>>());
         let apply = |text: &str| plane.kubectl_reading(text, &["apply", "--namespace=scalws", "--filename=-"]);
-        apply(include_str!("../../../../docs/reference/controller-rights.yaml"))?;
+        apply(CONTROLLER_RBAC)?;
         plane.define_fleets()?;
         let client = runtime.block_on(ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None }.client())?;
         let world = runtime.block_on(World::create(client, 3, 2, ENDPOINT))?;
@@ -106,8 +104,7 @@ impl Scene {
         let folder = tempfile::tempdir()?;
         let trust = folder.path().join("ca.crt");
         std::fs::write(&trust, kubectl(r"get configmap trust --output=jsonpath={.data.ca\.crt}")?)?;
-        let token =
-            kubectl("create token edge --audience=scalws.io/agent --bound-object-kind=Pod --bound-object-name=edge-1")?;
+        let token = plane.pod_token("scalws", "edge", "edge-1")?;
         let proxy = Proxy::start(folder.path(), &CONTROLLERS.map(str::to_owned), [9443, 9444], &trust, &token)?;
         let serves = || Ok(runtime.block_on(get(HTTP, STILL, "/")).is_ok_and(|reply| reply.status == 200));
         until(LIMIT, "the proxy serves", serves)

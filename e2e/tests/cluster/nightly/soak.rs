@@ -17,10 +17,10 @@ use e2e::traffic::{Plan, Target, Traffic, Trusted};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::Signal;
+use testkit::scaled;
 
 /// How long, in seconds; the short form when it is missing.
 const SECONDS: &str = "SCALWS_SOAK_SECONDS";
-const SHORT: u64 = 8;
 /// Memory and the pools of idle connections have to settle before their slopes say anything.
 const SETTLED: u64 = 300;
 const SEED: u64 = 44;
@@ -38,8 +38,6 @@ type Series = BTreeMap<(String, &'static str), Vec<(f64, f64)>>;
 /// What a process, or a volume, uses now.
 fn sample(scene: &Scene, at: f64, series: &mut Series) -> Result<()> {
     let mut note = |who: &str, what, value: u64| {
-        // Far below 2^52.
-        #[allow(clippy::cast_precision_loss)]
         let value = value as f64;
         series.entry((who.to_owned(), what)).or_default().push((at, value));
     };
@@ -67,8 +65,6 @@ fn sample(scene: &Scene, at: f64, series: &mut Series) -> Result<()> {
 
 /// The slope of a line through the samples (least squares), per second.
 fn slope(samples: &[(f64, f64)]) -> f64 {
-    // As many as fit into memory.
-    #[allow(clippy::cast_precision_loss)]
     let count = samples.len() as f64;
     let mean = |of: &dyn Fn(&(f64, f64)) -> f64| samples.iter().map(of).sum::<f64>() / count;
     let (x, y) = (mean(&|s| s.0), mean(&|s| s.1));
@@ -98,7 +94,7 @@ fn edit(scene: &Scene, slot: u32, rng: &mut StdRng) -> Result<()> {
 
 #[test]
 fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
-    let seconds: u64 = std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(SHORT);
+    let seconds: u64 = std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(scaled(8, 3_600));
     let link = Link::new(Conditions::default(), SEED, "the link of an agent that is cut, again and again")?;
     let mut options = Options::default();
     // What is started from here on is in the network before the link; the agent that is killed is behind it.
@@ -149,8 +145,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
         *events.entry(name).or_default() += 1;
         match (name, victim) {
             (_, Some((program, argument))) => {
-                let (victim, _) = scene.kill(program, argument)?;
-                scene.is_back(&victim, argument)?;
+                scene.up.restart(program, argument)?;
             }
             ("SIGSTOP of the controller", _) => {
                 let controller = scene.up.find("scalws-controller", "")?;

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use e2e::process::until;
-use e2e::sim::Rng;
-use e2e::traffic::scene::scaled;
 use status::{Document, Served, WaitAnswer, Why};
+use testkit::{Rng, scaled, until};
 
 use crate::status_accuracy::scene::{FAULTS, Fault, PROXIES, SOON, Scene};
 use crate::status_accuracy::world::{self, APPS, App, HOSTS, NAMESPACES, PATHS};

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow};
 use e2e::cluster::{ControlPlane, Pod, Settings};
 use e2e::http_client::Connection;
 use e2e::machine::network::Network;
-use e2e::process::{below, scalwsctl, send, stderr, until};
+use e2e::process::{below, scalwsctl, send, stderr};
 use e2e::replicas::controller::{ENROLL, PUSH};
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::relay::{Relay, Way};
@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use status::{AgentState, Overview};
 use tempfile::TempDir;
+use testkit::until;
 use tokio::runtime::Runtime;
 
 use crate::status_accuracy::world::{self, APPS, App};
@@ -62,9 +63,7 @@ fn within<T: Send>(network: &Network, work: impl FnOnce() -> Result<T> + Send) -
 
 impl ProxyPod {
     fn signal(&self, program: &str, signal: Signal) -> Result<()> {
-        let volume = self.proxy.volume().display().to_string();
-        let all = below(i32::try_from(std::process::id())?);
-        let one = all.iter().find(|one| one.is(program) && one.command.contains(&volume)).context("it does not run")?;
+        let one = &self.proxy.process(program)?;
         // Of `scalwsd` also its worker.
         below(one.pid).iter().chain([one]).try_for_each(|one| send(one.pid, signal))
     }
@@ -98,9 +97,7 @@ pub(crate) struct Scene {
 impl Scene {
     pub(crate) fn start(what: &str) -> Result<Option<Scene>> {
         let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
-        plane.enter()?;
-        // After the move, so that its threads are there too.
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        let runtime = plane.enter()?;
         plane.define_fleets()?;
         plane.kubectl(&["create", "namespace", HOME])?;
         world::apply(&plane, HOME, CHART)?;
@@ -161,15 +158,7 @@ impl Scene {
                 json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name, "ownerReferences": owners }, "spec": spec }),
             )?;
             self.set_ready(&name, "True")?;
-            let bound = format!("--bound-object-name={name}");
-            let token = self.kubectl(&[
-                "create",
-                "token",
-                workload,
-                "--bound-object-kind=Pod",
-                &bound,
-                "--audience=scalws.io/agent",
-            ])?;
+            let token = self.plane.pod_token(HOME, workload, &name)?;
             let proxy = self.start_proxy(name, node, &token)?;
             self.proxies.push(proxy);
         }

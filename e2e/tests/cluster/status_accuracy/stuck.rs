@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use e2e::process::until;
 use status::{AgentState, WaitAnswer, Why};
+use testkit::until;
 
 use crate::status_accuracy::scene::{FAULTS, Fault, PROXIES, ProxyPod, SOON, Scene};
 use crate::status_accuracy::world::{self, SECURE};

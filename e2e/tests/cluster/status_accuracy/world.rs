@@ -3,8 +3,8 @@
 use anyhow::Result;
 use e2e::cluster::ControlPlane;
 use e2e::shop::tls_secret;
-use e2e::sim::Rng;
 use serde_json::json;
+use testkit::Rng;
 
 pub(crate) const HOSTS: [&str; 3] = ["a.example.com", "b.example.com", "c.example.com"];
 pub(crate) const PATHS: [&str; 2] = ["/one", "/two"];

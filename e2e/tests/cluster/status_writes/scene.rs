@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use e2e::cluster::audit::{Audit, Entry};
-use e2e::process::until;
 use e2e::replicas::controller::Replica;
 use e2e::replicas::crowd::Crowd;
 use e2e::replicas::ground::Ground;
@@ -13,6 +12,7 @@ use e2e::replicas::world::World;
 use fake_apiserver::changes::SAMPLES;
 use http::{Method, Request};
 use serde_json::{Value, json};
+use testkit::until;
 
 pub(crate) const CONTROLLERS: u8 = 2;
 /// Agents that stay. There are tokens for as many more.
@@ -26,7 +26,6 @@ pub(crate) const ADDRESS: &str = "203.0.113.1";
 pub(crate) const STATUS: &str = "ingresses/status";
 pub(crate) const MERGE: &str = "application/merge-patch+json";
 
-const RIGHTS: &str = include_str!("../../../../docs/reference/controller-rights.yaml");
 const OBJECTS: &str = "
 apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
@@ -81,7 +80,7 @@ impl Scene {
         let definitions: Vec<_> = definitions.map(|sample| sample.definition().to_string()).collect();
         plane.kubectl_reading(&definitions.join("\n"), &["create", "--filename", "-"])?;
         plane.define_fleets()?;
-        plane.kubectl_reading(&format!("{RIGHTS}---{OBJECTS}"), &["apply", "--filename", "-"])?;
+        plane.apply(&format!("{RIGHTS}---{OBJECTS}"))?;
         let world = runtime.block_on(World::create(ground.client.clone(), 3, 2, "198.51.100.20"))?;
         runtime.block_on(world.send(Method::PATCH, BALANCER, MERGE, &reached_at(ADDRESS)))?;
 

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::swarm::board::Mark;
-use e2e::traffic::scene::scaled;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
+use testkit::scaled;
 
 use crate::status_writes::scene::{ADDRESS, AGENTS, FLEET, LIMIT, MERGE, STATUS, Scene, ingress, ingresses};
 
@@ -151,8 +151,8 @@ fn pass_a_backlog(scene: &mut Scene) -> Result<()> {
 #[test]
 fn each_transition_is_written_once_whoever_leads() -> Result<()> {
     let Some(mut scene) = Scene::start("a storm of statuses", scaled(100, 1_000))? else { return Ok(()) };
-    let count = 2 * scaled(100, 5_000) as usize;
-    let kills = [scaled(1, 2), scaled(0, 2), scaled(0, 1)].map(|kills| kills as usize);
+    let count = 2 * scaled(100, 5_000);
+    let kills = [scaled(1, 2), scaled(0, 2), scaled(0, 1)];
     for number in 0..NAMESPACES {
         scene.create("/api/v1/namespaces", &json!({ "metadata": { "name": format!("{STORM}{number}") } }))?;
         let service = json!({ "metadata": { "name": "web" }, "spec": { "ports": [{ "port": 80 }] } });

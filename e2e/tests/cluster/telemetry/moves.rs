@@ -8,7 +8,7 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context, Result, ensure};
 use controller::telemetry::timeline::{Lane, Stage};
 use e2e::machine::descriptors::allow_more;
-use e2e::process::{below, until};
+use e2e::process::below;
 use e2e::replicas::HTTP;
 use e2e::replicas::world::{NAMESPACE, STILL};
 use e2e::shop::{ingress, ingress_tls, tls_secret};
@@ -17,6 +17,7 @@ use proto::v1::{Hello, MembersResync, Resync, Version};
 use rustix::process::{Pid, Signal, kill_process};
 use scalwsctl::up::echo::endpoints::Endpoint;
 use scalwsctl::up::echo::server::{self, Owner};
+use testkit::until;
 
 use crate::telemetry::scene::{ENDPOINT, LIMIT, PLAYED, Scene};
 use crate::telemetry::{page, played};
@@ -91,7 +92,7 @@ fn one_change_in_each_lane(scene: &Scene) -> Result<()> {
 }
 
 fn an_agent_stands_still(scene: &Scene) -> Result<()> {
-    let agent = Pid::from_raw(scene.process("scalws-agent")?.pid).context("no process")?;
+    let agent = Pid::from_raw(scene.proxy.process("scalws-agent")?.pid).context("no process")?;
     kill_process(agent, Signal::STOP)?;
     scene.run(scene.world.change_path(1, 1))?;
     scene.becomes("scalws_controller_oldest_unacknowledged_seconds lane=configuration", |age| age > Some(1.1))?;
@@ -179,7 +180,7 @@ fn bad_connections(scene: &Scene) -> Result<()> {
     scene.is("scalwsd_requests_rejected_total", 1)?;
     let _plain = send(8443, "GET / HTTP/1.1\r\n\r\n")?;
     scene.is("scalwsd_handshakes_failed_total", 1)?;
-    let proxy = below(scene.process("scalwsd")?.pid).pop().context("scalwsd has no worker")?;
+    let proxy = below(scene.proxy.process("scalwsd")?.pid).pop().context("scalwsd has no worker")?;
     allow_more(&proxy, Some(0))?;
     let _waiting = (0..16).map(|_| send(HTTP, "")).collect::<Result<Vec<_>>>()?;
     until(LIMIT, "the proxy is out of descriptors", || Ok(scene.proxy.said().contains("cannot be accepted")))?;

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use e2e::http_client::unix_get;
-use e2e::process::{Below, below, until};
 use e2e::replicas::controller::{ENROLL, PUSH, Replica, known};
 use e2e::replicas::ground::Ground;
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::world::World;
+use testkit::until;
 
 use crate::telemetry::collector::Collector;
 use crate::telemetry::page::rows_in;
@@ -73,13 +73,6 @@ impl Scene {
     /// A file of the controller.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.controller.log().with_file_name(name)
-    }
-
-    /// The process of the proxy, or of its agent.
-    pub(crate) fn process(&self, program: &str) -> Result<Below> {
-        let volume = self.proxy.volume().display().to_string();
-        let all = below(std::process::id().cast_signed());
-        all.into_iter().find(|one| one.is(program) && one.command.contains(&volume)).context("it does not run")
     }
 
     /// Scrapes for `NAME LABEL=VALUE …`; gives the sum of the series that match, if any does.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use e2e::process::until;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use proto::v1::Hello;
+use testkit::until;
 use tokio::sync::Mutex;
 
 use crate::telemetry::collector::attribute;

@@ -1,8 +1,9 @@
 //! The shipped sessions do what `sessions.rs` says: every agent and every leader of a small world, each pair of them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
+use e2e::swarm::held::Held;
 use proxy_api::digest::leaf;
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::agent_session::{self, AgentSession, Close, Effect, HelloFacts, LocalState, Transfer};
@@ -21,9 +22,7 @@ fn item(object: usize, version: u8) -> Item {
 /// A volume that holds what an agent of the model runs.
 #[derive(Default)]
 struct Volume {
-    tree: Tree,
-    members: MemberTree,
-    bodies: BTreeMap<Key, Bytes>,
+    held: Held,
     applied: Option<Version>,
     seen: u64,
 }
@@ -42,7 +41,7 @@ impl LocalState for Volume {
     }
 
     fn body(&self, key: &Key) -> Option<Bytes> {
-        self.bodies.get(key).cloned()
+        self.held.bodies.get(key).cloned()
     }
 }
 
@@ -52,26 +51,19 @@ impl Volume {
         if let Some(push) = agent.applied {
             volume.applied = Some(Version::new(push.epoch.into(), push.generation.into()));
             for (object, version) in push.content.iter().enumerate() {
-                volume.put(item(object, *version));
+                let Item { key, body, .. } = item(object, *version);
+                volume.held.tree.insert(key.clone(), leaf(&key, &body));
+                volume.held.bodies.insert(key, body);
             }
         }
         volume
     }
 
-    fn put(&mut self, item: Item) {
-        self.tree.insert(item.key.clone(), leaf(&item.key, &item.body));
-        self.bodies.insert(item.key, item.body);
-    }
-
     fn apply(&mut self, transfer: Transfer) {
-        for key in &transfer.removes {
-            self.tree.remove(key);
-            self.bodies.remove(key);
-        }
-        for put in transfer.puts {
-            self.put(Item { key: put.key, body: put.body, secrets: Vec::new() });
-        }
-        assert_eq!(self.tree.root(), transfer.root, "what is held is what was promised");
+        let root = transfer.root;
+        assert!(transfer.puts.iter().all(|put| put.leaf == leaf(&put.key, &put.body)));
+        self.held.apply(transfer);
+        assert_eq!(self.held.tree.root(), root, "what is held is what was promised");
     }
 
     fn facts(&self) -> HelloFacts {
@@ -83,7 +75,7 @@ impl Volume {
     fn holds(&self) -> Agent {
         let small = |number: u64| u8::try_from(number).unwrap();
         let version = |object: usize| {
-            let body = &self.bodies[&Key::new("fragment", &object.to_string())];
+            let body = &self.held.bodies[&Key::new("fragment", &object.to_string())];
             (0..9).find(|version| item(object, *version).body == *body).unwrap()
         };
         let applied = self.applied.map(|applied| Push {
@@ -126,15 +118,16 @@ fn talk(volume: &mut Volume, fleet: &mut Fleet, hello: Option<&Volume>) -> Outco
     let mut agent = AgentSession::new(limits::STAGING);
     let who = server_session::Agent { uid: "uid".into(), name: "agent".to_owned() };
     let mut server = ServerSession::new(who, Role::Leading, 0);
-    let mut work: VecDeque<Effect> = agent.step(0, agent_session::Input::Connected(volume.facts()), volume).into();
+    let mut work: VecDeque<Effect> =
+        agent.step(0, agent_session::Input::Connected(volume.facts()), &volume.held).into();
     if let Some(before) = hello {
         let mut old = AgentSession::new(limits::STAGING);
-        work = old.step(0, agent_session::Input::Connected(before.facts()), before).into();
+        work = old.step(0, agent_session::Input::Connected(before.facts()), &before.held).into();
     }
     loop {
         let Some(effect) = work.pop_front() else {
             let Some(message) = server.poll(0, fleet) else { return outcome };
-            work.extend(agent.step(0, agent_session::Input::Received(message), volume));
+            work.extend(agent.step(0, agent_session::Input::Received(message), &volume.held));
             continue;
         };
         let (version, root) = match effect {
@@ -169,7 +162,7 @@ fn talk(volume: &mut Volume, fleet: &mut Fleet, hello: Option<&Volume>) -> Outco
         volume.applied = Some(version);
         let timings = agent_session::Timings::default();
         let done = agent_session::Input::Applied { version, root, timings, not_live: Vec::new() };
-        work.extend(agent.step(0, done, volume));
+        work.extend(agent.step(0, done, &volume.held));
     }
 }
 
@@ -252,17 +245,20 @@ fn a_shipped_agent_that_hears_only_the_beginning_notes_the_epoch_as_the_model_do
             let who = server_session::Agent { uid: "uid".into(), name: "agent".to_owned() };
             let mut server = ServerSession::new(who, Role::Leading, 0);
             let before = Volume::default();
-            let hello =
-                AgentSession::new(limits::STAGING).step(0, agent_session::Input::Connected(before.facts()), &before);
+            let hello = AgentSession::new(limits::STAGING).step(
+                0,
+                agent_session::Input::Connected(before.facts()),
+                &before.held,
+            );
             for effect in hello {
                 if let Effect::Send(message) = effect {
                     server.step(0, server_session::Input::Received(message), &mut fleet);
                 }
             }
             let mut session = AgentSession::new(limits::STAGING);
-            session.step(0, agent_session::Input::Connected(volume.facts()), &volume);
+            session.step(0, agent_session::Input::Connected(volume.facts()), &volume.held);
             let welcome = server.poll(0, &mut fleet).expect("a Welcome");
-            for effect in session.step(0, agent_session::Input::Received(welcome), &volume) {
+            for effect in session.step(0, agent_session::Input::Received(welcome), &volume.held) {
                 if let Effect::RecordEpoch(epoch) = effect {
                     volume.seen = epoch;
                 }

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use e2e::process::until;
 use e2e::replicas::controller::Replica;
 use e2e::replicas::crowd::Crowd;
 use e2e::replicas::ground::Ground;
@@ -18,6 +17,7 @@ use e2e::swarm::board::Mark;
 use e2e::swarm::usage::{self, Cpu};
 use load::Load;
 use plain::{Plain, What};
+use testkit::until;
 
 use crate::stats::{Samples, millis};
 
@@ -143,7 +143,6 @@ fn quiet(options: &Options, ground: &Ground) -> Result<(String, String)> {
     // sleep: the time that is looked at.
     std::thread::sleep(Duration::from_secs(options.seconds));
     let after = Load::read(ground)?;
-    #[allow(clippy::cast_precision_loss, reason = "seconds")]
     let minutes = options.seconds as f64 / 60.0;
     Ok((after.watches(), after.since(&before).requests(minutes)))
 }

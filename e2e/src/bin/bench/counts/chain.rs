@@ -32,15 +32,26 @@ pub(super) struct Cost {
     pub(super) allocations: u64,
 }
 
+#[cfg(feature = "count-allocations")]
+fn count_allocations(run: impl FnOnce()) -> u64 {
+    allocation_counter::measure(run).count_total
+}
+
+#[cfg(not(feature = "count-allocations"))]
+fn count_allocations(run: impl FnOnce()) -> u64 {
+    run();
+    0
+}
+
 /// Does a stage, and adds what it took.
 fn costing<T>(cost: &mut Cost, stage: impl FnOnce() -> T) -> T {
     if !cost.measured {
         return stage();
     }
     let (mut result, cpu) = (None, thread_cpu());
-    let counted = allocation_counter::measure(|| result = Some(stage()));
+    let allocations = count_allocations(|| result = Some(stage()));
     cost.cpu += thread_cpu().saturating_sub(cpu);
-    cost.allocations += counted.count_total;
+    cost.allocations += allocations;
     match result {
         Some(result) => result,
         None => unreachable!("it was called"),

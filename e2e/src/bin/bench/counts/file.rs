@@ -56,6 +56,7 @@ impl Ledger {
         let compiler = compiler()?;
         let (grown, compared) = self.grown(rows, &compiler);
         println!("{compared} of {} counts were compared", rows.len());
+        anyhow::ensure!(compared > 0, "no counts are recorded for {compiler}; add them with --record");
         if !grown.is_empty() {
             bail!("a single change costs more; make it cheaper, or say why and --record it:\n  {}", grown.join("\n  "));
         }
@@ -68,7 +69,6 @@ impl Ledger {
             let same = |(of, line): &&(String, Row)| of == compiler && line.what == row.what;
             let Some((_, last)) = self.lines.iter().rev().find(same) else { continue };
             compared += 1;
-            #[allow(clippy::cast_precision_loss, reason = "counts far below 2^52")]
             let more = row.count as f64 > last.count as f64 * (1.0 + SLACK);
             if more && row.count > last.count + FEW {
                 grown.push(format!("{}: {} instead of {}", row.what.replace('\t', " "), row.count, last.count));

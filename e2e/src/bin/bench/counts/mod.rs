@@ -15,8 +15,7 @@ use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
 use e2e::swarm::world::World;
 
-use crate::push::per;
-use crate::stats::micros;
+use crate::stats::{micros, per};
 use chain::{Chain, STAGES};
 use file::{Ledger, Row};
 
@@ -98,6 +97,9 @@ pub(crate) fn single(options: &Single) -> Result<()> {
 }
 
 pub(crate) fn run(options: &mut Options) -> Result<()> {
+    if !options.short && !cfg!(feature = "count-allocations") {
+        bail!("allocations cannot be counted; build with `--features count-allocations`");
+    }
     if options.short {
         (options.routes, options.instructions, options.changes) = (vec![50], 0, 20);
     }

@@ -6,9 +6,10 @@ mod random;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use e2e::process::{SOON, scalwsctl, send, stderr, until};
+use e2e::process::{SOON, scalwsctl, send, stderr};
 use rustix::process::Signal;
 use serde_json::json;
+use testkit::until;
 
 use crate::ingress::scene::Scene;
 use crate::ingress::scene::objects::{fleet, ingress, object, rule};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use e2e::sim::Rng;
 use scalwsctl::client::{Controller, Target};
 use scalwsctl::explain::{self, Explanation, Need, Outcome, Resources, Stage};
 use status::Excerpts;
+use testkit::Rng;
 use translate::{Change, FleetConfig, Settings, World};
 
 use super::random::{self, CREDENTIALS, TOKEN};

@@ -1,8 +1,8 @@
 //! Random worlds and requests, from so few hosts and paths that they meet.
 
 use anyhow::Result;
-use e2e::sim::Rng;
 use serde_json::{Value, json};
+use testkit::Rng;
 
 use crate::ingress::scene::Scene;
 use crate::ingress::scene::client::Request;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use e2e::sim::Rng;
+use testkit::Rng;
 
 use crate::ingress::scene::client::Request;
 

@@ -7,13 +7,12 @@ mod spelling;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::TcpStream;
-use std::process::{Child, Command};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use e2e::machine::not_run::not_run;
-use e2e::process::{SOON, until};
-use e2e::sim::Rng;
+use e2e::process::{ChildGuard, SOON};
 use serde_json::{Value, json};
+use testkit::{Rng, not_run, scaled, until};
 
 use crate::ingress::scene::client::Request;
 use crate::ingress::scene::{Scene, objects};
@@ -34,34 +33,18 @@ const OWN: [&str; 8] =
 /// The `status`, the headers of the answer after `< `, and all that a pod got after `> `.
 type Seen = BTreeMap<String, String>;
 
-/// A running nginx, until it is dropped.
-struct Nginx(Child);
-
-impl Nginx {
-    fn start(scene: &Scene, ingresses: &[Ingress]) -> Result<Nginx> {
-        let identity = scene.certificates.named("self-made")?;
-        fs::write(scene.path("tls.pem"), identity.key.serialize_pem() + &identity.chain)?;
-        fs::write(scene.path("nginx.conf"), render::configuration(ingresses, &scene.pods))?;
-        let mut command = Command::new("nginx");
-        command
-            .arg("-p")
-            .arg(scene.path(""))
-            .args(["-c", "nginx.conf"])
-            .stderr(fs::File::create(scene.path("nginx.log"))?);
-        let mut nginx = Nginx(command.spawn()?);
-        until(SOON, "nginx listens", || {
-            ensure!(nginx.0.try_wait()?.is_none(), "nginx ended: {}", fs::read_to_string(scene.path("nginx.log"))?);
-            Ok(TcpStream::connect(("127.0.0.1", render::port(443, AMENDMENTS.len()))).is_ok())
-        })?;
-        Ok(nginx)
-    }
-}
-
-impl Drop for Nginx {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+fn start_nginx(scene: &Scene, ingresses: &[Ingress]) -> Result<ChildGuard> {
+    let identity = scene.certificates.named("self-made")?;
+    fs::write(scene.path("tls.pem"), identity.key.serialize_pem() + &identity.chain)?;
+    fs::write(scene.path("nginx.conf"), render::configuration(ingresses, &scene.pods))?;
+    let mut command = Command::new("nginx");
+    command.arg("-p").arg(scene.path("")).args(["-c", "nginx.conf"]).stderr(fs::File::create(scene.path("nginx.log"))?);
+    let mut nginx = ChildGuard(command.spawn()?);
+    until(SOON, "nginx listens", || {
+        ensure!(nginx.0.try_wait()?.is_none(), "nginx ended: {}", fs::read_to_string(scene.path("nginx.log"))?);
+        Ok(TcpStream::connect(("127.0.0.1", render::port(443, AMENDMENTS.len()))).is_ok())
+    })?;
+    Ok(nginx)
 }
 
 fn manifests(scene: &Scene, ingresses: &[Ingress]) -> Vec<Value> {
@@ -147,14 +130,14 @@ fn nginx_answers_the_same_but_for_the_explained_differences() -> Result<()> {
         return Ok(());
     }
     let Some(scene) = Scene::start(WHAT)? else { return Ok(()) };
-    let seeds = std::env::var("SCALWS_NGINX_SEEDS").map_or(Ok(0), |text| text.parse())?.max(SEEDS);
+    let seeds = std::env::var("SCALWS_NGINX_SEEDS").map_or(Ok(scaled(SEEDS, 2_000)), |text| text.parse())?.max(SEEDS);
     let mut counts: BTreeMap<String, u64> = classes().into_iter().map(|class| (class, 0)).collect();
     let (mut same, mut forwarded, mut unexplained) = (0, 0, Vec::new());
     for seed in 0..seeds {
         let mut rng = Rng::new(seed);
         let ingresses = generate::ingresses(&mut rng);
         scene.serve(&manifests(&scene, &ingresses))?;
-        let (_nginx, before) = (Nginx::start(&scene, &ingresses)?, unexplained.len());
+        let (_nginx, before) = (start_nginx(&scene, &ingresses)?, unexplained.len());
         for request in (0..REQUESTS).map(|_| generate::request(&mut rng, &ingresses)) {
             let Request { from, port, host, target, .. } = &request;
             let ours = see(&scene, &request, *port)?;

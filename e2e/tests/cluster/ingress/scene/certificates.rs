@@ -1,9 +1,10 @@
 //! The certificates of a scene, each known by a name.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType, IsCa, Issuer,
     KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
@@ -55,25 +56,21 @@ impl Certificates {
         Ok(certificates)
     }
 
-    fn issued(&self) -> std::sync::MutexGuard<'_, Issued> {
-        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-    }
-
     /// One of the authorities or clients.
     pub(crate) fn named(&self, name: &str) -> Result<Arc<Identity>> {
-        self.issued().get(&(name.to_owned(), Vec::new())).cloned().with_context(|| format!("no certificate {name}"))
+        self.0.lock().get(&(name.to_owned(), Vec::new())).cloned().with_context(|| format!("no certificate {name}"))
     }
 
     /// A certificate with this common name for these hosts; the same one when it is asked for again.
     pub(crate) fn issue(&self, name: &str, hosts: &[&str], issuer: Option<&str>) -> Result<Arc<Identity>> {
         let known_as = (name.to_owned(), hosts.iter().map(ToString::to_string).collect::<Vec<_>>());
-        if let Some(known) = self.issued().get(&known_as) {
+        if let Some(known) = self.0.lock().get(&known_as) {
             return Ok(Arc::clone(known));
         }
         let (key, mut params) = (KeyPair::generate()?, CertificateParams::new(known_as.1.clone())?);
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);
-        params.serial_number = Some(SerialNumber::from(self.issued().len() as u64 + 1));
+        params.serial_number = Some(SerialNumber::from(self.0.lock().len() as u64 + 1));
         if name == "expired" {
             params.not_after = date_time_ymd(2020, 1, 1);
         }
@@ -88,7 +85,7 @@ impl Certificates {
             None => params.self_signed(&key)?.pem(),
         };
         let identity = Arc::new(Identity { chain, key, params, is_root: issuer.is_none() });
-        self.issued().insert(known_as, Arc::clone(&identity));
+        self.0.lock().insert(known_as, Arc::clone(&identity));
         Ok(identity)
     }
 
@@ -112,6 +109,6 @@ impl Certificates {
     /// The common name of a certificate that was shown; `default` for one that the proxy made.
     pub(super) fn name_of(&self, shown: &CertificateDer<'_>) -> String {
         let is_it = |identity: &Identity| identity.der().is_ok_and(|(chain, _)| chain[0] == *shown);
-        self.issued().iter().find(|(_, one)| is_it(one)).map_or("default", |((name, _), _)| name).to_owned()
+        self.0.lock().iter().find(|(_, one)| is_it(one)).map_or("default", |((name, _), _)| name).to_owned()
     }
 }

@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use e2e::machine::network::Network;
-use e2e::machine::not_run::not_run;
 use e2e::process::{Options, Up, events_in};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::not_run;
 use tokio::runtime::Runtime;
 
 use certificates::Certificates;

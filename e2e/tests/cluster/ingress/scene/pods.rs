@@ -4,7 +4,7 @@
 //! does not read the body), `silence` or `hang up`. So any pod can be an authentication service, a mirror or an error backend.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
+use parking_lot::Mutex;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use tokio::net::{TcpListener, TcpStream};
@@ -56,7 +57,7 @@ impl Pods {
 
     /// The address of a pod, which is there from now on. Connecting to `dead…` fails at once, and to `lost…` never ends.
     pub(crate) fn address(&self, name: &str) -> Ipv4Addr {
-        let mut names = locked(&self.names);
+        let mut names = self.names.lock();
         let number = names.iter().position(|one| one == name).unwrap_or_else(|| {
             names.push(name.to_owned());
             names.len() - 1
@@ -71,23 +72,23 @@ impl Pods {
 
     /// What a pod got: headers, `@method`, `@target`, `@version`, `@bytes`, `@body`, and with TLS `@tls`, `@sni`, `@certificate`.
     pub(crate) fn got(&self, pod: &str) -> Vec<Fields> {
-        locked(&self.requests).iter().filter(|one| one.get("@pod").as_deref() == Some(pod)).cloned().collect()
+        self.requests.lock().iter().filter(|one| one.get("@pod").as_deref() == Some(pod)).cloned().collect()
     }
 
     /// The names of the pods that got a request, once for each.
     pub(crate) fn reached(&self) -> Vec<String> {
-        locked(&self.requests).iter().filter_map(|request| request.get("@pod")).collect()
+        self.requests.lock().iter().filter_map(|request| request.get("@pod")).collect()
     }
 
     pub(super) fn forget(&self) {
-        locked(&self.requests).clear();
+        self.requests.lock().clear();
     }
 
     async fn converse(self: Arc<Self>, stream: TcpStream) -> Result<()> {
         let IpAddr::V4(address) = stream.local_addr()?.ip() else { bail!("pods have IPv4") };
         let number = address.to_bits().wrapping_sub(FIRST) as usize;
         let (mut facts, mut first) = (Fields::default(), [0]);
-        facts.add("@pod", locked(&self.names).get(number).context("no such pod")?);
+        facts.add("@pod", self.names.lock().get(number).context("no such pod")?);
         stream.set_nodelay(true)?;
         stream.peek(&mut first).await?;
         // A record of the handshake (RFC 8446 section 5.1).
@@ -126,7 +127,7 @@ impl Pods {
             got.add("@bytes", body.len());
             got.add("@body", String::from_utf8_lossy(&body[..body.len().min(RECORDED)]));
         }
-        locked(&self.requests).push(got);
+        self.requests.lock().push(got);
         let (mut answer, mut bytes) = (http::Response::builder().header("x-pod", pod), 0);
         for order in told {
             match order.split_once(' ').unwrap_or((order, "")) {
@@ -156,8 +157,4 @@ fn acceptor(certificates: &Certificates) -> Result<TlsAcceptor> {
         .with_single_cert(chain, key)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use e2e::process::until;
+use testkit::until;
 
 use crate::ingress::scene::client::{Reply, Request};
 use crate::ingress::scene::{Fields, Scene};

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -10,12 +10,14 @@ use bytes::Bytes;
 use e2e::process::Options;
 use e2e::shop::{Shop, ingress};
 use e2e::traffic::Target;
-use e2e::traffic::scene::{Scene, at_rate, scaled};
+use e2e::traffic::scene::{Scene, at_rate};
 use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use testkit::scaled;
 use tokio::net::TcpListener;
 
 const HOST: &str = "rolling.example.com";
@@ -35,7 +37,7 @@ async fn pod(listener: TcpListener, number: usize, log: Log) {
         let Ok((stream, _)) = listener.accept().await else { return };
         let log = Arc::clone(&log);
         let service = service_fn(move |_: Request<Incoming>| {
-            log[number].lock().unwrap_or_else(PoisonError::into_inner).push(Instant::now());
+            log[number].lock().push(Instant::now());
             async {
                 Ok::<_, Infallible>(Response::new(Full::new(Bytes::from_static(b"{\"service\": \"shop/rolling\"}"))))
             }
@@ -93,7 +95,7 @@ struct Absence {
 
 /// The first so many removals are acknowledged.
 fn acknowledge(absences: &Mutex<Vec<Absence>>, removed: usize, now: Instant) {
-    let mut all = absences.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut all = absences.lock();
     for absence in all.iter_mut().take(removed).filter(|a| a.acknowledged.is_none()) {
         absence.acknowledged = Some(now);
     }
@@ -128,7 +130,7 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
         tokio::spawn(async move {
             let mut asked = 0_u32;
             while !over.load(std::sync::atomic::Ordering::SeqCst) {
-                let removed = absences.lock().unwrap_or_else(PoisonError::into_inner).len();
+                let removed = absences.lock().len();
                 let end = Instant::now() + Duration::from_secs(20);
                 let answer = controller.wait(Default::default(), end.into()).await?;
                 let now = Instant::now();
@@ -148,7 +150,7 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
         at_rate(RATE, changes, |number| {
             let pod = (number % PODS) as usize;
             phases[pod] = phases[pod].next();
-            let mut all = absences.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = absences.lock();
             if phases[pod] == Phase::Ready {
                 // Before the file is written: from here on it may get requests.
                 if let Some(absence) = all.iter_mut().rfind(|a| a.pod == pod) {
@@ -159,7 +161,7 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
             scene.shop.write("shop/rolling.yaml", &slice(&addresses, &phases))?;
             if phases[pod] == Phase::Terminating {
                 let absence = Absence { pod, acknowledged: None, back: None };
-                absences.lock().unwrap_or_else(PoisonError::into_inner).push(absence);
+                absences.lock().push(absence);
             }
             Ok(())
         })
@@ -170,27 +172,25 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
     let asked = acknowledging.await??;
     let report = scene.end()?;
 
-    let absences = absences.lock().unwrap_or_else(PoisonError::into_inner);
+    let absences = absences.lock();
     let (mut looked_at, mut requests, mut wrong) = (0, 0, Vec::new());
     for log in log.iter() {
-        requests += log.lock().unwrap_or_else(PoisonError::into_inner).len();
+        requests += log.lock().len();
     }
     for absence in absences.iter() {
         let Some(acknowledged) = absence.acknowledged else { continue };
         let (from, until) = (acknowledged + GRACE, absence.back);
         looked_at += usize::from(until.is_none_or(|until| until > from));
-        let got = log[absence.pod].lock().unwrap_or_else(PoisonError::into_inner);
+        let got = log[absence.pod].lock();
         let late = got.iter().filter(|at| **at > from && until.is_none_or(|until| **at < until));
         wrong.extend(late.map(|at| (absence.pod, *at - acknowledged)));
     }
     eprintln!(
         "{changes} changes at {RATE} a second (the last {late:?} late), {asked} acknowledgements, {requests} requests to the \
-         pods, {looked_at} absences of {} looked at: {report}",
+         pods, {looked_at} absences of {} looked at",
         absences.len()
     );
     ensure!(looked_at > 20, "only {looked_at} absences were long enough to look at");
     ensure!(wrong.is_empty(), "removed pods got requests, so long after the acknowledgement: {wrong:?}");
-    assert!(report.failed.is_empty(), "{:#?}", report.failed);
-    assert!(report.closed.is_empty(), "{:#?}", report.closed);
-    Ok(())
+    report.ensure_undisturbed()
 }

@@ -9,8 +9,8 @@ use clap::Args;
 use e2e::swarm::usage;
 
 use crate::plot::{Plot, Series};
-use crate::push::{System, ms, point};
-use crate::stats::millis;
+use crate::push::System;
+use crate::stats::{millis, ms, point};
 
 #[derive(Args)]
 #[group(id = "churn")]
@@ -57,7 +57,6 @@ pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<
         "\n| agents | changes/s asked | made | messages/s | per change and agent | staleness p50 ms | p99 ms | controller cores | sustained |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- |"
     );
     for (agents, rate, row) in &rows {
-        #[allow(clippy::cast_precision_loss, reason = "counts of a table")]
         let share = row.messages as f64 / (row.made.max(1) as f64 * *agents as f64);
         println!(
             "| {agents} | {rate} | {:.0} | {:.0} | {share:.2} | {} | {} | {:.2} | {} |",
@@ -86,7 +85,6 @@ struct Row {
 }
 
 impl Row {
-    #[allow(clippy::cast_precision_loss, reason = "counts of a table")]
     fn per_second(&self, count: u64) -> f64 {
         count as f64 / self.took.as_secs_f64()
     }

@@ -12,8 +12,8 @@ use e2e::swarm::usage;
 use e2e::swarm::world::World;
 
 use crate::plot::{Plot, Series};
-use crate::push::{LIMIT, median, per, point};
-use crate::stats::{Samples, millis};
+use crate::push::LIMIT;
+use crate::stats::{Samples, median, millis, per, point};
 
 /// The hidden verb that makes this program the naive server.
 pub(crate) const VERB: &str = "naive-server";
@@ -49,7 +49,6 @@ pub(crate) fn run(agents: usize, routes: &[usize], changes: usize, plots: Option
             down.push((swarm.meter().read().down - before.down) / agents as u64);
         }
         let used = per(controller.cpu().since(&cpu), changes);
-        #[allow(clippy::cast_precision_loss, reason = "bytes of a plot")]
         points.push(point(*routes, median(&down) as f64));
         println!("| {routes} | {} | {} | {:.0} |", millis(latency.median()), median(&down), used.as_secs_f64() * 1e6);
     }

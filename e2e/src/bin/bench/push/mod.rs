@@ -1,5 +1,8 @@
 //! `bench push`: what one change costs with few and many agents, and few and many routes, over a real controller.
 
+mod churn;
+pub(crate) mod naive;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,8 +17,7 @@ use e2e::swarm::world::{Change, World};
 use tempfile::TempDir;
 
 use crate::plot::{Plot, Series};
-use crate::stats::{Samples, millis};
-use crate::{push_churn, push_naive};
+use crate::stats::{Samples, median, millis, ms, per, point};
 
 /// No change takes so long unless it is lost.
 pub(crate) const LIMIT: Duration = Duration::from_secs(120);
@@ -57,7 +59,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 40)]
     changes: usize,
     #[command(flatten)]
-    churn: push_churn::Options,
+    churn: churn::Options,
     /// Agents of the naive part
     #[arg(long, default_value_t = 10)]
     naive_agents: usize,
@@ -89,14 +91,9 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         match part {
             Part::Agents => agents(options)?,
             Part::Routes => routes(options)?,
-            Part::Churn => push_churn::run(&options.churn, options.pin, options.plots.as_deref())?,
+            Part::Churn => churn::run(&options.churn, options.pin, options.plots.as_deref())?,
             Part::Naive => {
-                push_naive::run(
-                    options.naive_agents,
-                    &options.naive_routes,
-                    options.changes,
-                    options.plots.as_deref(),
-                )?;
+                naive::run(options.naive_agents, &options.naive_routes, options.changes, options.plots.as_deref())?;
             }
         }
     }
@@ -199,27 +196,6 @@ impl System {
     }
 }
 
-/// A share of a time.
-pub(crate) fn per(time: Duration, count: usize) -> Duration {
-    time / u32::try_from(count.max(1)).unwrap_or(u32::MAX)
-}
-
-pub(crate) fn median(values: &[u64]) -> u64 {
-    let mut sorted = values.to_vec();
-    sorted.sort_unstable();
-    sorted.get(sorted.len() / 2).copied().unwrap_or(0)
-}
-
-/// For a plot.
-#[allow(clippy::cast_precision_loss, reason = "sizes and milliseconds of a plot")]
-pub(crate) fn point(x: usize, y: f64) -> (f64, f64) {
-    (x as f64, y)
-}
-
-pub(crate) fn ms(time: Duration) -> f64 {
-    time.as_secs_f64() * 1e3
-}
-
 /// What the agents' part aims at: milliseconds in the median, by agents.
 const AIMS: [(usize, f64); 5] = [(1, 0.3), (10, 0.5), (100, 1.2), (1_000, 10.0), (5_000, 60.0)];
 
@@ -294,7 +270,6 @@ fn routes(options: &Options) -> Result<()> {
         for (index, (kind, cost)) in [("endpoint", endpoint), ("route", route)].into_iter().enumerate() {
             let used = cost.cpu.median().as_secs_f64() * 1e6;
             if !one_host {
-                #[allow(clippy::cast_precision_loss, reason = "a few hundred bytes")]
                 bytes[index].push(point(system.world.routes(), median(&cost.down) as f64));
                 cpu[index].push(point(system.world.routes(), used));
             }

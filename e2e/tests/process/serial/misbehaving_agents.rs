@@ -8,13 +8,13 @@ use e2e::process::SOON;
 use e2e::shop::ingress;
 use e2e::swarm::held::Held;
 use e2e::traffic::plane::{Plane, resident};
-use e2e::traffic::scene::scaled;
 use proto::v1::AgentMessage;
 use proto::v1::agent_message::Message;
 use proxy_api::Digest;
 use push::Version;
 use push::agent_session::{AgentSession, Effect, HelloFacts, Input, Timings, Transfer};
 use push::grpc::client::Link;
+use testkit::scaled;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -225,7 +225,7 @@ async fn bad_agents_cost_the_others_nothing_and_bounded_memory() -> Result<()> {
             let sent = plane.sent(CONFIGURATION).await?;
             with.extend(changes(&plane, &mut good, &mut next, CHANGES).await?);
             // sleep: time in which nothing may be sent; in the full form longer than any limit of the protocol.
-            tokio::time::sleep(Duration::from_millis(scaled(300, 40_000).into())).await;
+            tokio::time::sleep(Duration::from_millis(scaled(300, 40_000))).await;
             again += plane.sent(CONFIGURATION).await? - sent;
             cost = resident(plane.pid())?.saturating_sub(memory).max(cost);
             drop(bad);
@@ -239,7 +239,7 @@ async fn bad_agents_cost_the_others_nothing_and_bounded_memory() -> Result<()> {
         );
         // A time is judged on a machine that does nothing else: in the full form.
         let late = with > without + without / 20 + Duration::from_millis(3);
-        ensure!(scaled(0, 1) == 0 || !late, "{manner:?}: {with:?}, without {without:?}");
+        ensure!(!testkit::nightly() || !late, "{manner:?}: {with:?}, without {without:?}");
         ensure!(each < MEMORY, "{manner:?}: {each} bytes of memory each");
         ensure!(again == 0.0, "{manner:?}: {again} bytes of configuration were sent again");
     }

@@ -4,10 +4,11 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use e2e::process::{Options, SOON, until};
+use e2e::process::{Options, SOON};
 use e2e::shop::{Shop, ingress_tls, tls_secret};
-use e2e::traffic::scene::{Scene, scaled};
+use e2e::traffic::scene::Scene;
 use e2e::traffic::{Target, Trusted};
+use testkit::{scaled, until};
 
 /// The host that is changed.
 const HOST: &str = "moving.example.com";
@@ -52,7 +53,7 @@ fn an_agent_that_dies_before_any_effect_of_an_update_has_it_whole_when_it_is_bac
     let keys = scene.keys(0)?.len();
     let (mut deaths, mut slowest) = (0, Duration::ZERO);
     // Every second effect in the short form.
-    let step = usize::try_from(scaled(2, 1))?;
+    let step = scaled(2, 1);
     for (turn, effect) in (1..=MANY).step_by(step).enumerate() {
         let turn = u32::try_from(turn)? + 1;
         let agent = scene.up.find("scalws-agent", "replica-0")?;
@@ -72,7 +73,7 @@ fn an_agent_that_dies_before_any_effect_of_an_update_has_it_whole_when_it_is_bac
         died = died || fs::remove_file(&order).is_err();
         if died {
             deaths += 1;
-            scene.is_back(&agent, "replica-0")?;
+            scene.up.wait_restarted(&agent, "replica-0")?;
             let back = Instant::now();
             scene.up.wait()?;
             slowest = slowest.max(back.elapsed());
@@ -92,11 +93,8 @@ fn an_agent_that_dies_before_any_effect_of_an_update_has_it_whole_when_it_is_bac
             eprintln!(
                 "{deaths} deaths in one update of {effect} effects at most; the slowest was current {slowest:?} after its return"
             );
-            eprintln!("{report}");
             ensure!(deaths >= 4, "only {deaths} deaths: the order is not obeyed (is the agent built with `faults`?)");
-            assert!(report.failed.is_empty(), "{:#?}", report.failed);
-            assert!(report.closed.is_empty(), "{:#?}", report.closed);
-            return Ok(());
+            return report.ensure_undisturbed();
         }
     }
     bail!("an update with more than {MANY} effects")

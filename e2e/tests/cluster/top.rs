@@ -1,0 +1,30 @@
+//! This test runs `scalwsctl top` in a real terminal (tmux).
+
+use anyhow::Result;
+use e2e::operator::Operator;
+use e2e::process::{Options, Up, send};
+use e2e::shop::{Shop, ingress};
+use rustix::process::Signal;
+
+#[test]
+fn top_shows_who_is_stuck_and_when_it_hears_nothing() -> Result<()> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    let up = Up::start(&shop.manifests(), &operator.home().join(".scalws"), &Options::default())?;
+    up.wait()?;
+    operator.types("top", 1, &["needs a terminal"])?;
+    let Some(top) = operator.opens("top")? else { return up.stop() };
+    top.shows(&["local `up`", "2 current", "> replica-0"])?;
+    let (agent, controller) = (up.find("scalws-agent", "replica-1")?, up.find("scalws-controller", "")?);
+    send(agent.pid, Signal::STOP)?;
+    shop.write("shop/late.yaml", &ingress("shop", "late", "late.example.com", "web", 80))?;
+    top.shows(&["1 current", "> replica-1"])?;
+    send(controller.pid, Signal::STOP)?;
+    top.shows(&["STALE"])?;
+    send(controller.pid, Signal::KILL)?;
+    // The next controller has never heard of it.
+    top.shows(&["1 current", "> replica-1", "not connected"])?;
+    send(agent.pid, Signal::CONT)?;
+    top.shows(&["2 current"])?;
+    top.quit()?;
+    up.stop()
+}

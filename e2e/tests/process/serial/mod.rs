@@ -1,0 +1,5 @@
+//! These tests have tight deadlines, so the runner starts no other test next to them.
+
+mod agent_crash;
+mod endpoint_churn;
+mod misbehaving_agents;
