@@ -17,7 +17,7 @@ use serde_json::Value;
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 
-use crate::process::SOON;
+use crate::process::TIMEOUT;
 
 /// An answer.
 #[derive(Clone, Debug)]
@@ -104,7 +104,7 @@ impl Connection {
             let body = body.collect().await?.to_bytes();
             anyhow::Ok(Reply { status: head.status, headers: head.headers, body })
         };
-        tokio::time::timeout(SOON, exchange).await.with_context(|| format!("no answer for {host}{path}"))?
+        tokio::time::timeout(TIMEOUT, exchange).await.with_context(|| format!("no answer for {host}{path}"))?
     }
 }
 

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use testkit::{not_run, until};
 
 use crate::process::{program, stderr};
-use crate::secrets::{Seen, files};
+use crate::secrets::{Artifact, files};
 
 /// Within this the terminal shows what happened, on a slow machine.
 const SHOWN: Duration = Duration::from_secs(90);
@@ -35,7 +35,7 @@ impl Operator {
         self.home.path()
     }
 
-    fn at_desk(&self, program: &Path) -> Command {
+    fn isolated(&self, program: &Path) -> Command {
         let mut command = Command::new(program);
         command.current_dir(self.home()).stdin(Stdio::null()).env_clear().env("HOME", self.home());
         command.envs(std::env::var_os("PATH").map(|path| ("PATH", path))).env("LANG", "C.UTF-8");
@@ -48,7 +48,7 @@ impl Operator {
     /// # Errors
     /// When it is not built.
     pub fn command(&self, line: &str) -> Result<Command> {
-        let mut command = self.at_desk(&program("scalwsctl")?);
+        let mut command = self.isolated(&program("scalwsctl")?);
         command.args(line.split(' '));
         Ok(command)
     }
@@ -57,15 +57,15 @@ impl Operator {
     ///
     /// # Errors
     /// When it has another exit code, does not say all that is `wanted`, or writes a control character.
-    pub fn types(&self, line: &str, code: i32, wanted: &[&str]) -> Result<String> {
+    pub fn run(&self, line: &str, code: i32, wanted: &[&str]) -> Result<String> {
         let output = self.command(line)?.output()?;
         let (errors, answer) = (stderr(&output), String::from_utf8(output.stdout)?);
-        let said = format!("{}\n{answer}", errors.trim_end());
-        eprintln!("$ scalwsctl {line}\n{}", said.split_inclusive('\n').take(40).collect::<String>());
-        ensure!(output.status.code() == Some(code), "`{line}` ends with {}, not {code}:\n{said}", output.status);
-        ensure!(!said.contains(|c: char| c.is_control() && c != '\n'), "`{line}` steers the terminal: {said:?}");
+        let message = format!("{}\n{answer}", errors.trim_end());
+        eprintln!("$ scalwsctl {line}\n{}", message.split_inclusive('\n').take(40).collect::<String>());
+        ensure!(output.status.code() == Some(code), "`{line}` ends with {}, not {code}:\n{message}", output.status);
+        ensure!(!message.contains(|c: char| c.is_control() && c != '\n'), "`{line}` steers the terminal: {message:?}");
         for wanted in wanted {
-            ensure!(said.contains(wanted), "`{line}` does not say {wanted:?}:\n{said}");
+            ensure!(message.contains(wanted), "`{line}` does not say {wanted:?}:\n{message}");
         }
         Ok(answer)
     }
@@ -74,8 +74,8 @@ impl Operator {
     ///
     /// # Errors
     /// When it fails, or no file with a `wanted` end of its name has the text that goes with it.
-    pub fn dumps(&self, line: &str, wanted: &[(&str, &str)]) -> Result<Vec<Seen>> {
-        let bundle = self.home().join(self.types(line, 0, &[])?.trim_end());
+    pub fn dump(&self, line: &str, wanted: &[(&str, &str)]) -> Result<Vec<Artifact>> {
+        let bundle = self.home().join(self.run(line, 0, &[])?.trim_end());
         let folder = tempfile::tempdir()?;
         let unpacked = Command::new("tar").arg("-xzf").arg(&bundle).current_dir(&folder).output()?;
         ensure!(unpacked.status.success(), "tar: {}", stderr(&unpacked));
@@ -93,7 +93,7 @@ impl Operator {
     ///
     /// # Errors
     /// When tmux does not start.
-    pub fn opens(&self, line: &str) -> Result<Option<Terminal<'_>>> {
+    pub fn open_terminal(&self, line: &str) -> Result<Option<Terminal<'_>>> {
         if Command::new("tmux").arg("-V").output().is_err() {
             not_run(&format!("`scalwsctl {line}` in a terminal"), "it needs tmux");
             return Ok(None);
@@ -111,7 +111,7 @@ pub struct Terminal<'a>(&'a Operator);
 
 impl Terminal<'_> {
     fn tmux(&self, arguments: &[&str]) -> Result<String> {
-        let output = self.0.at_desk(Path::new("tmux")).args(["-S", "tmux.sock"]).args(arguments).output()?;
+        let output = self.0.isolated(Path::new("tmux")).args(["-S", "tmux.sock"]).args(arguments).output()?;
         ensure!(output.status.success(), "tmux {arguments:?}: {}", stderr(&output));
         Ok(String::from_utf8(output.stdout)?)
     }

@@ -16,7 +16,7 @@ use serde_json::Value;
 use testkit::until;
 
 /// How long anything that needs no waiting may take on a slow machine.
-pub const SOON: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 /// The bound for the end of `up` after SIGTERM.
 pub const STOP: Duration = Duration::from_secs(10);
 
@@ -117,14 +117,14 @@ impl Default for Options {
 
 /// One process below `up`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Below {
+pub struct Process {
     /// Its process id.
     pub pid: i32,
     /// Its program and arguments.
     pub command: Vec<String>,
 }
 
-impl Below {
+impl Process {
     /// Whether it is this program.
     pub fn is(&self, program: &str) -> bool {
         self.command.first().is_some_and(|c| Path::new(c).file_name().is_some_and(|n| n == program))
@@ -137,7 +137,7 @@ pub struct Up {
     child: ChildGuard,
     state: PathBuf,
     file: UpFile,
-    said: Arc<Mutex<String>>,
+    logs: Arc<Mutex<String>>,
     readers: Vec<JoinHandle<()>>,
 }
 
@@ -161,14 +161,14 @@ impl Up {
         command.env_remove("RUST_BACKTRACE");
         command.envs(options.variables.iter().map(|(name, value)| (name, value)));
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        let said = Arc::new(Mutex::new(String::new()));
+        let logs = Arc::new(Mutex::new(String::new()));
         let mut readers = Vec::new();
         if let (Some(out), Some(err)) = (child.stdout.take(), child.stderr.take()) {
-            readers.push(collect(out, Arc::clone(&said)));
-            readers.push(collect(err, Arc::clone(&said)));
+            readers.push(collect(out, Arc::clone(&logs)));
+            readers.push(collect(err, Arc::clone(&logs)));
         }
         let mut file = None;
-        let started = until(SOON, "up.json is written", || {
+        let started = until(TIMEOUT, "up.json is written", || {
             if let Some(status) = child.try_wait()? {
                 bail!("up ended: {status}");
             }
@@ -176,12 +176,12 @@ impl Up {
             Ok(file.is_some())
         });
         match (started, file) {
-            (Ok(()), Some(file)) => Ok(Up { child: ChildGuard(child), state: state.to_owned(), file, said, readers }),
+            (Ok(()), Some(file)) => Ok(Up { child: ChildGuard(child), state: state.to_owned(), file, logs, readers }),
             (result, _) => {
                 let _ = child.kill();
                 let _ = child.wait();
                 readers.into_iter().for_each(|r| drop(r.join()));
-                let text = said.lock().clone();
+                let text = logs.lock().clone();
                 Err(result.err().unwrap_or_else(|| anyhow::anyhow!("no up.json"))).context(text)
             }
         }
@@ -193,13 +193,13 @@ impl Up {
     }
 
     /// Everything that it and its children wrote until now.
-    pub fn said(&self) -> String {
-        self.said.lock().clone()
+    pub fn logs(&self) -> String {
+        self.logs.lock().clone()
     }
 
     /// While this is held nobody reads what they write.
-    pub fn unread(&self) -> MutexGuard<'_, String> {
-        self.said.lock()
+    pub fn block_logs(&self) -> MutexGuard<'_, String> {
+        self.logs.lock()
     }
 
     /// `scalwsctl wait` with a limit.
@@ -218,7 +218,7 @@ impl Up {
     pub fn wait(&self) -> Result<()> {
         let output = self.wait_output("30s")?;
         if !output.status.success() {
-            bail!("wait: {}: {}\n{}", output.status, stderr(&output), self.said());
+            bail!("wait: {}: {}\n{}", output.status, stderr(&output), self.logs());
         }
         Ok(())
     }
@@ -244,34 +244,35 @@ impl Up {
     }
 
     /// The processes that it has started.
-    pub fn children(&self) -> Vec<Below> {
-        below(i32::try_from(self.child.0.id()).unwrap_or_default())
+    pub fn children(&self) -> Vec<Process> {
+        children_of(i32::try_from(self.child.0.id()).unwrap_or_default())
     }
 
     /// The one child of a program with an argument; an empty argument means any.
     ///
     /// # Errors
     /// When there is none.
-    pub fn find(&self, program: &str, argument: &str) -> Result<Below> {
-        let fits = |c: &Below| c.is(program) && (argument.is_empty() || c.command.iter().any(|a| a.contains(argument)));
+    pub fn find(&self, program: &str, argument: &str) -> Result<Process> {
+        let fits =
+            |c: &Process| c.is(program) && (argument.is_empty() || c.command.iter().any(|a| a.contains(argument)));
         let children = self.children();
         children.iter().find(|c| fits(c)).cloned().with_context(|| format!("no {program} {argument} in {children:?}"))
     }
 
     /// Sends SIGKILL to the child that [`Up::find`] returns, and waits until it is gone.
-    pub fn kill(&self, program: &str, argument: &str) -> Result<Below> {
+    pub fn kill(&self, program: &str, argument: &str) -> Result<Process> {
         let victim = self.find(program, argument)?;
         send(victim.pid, Signal::KILL)?;
         // The entry disappears when the process is reaped, which is after its sockets have closed.
-        until(SOON, "the process is gone", || Ok(!Path::new(&format!("/proc/{}", victim.pid)).exists()))?;
+        until(TIMEOUT, "the process is gone", || Ok(!Path::new(&format!("/proc/{}", victim.pid)).exists()))?;
         Ok(victim)
     }
 
     /// Waits until `up` has replaced `victim`.
-    pub fn wait_restarted(&self, victim: &Below, argument: &str) -> Result<()> {
+    pub fn wait_restarted(&self, victim: &Process, argument: &str) -> Result<()> {
         let program = victim.command.first().and_then(|path| path.rsplit('/').next()).context("empty command line")?;
         let restarted = || Ok(self.find(program, argument).is_ok_and(|child| child.pid != victim.pid));
-        until(SOON, &format!("{program} is restarted"), restarted).with_context(|| self.said())
+        until(TIMEOUT, &format!("{program} is restarted"), restarted).with_context(|| self.logs())
     }
 
     /// Kills a child and waits until `up` has restarted it.
@@ -292,12 +293,12 @@ impl Up {
     /// # Errors
     /// When it does not end within the limit.
     pub fn ended(mut self, limit: Duration) -> Result<(ExitStatus, String)> {
-        let status = self.child.wait(limit).with_context(|| self.said())?;
+        let status = self.child.wait(limit).with_context(|| self.logs())?;
         for reader in self.readers.drain(..) {
             // Its pipes end when the last child has ended.
             let _ = reader.join();
         }
-        Ok((status, self.said()))
+        Ok((status, self.logs()))
     }
 
     /// SIGTERM, and a clean end within [`STOP`] with nothing left behind.
@@ -308,12 +309,12 @@ impl Up {
         let runtime = self.file.runtime_dir.clone();
         let children = self.children();
         self.signal(Signal::TERM)?;
-        let (status, said) = self.ended(STOP)?;
+        let (status, logs) = self.ended(STOP)?;
         if !status.success() {
-            bail!("up: {status}\n{said}");
+            bail!("up: {status}\n{logs}");
         }
-        if let Some(left) = children.iter().find(|c| lives(c)) {
-            bail!("{left:?} outlived up\n{said}");
+        if let Some(left) = children.iter().find(|c| is_running(c)) {
+            bail!("{left:?} outlived up\n{logs}");
         }
         if runtime.exists() {
             bail!("{} was left behind", runtime.display());
@@ -341,17 +342,17 @@ pub fn send(pid: i32, signal: Signal) -> Result<()> {
 }
 
 /// Whether a process still runs (a zombie does not).
-pub fn lives(process: &Below) -> bool {
+pub fn is_running(process: &Process) -> bool {
     command_of(process.pid).is_some_and(|command| command == process.command)
 }
 
 /// The children of a process that are no zombies, by number.
-pub fn below(parent: i32) -> Vec<Below> {
+pub fn children_of(parent: i32) -> Vec<Process> {
     let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
     let pids = entries.flatten().filter_map(|e| e.file_name().to_str()?.parse::<i32>().ok());
-    let mut out: Vec<Below> = pids
+    let mut out: Vec<Process> = pids
         .filter(|pid| parent_of(*pid) == Some(parent))
-        .filter_map(|pid| command_of(pid).map(|command| Below { pid, command }))
+        .filter_map(|pid| command_of(pid).map(|command| Process { pid, command }))
         .collect();
     out.sort_by_key(|b| b.pid);
     out

@@ -23,7 +23,7 @@ const PEM_LINE: usize = 64;
 const BEFORE_SCALAR: [u8; 5] = [2, 1, 1, 4, 32];
 
 /// Something that can be looked at: where it is, and its bytes.
-pub type Seen = (String, Vec<u8>);
+pub type Artifact = (String, Vec<u8>);
 
 /// Secrets, each with a name, and all that they may look like.
 #[derive(Debug, Default)]
@@ -120,7 +120,7 @@ impl Search<'_> {
     ///
     /// # Errors
     /// The first one that is, with its place and what stands before it.
-    pub fn none_in(&self, seen: &[Seen]) -> Result<usize> {
+    pub fn none_in(&self, seen: &[Artifact]) -> Result<usize> {
         for (place, bytes) in seen {
             if let Some(hit) = self.automaton.find(bytes) {
                 let line = bytes[..hit.start()].rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
@@ -136,7 +136,7 @@ impl Search<'_> {
 ///
 /// # Errors
 /// When one cannot be read.
-pub fn files(folder: &Path) -> Result<Vec<Seen>> {
+pub fn files(folder: &Path) -> Result<Vec<Artifact>> {
     let mut seen = Vec::new();
     for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let path = entry?.path();
@@ -158,7 +158,7 @@ pub fn files(folder: &Path) -> Result<Vec<Seen>> {
 ///
 /// # Errors
 /// When one is answered with nothing, or with another status than 200.
-pub async fn views(socket: &Path, calls: &[&str]) -> Result<Vec<Seen>> {
+pub async fn views(socket: &Path, calls: &[&str]) -> Result<Vec<Artifact>> {
     let mut connection = Connection::open_unix(socket).await?;
     let mut seen = Vec::new();
     for call in calls {

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use testkit::{not_run, until};
 use tokio::runtime::Runtime;
 
-use super::here;
+use super::prerequisites;
 use crate::process::{program, tail};
 
 /// Within this everything is up, or back after a fault, on a slow machine.
@@ -78,7 +78,7 @@ impl ControlPlane {
     /// # Errors
     /// When it does not become ready, with its logs.
     pub fn start(what: &str, settings: &Settings) -> Result<Option<ControlPlane>> {
-        let programs = match here::programs(settings.nodes > 0) {
+        let programs = match prerequisites::programs(settings.nodes > 0) {
             Ok(programs) => programs,
             Err(why) => {
                 not_run(what, &why);
@@ -98,7 +98,7 @@ impl ControlPlane {
         let mut plane = ControlPlane { programs, state, pid: 0, lifeline };
         let output = child.wait_with_output()?;
         if !output.status.success() {
-            bail!("no control plane: {}\n{}", said(&output), plane.logs());
+            bail!("no control plane: {}\n{}", describe(&output), plane.logs());
         }
         plane.pid = fs::read_to_string(plane.state.path().join("pid"))?.trim().parse().context("the first process")?;
         Ok(Some(plane))
@@ -130,31 +130,31 @@ impl ControlPlane {
     /// # Errors
     /// When it does not exit with 0, with what it wrote to stderr.
     pub fn kubectl<S: AsRef<str>>(&self, arguments: &[S]) -> Result<String> {
-        self.kubectl_reading("", arguments)
+        self.kubectl_stdin("", arguments)
     }
 
     /// The same, with a text to read: `kubectl apply -f -`.
     ///
     /// # Errors
     /// As [`ControlPlane::kubectl`].
-    pub fn kubectl_reading<S: AsRef<str>>(&self, text: &str, arguments: &[S]) -> Result<String> {
+    pub fn kubectl_stdin<S: AsRef<str>>(&self, text: &str, arguments: &[S]) -> Result<String> {
         let arguments: Vec<&str> = arguments.iter().map(AsRef::as_ref).collect();
         let mut kubectl = self.inside("kubectl");
         let child =
             kubectl.args(&arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let output = give(child, text)?;
-        ensure!(output.status.success(), "kubectl {}: {}", arguments.join(" "), said(&output));
+        ensure!(output.status.success(), "kubectl {}: {}", arguments.join(" "), describe(&output));
         Ok(String::from_utf8(output.stdout)?)
     }
 
     /// Applies YAML or JSON manifests.
     pub fn apply(&self, manifests: &str) -> Result<()> {
-        self.kubectl_reading(manifests, &["apply", "--filename=-"]).map(drop)
+        self.kubectl_stdin(manifests, &["apply", "--filename=-"]).map(drop)
     }
 
     /// Creates an object and returns its UID.
     pub fn create(&self, object: &Value) -> Result<String> {
-        self.kubectl_reading(&object.to_string(), &["create", "--filename=-", "--output=jsonpath={.metadata.uid}"])
+        self.kubectl_stdin(&object.to_string(), &["create", "--filename=-", "--output=jsonpath={.metadata.uid}"])
     }
 
     /// Returns a service account token. `arguments` are passed to `kubectl create token`.
@@ -188,9 +188,9 @@ impl ControlPlane {
     /// When it is not taken.
     pub fn define_fleets(&self) -> Result<()> {
         let printed = Command::new(program("scalwsctl")?).arg("crds").output()?;
-        ensure!(printed.status.success(), "scalwsctl crds: {}", said(&printed));
+        ensure!(printed.status.success(), "scalwsctl crds: {}", describe(&printed));
         let definition = String::from_utf8(printed.stdout)?;
-        self.kubectl_reading(&definition, &["apply", "--server-side", "--filename", "-"])?;
+        self.kubectl_stdin(&definition, &["apply", "--server-side", "--filename", "-"])?;
         let name = "customresourcedefinition/proxyfleets.scalws.io";
         self.kubectl(&["wait", "--for=condition=Established", name, "--timeout=30s"]).map(drop)
     }
@@ -201,7 +201,7 @@ impl ControlPlane {
     /// When it does not exit with 0, with what it wrote to stderr.
     pub fn helm(&self, arguments: &[&str]) -> Result<String> {
         let output = self.inside("helm").args(arguments).env("HOME", self.state.path()).output()?;
-        ensure!(output.status.success(), "helm {}: {}", arguments.join(" "), said(&output));
+        ensure!(output.status.success(), "helm {}: {}", arguments.join(" "), describe(&output));
         Ok(String::from_utf8(output.stdout)?)
     }
 
@@ -215,7 +215,7 @@ impl ControlPlane {
         let mut make = script("images.sh", &self.programs, self.state.path());
         make.env("IMAGE_ENV", variables).arg(programs.parent().context("no folder")?).arg(tag);
         let output = make.output()?;
-        ensure!(output.status.success(), "images of {tag}: {}", said(&output));
+        ensure!(output.status.success(), "images of {tag}: {}", describe(&output));
         Ok(())
     }
 
@@ -229,7 +229,7 @@ impl ControlPlane {
         let mut make = script("image.sh", &self.programs, self.state.path());
         make.env("WITH_LIBS", "1").arg(format!("localhost/{name}:1")).arg(root.path()).arg(format!("/{name}"));
         let output = make.output()?;
-        ensure!(output.status.success(), "image of {name}: {}", said(&output));
+        ensure!(output.status.success(), "image of {name}: {}", describe(&output));
         Ok(())
     }
 
@@ -309,7 +309,7 @@ impl ControlPlane {
         let mut ask = self.inside("curl");
         ask.args(["--silent", "--show-error", "--fail-with-body", "--max-time", "10", "--data", &body.to_string()]);
         let output = ask.arg(format!("{STORE}/v3/kv/{what}")).output()?;
-        ensure!(output.status.success(), "etcd, {what}: {}", said(&output));
+        ensure!(output.status.success(), "etcd, {what}: {}", describe(&output));
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 
@@ -352,7 +352,7 @@ impl ControlPlane {
     fn control(&self, what: &str, which: &str) -> Result<()> {
         let mut command = script("ctl.sh", &self.programs, self.state.path());
         let output = command.args([what, which]).output()?;
-        ensure!(output.status.success(), "{what} {which}: {}", said(&output));
+        ensure!(output.status.success(), "{what} {which}: {}", describe(&output));
         Ok(())
     }
 
@@ -375,7 +375,7 @@ impl Drop for ControlPlane {
 
 /// A script with its folder of programs and its state.
 fn script(name: &str, programs: &Path, state: &Path) -> Command {
-    let mut command = Command::new(here::script(name));
+    let mut command = Command::new(prerequisites::script(name));
     command.env("BIN", programs).arg(state).stdin(Stdio::null());
     command
 }
@@ -390,7 +390,7 @@ fn give(mut child: Child, text: &str) -> Result<Output> {
 }
 
 /// How a process ended and what it wrote.
-fn said(output: &Output) -> String {
+fn describe(output: &Output) -> String {
     let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).trim().to_owned());
     format!("{}\n{out}\n{err}", output.status)
 }

@@ -3,13 +3,13 @@
 pub mod audit;
 mod connection;
 mod control_plane;
-mod here;
 mod pod;
+mod prerequisites;
 
 pub use connection::Connector;
 pub use control_plane::{Component, ControlPlane, Settings};
-pub use here::helm;
 pub use pod::Pod;
+pub use prerequisites::helm;
 
 /// The controller's documented service account and RBAC rules.
 pub const CONTROLLER_RBAC: &str = include_str!("../../../docs/reference/controller-rights.yaml");

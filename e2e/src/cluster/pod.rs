@@ -115,7 +115,7 @@ impl Pod {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn give_token(&self, token: &str) -> Result<()> {
+    pub fn set_token(&self, token: &str) -> Result<()> {
         let account = self.folder.path().join("account");
         fs::write(account.join("token.new"), token)?;
         Ok(fs::rename(account.join("token.new"), account.join("token"))?)
@@ -131,7 +131,7 @@ impl Pod {
     }
 
     /// Whether it is ready and has nothing to complain of.
-    pub fn is_well(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         self.readyz().is_ok_and(|answer| answer == (200, "ready\n".to_owned()))
     }
 
@@ -139,10 +139,10 @@ impl Pod {
     ///
     /// # Errors
     /// When it does not answer.
-    pub fn world(&self) -> Result<BTreeSet<String>> {
+    pub fn objects(&self) -> Result<BTreeSet<String>> {
         let reply = self.runtime.block_on(unix_get(&self.socket(), "/debug/world"))?;
-        let world: Value = serde_json::from_slice(&reply.body)?;
-        let objects = world["objects"].as_array().context("no objects")?;
+        let objects: Value = serde_json::from_slice(&reply.body)?;
+        let objects = objects["objects"].as_array().context("no objects")?;
         Ok(objects.iter().filter_map(|object| object["ref"].as_str().map(str::to_owned)).collect())
     }
 
@@ -178,7 +178,7 @@ impl Pod {
     ///
     /// # Errors
     /// Its log, if not so.
-    pub fn is_unharmed(&mut self) -> Result<()> {
+    pub fn ensure_running(&mut self) -> Result<()> {
         let ended = self.child.0.try_wait()?;
         ensure!(ended.is_none() && !self.log().contains("panicked"), "{ended:?}\n{}", self.log());
         Ok(())

@@ -6,13 +6,13 @@ use std::fs;
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Resource, Rlimit};
 
-use crate::process::Below;
+use crate::process::Process;
 
 /// Leaves a process so many descriptors more than it has open; none lifts the limit.
 ///
 /// # Errors
 /// When there is no such process.
-pub fn allow_more(process: &Below, more: Option<usize>) -> Result<()> {
+pub fn allow_more(process: &Process, more: Option<usize>) -> Result<()> {
     let entries = fs::read_dir(format!("/proc/{}/fd", process.pid))?;
     let open: BTreeSet<u64> = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     // The limit is on the number of a descriptor: below it only so many may be free.

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use tempfile::TempDir;
 use testkit::until;
 
-use crate::process::SOON;
+use crate::process::TIMEOUT;
 
 /// Every call by which bytes come into a file of a name. A file that is mapped has to be opened for writing, too.
 const CALLS: &str = "open,openat,openat2,creat,write,writev,pwrite64,pwritev,pwritev2,sendfile,copy_file_range,splice,chmod,fchmod,\
@@ -62,7 +62,7 @@ impl Trace {
     /// When something does not end, or did what cannot be followed.
     pub fn end(self) -> Result<Vec<(PathBuf, Act)>> {
         let mut texts = Vec::new();
-        until(SOON, "every process that is traced has ended", || {
+        until(TIMEOUT, "every process that is traced has ended", || {
             texts.clear();
             for entry in fs::read_dir(self.0.path())? {
                 texts.push(fs::read_to_string(entry?.path())?);

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::Handle;
 
-use super::relay::{Relay, Way};
+use super::relay::{Relay, RelayMode};
 use crate::http_client::{metric, unix_get};
 use crate::process::{ChildGuard, program, tail};
 
@@ -25,7 +25,7 @@ const END: Duration = Duration::from_secs(15);
 
 /// What replicas have in common.
 #[derive(Clone, Debug)]
-pub struct Common {
+pub struct ReplicaConfig {
     /// The folder with the authority.
     pub authority: PathBuf,
     /// A kubeconfig whose server is replaced by the replica's own way to it.
@@ -40,7 +40,7 @@ pub struct Common {
     pub more: Vec<String>,
 }
 
-impl Common {
+impl ReplicaConfig {
     /// Writes a kubeconfig that reaches the API server over a relay at this address.
     ///
     /// # Errors
@@ -59,7 +59,7 @@ impl Common {
 #[derive(Debug)]
 pub struct Replica {
     number: u8,
-    common: Common,
+    config: ReplicaConfig,
     child: Option<ChildGuard>,
     /// To the API server.
     pub api: Relay,
@@ -68,12 +68,12 @@ pub struct Replica {
 }
 
 /// The address that agents know a replica by.
-pub fn known(number: u8) -> IpAddr {
+pub fn advertised_ip(number: u8) -> IpAddr {
     Ipv4Addr::new(127, 0, 2, number).into()
 }
 
 /// The address that it listens on.
-fn own(number: u8) -> IpAddr {
+fn listen_ip(number: u8) -> IpAddr {
     Ipv4Addr::new(127, 0, 1, number).into()
 }
 
@@ -82,26 +82,31 @@ impl Replica {
     ///
     /// # Errors
     /// When something cannot be started.
-    pub fn start(runtime: &Handle, number: u8, common: &Common) -> Result<Replica> {
+    pub fn start(runtime: &Handle, number: u8, config: &ReplicaConfig) -> Result<Replica> {
         // The API server has its own port on every address.
         let to_api = SocketAddr::new(Ipv4Addr::new(127, 0, 3, number).into(), API);
-        let relay =
-            |port| Relay::start(runtime, SocketAddr::new(known(number), port), SocketAddr::new(own(number), port));
+        let relay = |port| {
+            Relay::start(
+                runtime,
+                SocketAddr::new(advertised_ip(number), port),
+                SocketAddr::new(listen_ip(number), port),
+            )
+        };
         let mut replica = Replica {
             number,
-            common: common.clone(),
+            config: config.clone(),
             child: None,
-            api: Relay::start(runtime, to_api, common.api)?,
+            api: Relay::start(runtime, to_api, config.api)?,
             agents: [relay(ENROLL)?, relay(PUSH)?],
         };
         fs::create_dir_all(replica.folder())?;
-        common.kubeconfig_through(to_api, &replica.folder().join("kubeconfig"))?;
+        config.kubeconfig_through(to_api, &replica.folder().join("kubeconfig"))?;
         replica.start_again()?;
         Ok(replica)
     }
 
     fn folder(&self) -> PathBuf {
-        self.common.folder.join(format!("controller-{}", self.number))
+        self.config.folder.join(format!("controller-{}", self.number))
     }
 
     /// The socket of its local API.
@@ -121,10 +126,10 @@ impl Replica {
     pub fn start_again(&mut self) -> Result<()> {
         ensure!(self.child.is_none(), "controller {} runs already", self.number);
         let log = fs::OpenOptions::new().create(true).append(true).open(self.log())?;
-        let [lease, deadline, retry] = &self.common.times;
+        let [lease, deadline, retry] = &self.config.times;
         let mut command = Command::new(program("scalws-controller")?);
         command.args(["--source", "cluster", "--kubeconfig"]).arg(self.folder().join("kubeconfig"));
-        command.arg("--ca-dir").arg(&self.common.authority).arg("--state").arg(self.folder().join("state"));
+        command.arg("--ca-dir").arg(&self.config.authority).arg("--state").arg(self.folder().join("state"));
         command.arg("--socket").arg(self.socket()).args([
             "--http",
             &super::HTTP.to_string(),
@@ -133,17 +138,22 @@ impl Replica {
             "--log",
             "json",
         ]);
-        command.args(["--listen", &own(self.number).to_string(), "--advertise", &known(self.number).to_string()]);
+        command.args([
+            "--listen",
+            &listen_ip(self.number).to_string(),
+            "--advertise",
+            &advertised_ip(self.number).to_string(),
+        ]);
         command.args(["--enroll-port", &ENROLL.to_string(), "--push-port", &PUSH.to_string()]);
         command.args(["--lease-duration", lease, "--renew-deadline", deadline, "--retry-period", retry]);
-        command.args(&self.common.more).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
+        command.args(&self.config.more).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         self.child = Some(ChildGuard::spawn(&mut command)?);
         Ok(())
     }
 
     /// Its further arguments from the next start on.
-    pub fn set_more(&mut self, more: Vec<String>) {
-        self.common.more = more;
+    pub fn set_args(&mut self, more: Vec<String>) {
+        self.config.more = more;
     }
 
     fn pid(&self) -> Result<Pid> {
@@ -181,18 +191,18 @@ impl Replica {
     pub fn end(&mut self) -> Result<()> {
         self.send(Signal::TERM)?;
         let mut child = self.child.take().context("it does not run")?;
-        let status = child.wait(END).with_context(|| self.said())?;
-        ensure!(status.success(), "it ended with {status:?}\n{}", self.said());
+        let status = child.wait(END).with_context(|| self.logs())?;
+        ensure!(status.success(), "it ended with {status:?}\n{}", self.logs());
         Ok(())
     }
 
     /// Changes its way to the agents.
-    pub fn set_agents(&self, way: Way) {
-        self.agents.iter().for_each(|relay| relay.set(way));
+    pub fn set_agents(&self, mode: RelayMode) {
+        self.agents.iter().for_each(|relay| relay.set(mode));
     }
 
     /// The end of its log.
-    pub fn said(&self) -> String {
+    pub fn logs(&self) -> String {
         format!("controller {}:\n{}", self.number, tail(&self.log(), 25))
     }
 
@@ -209,10 +219,11 @@ impl Replica {
         if self.child.is_none() {
             return false;
         }
-        let (leader, own) =
+        let (leader, current) =
             (self.metric("scalws_controller_leader", "").await, self.metric("scalws_controller_epoch", "").await);
         // Epochs of a test are small.
-        leader.is_ok_and(|leader| leader == 1.0) && own.is_ok_and(|own| format!("{own}") == epoch.to_string())
+        leader.is_ok_and(|leader| leader == 1.0)
+            && current.is_ok_and(|current| format!("{current}") == epoch.to_string())
     }
 
     /// Whether it says that it is ready to take over.

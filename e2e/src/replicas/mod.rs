@@ -1,21 +1,21 @@
 //! Several controllers at a real API server, many agents that know all of them, and one real proxy under traffic.
 
+pub mod agents;
 pub mod controller;
-pub mod crowd;
-pub mod ground;
+pub mod environment;
+mod expected;
 pub mod proxy;
 pub mod relay;
-mod truth;
-pub mod world;
+pub mod workload;
 
 use std::fs;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use agents::AgentGroup;
 use anyhow::{Context, Result, ensure};
 use controller::Replica;
-use crowd::Crowd;
-use ground::Ground;
+use environment::Environment;
 use kube::Client;
 use proxy::Proxy;
 use scalwsctl::up::echo::endpoints::Endpoint;
@@ -25,7 +25,7 @@ use testkit::until;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use translate::{FleetName, FleetSettings, Settings};
-use world::{STILL, World};
+use workload::{STILL, Workload};
 
 use crate::cluster::ControlPlane;
 use crate::traffic::{Plan, Target, Traffic};
@@ -40,14 +40,14 @@ pub const HTTP: u16 = 8088;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// The whole. Everything ends when it is dropped.
-pub struct Scene {
+pub struct HaFixture {
     /// Traffic to the real proxy.
     pub traffic: Traffic,
     /// The controllers, by number from 1.
     pub replicas: Vec<Replica>,
     /// The objects.
-    pub world: World,
-    crowd: Crowd,
+    pub workload: Workload,
+    agent_group: AgentGroup,
     proxy: Proxy,
     client: Client,
     settings: Settings,
@@ -70,33 +70,33 @@ pub struct Size {
     pub times: [&'static str; 3],
 }
 
-impl Scene {
+impl HaFixture {
     /// Starts everything and waits until all agents are current. None where this machine has no API server, which is said with
     /// the name of what is not run. This thread moves into the control plane's network.
     ///
     /// # Errors
     /// When a part does not come up.
-    pub fn start(what: &str, size: &Size) -> Result<Option<Scene>> {
-        let Some(ground) = Ground::start(what, size.agents + 1, size.times)? else { return Ok(None) };
-        let Ground { runtime, client, common, trust, tokens, folder, plane } = ground;
-        let world = runtime.block_on(World::create(client.clone(), size.routes, 2, STILL_ENDPOINT))?;
+    pub fn start(what: &str, size: &Size) -> Result<Option<HaFixture>> {
+        let Some(environment) = Environment::start(what, size.agents + 1, size.times)? else { return Ok(None) };
+        let Environment { runtime, client, config, trust, tokens, folder, plane } = environment;
+        let workload = runtime.block_on(Workload::create(client.clone(), size.routes, 2, STILL_ENDPOINT))?;
         let echo = Owner::new(Endpoint { service: "team/still".to_owned(), pod: "still".to_owned() });
         let at: SocketAddr = format!("{STILL_ENDPOINT}:8080").parse()?;
         let echo = runtime.block_on(server::open(at, echo))?;
 
-        let replicas = (1..=CONTROLLERS).map(|number| Replica::start(runtime.handle(), number, &common));
+        let replicas = (1..=CONTROLLERS).map(|number| Replica::start(runtime.handle(), number, &config));
         let replicas = replicas.collect::<Result<Vec<_>>>()?;
         let (real, played) = tokens.split_last().context("no tokens")?;
-        let known: Vec<_> = (1..=CONTROLLERS).map(|number| controller::known(number).to_string()).collect();
+        let hosts: Vec<_> = (1..=CONTROLLERS).map(|number| controller::advertised_ip(number).to_string()).collect();
         let ports = [controller::ENROLL, controller::PUSH];
-        let proxy = Proxy::start(folder.path(), &known, ports, &trust, &fs::read_to_string(real)?)?;
-        let crowd = Crowd::start(runtime.handle(), CONTROLLERS, &trust, played)?;
+        let proxy = Proxy::start(folder.path(), &hosts, ports, &trust, &fs::read_to_string(real)?)?;
+        let agent_group = AgentGroup::start(runtime.handle(), CONTROLLERS, &trust, played)?;
         let mut targets = vec![Target::http(HTTP, STILL, &["team/still"])];
         let up = until(LIMIT, "the proxy answers", || {
             Ok(runtime.block_on(crate::http_client::get(HTTP, STILL, "/")).is_ok_and(|reply| reply.status == 200))
         });
-        let said = || replicas.iter().map(Replica::said).collect::<Vec<_>>().join("\n");
-        up.with_context(|| format!("{}\n{}", said(), proxy.said()))?;
+        let logs = || replicas.iter().map(Replica::logs).collect::<Vec<_>>().join("\n");
+        up.with_context(|| format!("{}\n{}", logs(), proxy.logs()))?;
         targets.push(Target { path: "/deeper".to_owned(), ..targets[0].clone() });
         let traffic = Traffic::start(Plan { per_second: 50, ..Plan::of(targets) })?;
         let fleet = FleetName::new("scalws", "default");
@@ -107,11 +107,11 @@ impl Scene {
             builtin_classes: false,
             ..Settings::local(HTTP, 8443)
         };
-        let scene = Scene {
+        let fixture = HaFixture {
             traffic,
             replicas,
-            world,
-            crowd,
+            workload,
+            agent_group,
             proxy,
             client,
             settings,
@@ -120,8 +120,8 @@ impl Scene {
             _folder: folder,
             plane,
         };
-        scene.agree()?;
-        Ok(Some(scene))
+        fixture.wait_converged()?;
+        Ok(Some(fixture))
     }
 
     /// The place of the controller that leads and serves the agents. One that just woke up may think that it leads, in an older
@@ -137,7 +137,7 @@ impl Scene {
             found = (0..self.replicas.len()).find(leads);
             Ok(found.is_some())
         })
-        .with_context(|| self.said())?;
+        .with_context(|| self.logs())?;
         found.context("none leads")
     }
 
@@ -149,23 +149,24 @@ impl Scene {
         until(LIMIT, "all controllers are ready", || {
             Ok(self.replicas.iter().all(|replica| self.runtime.block_on(replica.is_ready())))
         })
-        .with_context(|| self.said())
+        .with_context(|| self.logs())
     }
 
     /// Waits until all agents are served and hold exactly what a cold start over the API server's objects comes to.
     ///
     /// # Errors
     /// When they do not in time.
-    pub fn agree(&self) -> Result<()> {
-        let roots = self.runtime.block_on(truth::roots(&self.client, &self.settings))?;
-        let (board, agents) = (self.crowd.board(), self.crowd.len());
-        until(LIMIT, "all agents hold what the API server has", || Ok(board.holding(roots) == agents))
-            .with_context(|| format!("{} of {agents} do: {}\n{}", board.holding(roots), board.describe(), self.said()))
+    pub fn wait_converged(&self) -> Result<()> {
+        let roots = self.runtime.block_on(expected::roots(&self.client, &self.settings))?;
+        let (progress, agents) = (self.agent_group.progress(), self.agent_group.len());
+        until(LIMIT, "all agents hold what the API server has", || Ok(progress.holding(roots) == agents)).with_context(
+            || format!("{} of {agents} do: {}\n{}", progress.holding(roots), progress.describe(), self.logs()),
+        )
     }
 
     /// The epoch that agents are served in.
     pub fn epoch(&self) -> u64 {
-        self.crowd.board().epoch()
+        self.agent_group.progress().epoch()
     }
 
     /// Waits until all agents are served in an epoch above this one. Gives when that was.
@@ -173,15 +174,19 @@ impl Scene {
     /// # Errors
     /// When they are not in time.
     pub fn served_above(&self, epoch: u64) -> Result<Instant> {
-        let (board, agents) = (self.crowd.board(), self.crowd.len());
-        until(LIMIT, &format!("all agents are served above epoch {epoch}"), || Ok(board.served(epoch + 1) >= agents))
-            .with_context(|| format!("{}\n{}", board.describe(), self.said()))?;
+        let (progress, agents) = (self.agent_group.progress(), self.agent_group.len());
+        until(
+            LIMIT,
+            &format!("all agents are served above epoch {epoch}"),
+            || Ok(progress.served(epoch + 1) >= agents),
+        )
+        .with_context(|| format!("{}\n{}", progress.describe(), self.logs()))?;
         Ok(Instant::now())
     }
 
     /// Transfers of configuration that came to agents so far.
     pub fn transfers(&self) -> u64 {
-        self.crowd.board().counts().transfers
+        self.agent_group.progress().counts().transfers
     }
 
     /// No agent ever went back, and no request failed.
@@ -189,20 +194,20 @@ impl Scene {
     /// # Errors
     /// What did.
     pub fn end(self) -> Result<usize> {
-        let said = self.said();
-        let back = self.crowd.board().counts().back;
-        ensure!(back == 0, "{back} times an agent was served in a lower epoch or ran something lower\n{said}");
+        let logs = self.logs();
+        let back = self.agent_group.progress().counts().back;
+        ensure!(back == 0, "{back} times an agent was served in a lower epoch or ran something lower\n{logs}");
         let report = self.traffic.stop()?;
-        ensure!(report.failed.is_empty(), "{:#?}\n{said}", report.failed);
-        ensure!(!said.contains("panicked"), "{said}");
-        Ok(report.answered())
+        ensure!(report.failed.is_empty(), "{:#?}\n{logs}", report.failed);
+        ensure!(!logs.contains("panicked"), "{logs}");
+        Ok(report.responses())
     }
 
     /// The logs of everything.
-    pub fn said(&self) -> String {
-        let mut said: Vec<String> = self.replicas.iter().map(Replica::said).collect();
-        said.push(self.proxy.said());
-        said.join("\n")
+    pub fn logs(&self) -> String {
+        let mut logs: Vec<String> = self.replicas.iter().map(Replica::logs).collect();
+        logs.push(self.proxy.logs());
+        logs.join("\n")
     }
 }
 

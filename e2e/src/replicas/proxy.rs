@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result};
 use tempfile::TempDir;
 
-use crate::process::{Below, ChildGuard, below, program, tail};
+use crate::process::{ChildGuard, Process, children_of, program, tail};
 
 /// The pair. Dropping it kills both.
 #[derive(Debug)]
@@ -76,9 +76,9 @@ impl Proxy {
     }
 
     /// Returns the `scalwsd` or `scalws-agent` process.
-    pub fn process(&self, program: &str) -> Result<Below> {
+    pub fn process(&self, program: &str) -> Result<Process> {
         let volume = self.volume().display().to_string();
-        let mut children = below(std::process::id().cast_signed()).into_iter();
+        let mut children = children_of(std::process::id().cast_signed()).into_iter();
         children.find(|child| child.is(program) && child.command.contains(&volume)).context("it does not run")
     }
 
@@ -88,12 +88,12 @@ impl Proxy {
     /// When the agent has not said so yet.
     pub fn metrics_address(&self) -> Result<String> {
         let text = fs::read_to_string(&self.logs)?;
-        let said = text.lines().rev().find_map(|line| line.split_once("serving health and metrics address="));
-        said.map(|(_, address)| address.to_owned()).with_context(|| self.said())
+        let message = text.lines().rev().find_map(|line| line.split_once("serving health and metrics address="));
+        message.map(|(_, address)| address.to_owned()).with_context(|| self.logs())
     }
 
     /// What both said.
-    pub fn said(&self) -> String {
+    pub fn logs(&self) -> String {
         format!("the proxy and its agent:\n{}", tail(&self.logs, 15))
     }
 }

@@ -18,7 +18,7 @@ use super::watches::Watches;
 pub(crate) const TIMES: (u64, u64, u64) = (1_000, 600, 150);
 
 /// What a candidate works with in a turn.
-pub(crate) struct World<'a> {
+pub(crate) struct Context<'a> {
     pub(crate) now: u64,
     /// What its own clocks show.
     pub(crate) moment: Moment,
@@ -117,57 +117,57 @@ impl Candidate {
     }
 
     /// One turn. Gives whether anything happened.
-    pub(crate) fn turn(&mut self, world: &mut World, memory: &mut Memory) -> bool {
-        let mut busy = self.elect(world);
-        let own_ms = world.moment.ms;
-        let (heard, outs) = self.watches.turn(world.now, own_ms, world.api, world.rng);
+    pub(crate) fn turn(&mut self, context: &mut Context, memory: &mut Memory) -> bool {
+        let mut busy = self.elect(context);
+        let own_ms = context.moment.ms;
+        let (heard, outs) = self.watches.turn(context.now, own_ms, context.api, context.rng);
         busy |= heard;
         if let Some(new) = self.pipeline.take(own_ms, outs) {
             *memory = new;
         }
         for part in self.pipeline.due(own_ms) {
-            self.watches.ask(own_ms, Some(part), world.rng);
+            self.watches.ask(own_ms, Some(part), context.rng);
         }
         if let Some((epoch, _)) = self.proving.take_if(|(_, ticket)| *ticket <= self.watches.seen()) {
             busy = true;
             // What is held back is as it was when it was last seen, which may be long ago.
-            world.ledger.blind |= self.pipeline.is_held();
+            context.ledger.blind |= self.pipeline.is_held();
             let role = self.office.proven(epoch);
             self.set(role);
         }
         busy
     }
 
-    fn elect(&mut self, world: &mut World) -> bool {
-        let own_ms = world.moment.ms;
+    fn elect(&mut self, context: &mut Context) -> bool {
+        let own_ms = context.moment.ms;
         let mut busy = false;
         // The clock first: after a pause a leader finds out that it leads no more before anything else.
         if self.elector.deadline().is_some_and(|at| at <= own_ms) {
-            self.step(world, Input::Tick);
+            self.step(context, Input::Tick);
         }
         if std::mem::take(&mut self.asked_to_end) {
-            self.step(world, Input::Release);
+            self.step(context, Input::Release);
         }
         if let Some(call) = self.call {
-            let answer = world.lease.answer(world.now, call.number);
+            let answer = context.lease.answer(context.now, call.number);
             let late = (own_ms >= call.until_ms).then(|| Lease::no_answer(call.is_read));
             if let Some(input) = answer.or(late) {
                 self.call = None;
                 busy = true;
-                self.step(world, input);
+                self.step(context, input);
             }
         }
         if std::mem::take(&mut self.step_down) {
-            self.step(world, Input::StepDown);
+            self.step(context, Input::StepDown);
         }
         if !std::mem::replace(&mut self.reported.1, true) {
-            self.step(world, Input::EpochReported(self.reported.0));
+            self.step(context, Input::EpochReported(self.reported.0));
         }
         busy
     }
 
-    fn step(&mut self, world: &mut World, input: Input) {
-        let effects = self.elector.step(world.moment, input);
+    fn step(&mut self, context: &mut Context, input: Input) {
+        let effects = self.elector.step(context.moment, input);
         let mut standing = None;
         for effect in effects {
             let request = match effect {
@@ -183,17 +183,17 @@ impl Candidate {
                 Effect::Write { record, over } => Request::Write(record, over),
             };
             let is_read = matches!(request, Request::Read);
-            let number = world.lease.send(world.now, request, world.reachable, world.rng, world.faults);
-            self.call = Some(Call { number, is_read, until_ms: world.moment.ms + TIMES.1 / 2 });
+            let number = context.lease.send(context.now, request, context.reachable, context.rng, context.faults);
+            self.call = Some(Call { number, is_read, until_ms: context.moment.ms + TIMES.1 / 2 });
         }
         if let Some(standing) = standing {
-            self.follow(world, &standing);
+            self.follow(context, &standing);
         }
     }
 
     /// As the shipped task does with what the election says.
-    fn follow(&mut self, world: &mut World, standing: &Standing) {
-        world.ledger.unsure += u64::from(*standing == Standing::Unsure);
+    fn follow(&mut self, context: &mut Context, standing: &Standing) {
+        context.ledger.unsure += u64::from(*standing == Standing::Unsure);
         let duty = self.office.stands(standing);
         self.set(duty.role);
         if let Some(epoch) = duty.epoch
@@ -203,8 +203,8 @@ impl Candidate {
         }
         self.proving = None;
         if let Some(epoch) = duty.epoch.filter(|_| duty.prove) {
-            world.ledger.held_back += u64::from(self.watches.is_behind(world.api));
-            let ticket = self.watches.ask(world.moment.ms, None, world.rng);
+            context.ledger.held_back += u64::from(self.watches.is_behind(context.api));
+            let ticket = self.watches.ask(context.moment.ms, None, context.rng);
             self.proving = Some((epoch, ticket));
         }
     }

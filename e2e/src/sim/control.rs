@@ -6,7 +6,7 @@ use push::server_session::Role;
 use testkit::Rng;
 
 use super::api::{Api, List};
-use super::candidate::{Candidate, TIMES, World};
+use super::candidate::{Candidate, Context, TIMES};
 use super::clock::Clock;
 use super::faults::Faults;
 use super::lease::Lease;
@@ -79,7 +79,7 @@ impl Control {
         self.pods.iter().position(|pod| pod.process.as_ref().is_some_and(|process| process.number == number))
     }
 
-    pub(crate) fn misfortune(&mut self, now: u64, rng: &mut Rng, faults: Faults) {
+    pub(crate) fn inject_faults(&mut self, now: u64, rng: &mut Rng, faults: Faults) {
         for pod in &mut self.pods {
             if rng.one_in(faults.clock) {
                 pod.clock.disturb(now, rng, self.rates);
@@ -89,7 +89,7 @@ impl Control {
             }
             let own_ms = pod.clock.moment(now).ms;
             let Some(process) = &mut pod.process else { continue };
-            process.watches.misfortune(own_ms, rng, faults);
+            process.watches.inject_faults(own_ms, rng, faults);
             if rng.one_in(faults.pause) {
                 process.paused_until = now + rng.below(3_000);
             }
@@ -132,7 +132,7 @@ impl Control {
                 busy = true;
             }
             let Some(process) = pod.process.as_mut().filter(|process| !process.is_paused(now)) else { continue };
-            let mut world = World {
+            let mut context = Context {
                 now,
                 moment,
                 lease: &mut self.lease,
@@ -142,7 +142,7 @@ impl Control {
                 faults,
                 reachable: now >= pod.cut_until,
             };
-            busy |= process.turn(&mut world, &mut pod.memory);
+            busy |= process.turn(&mut context, &mut pod.memory);
             if process.ended {
                 pod.process = None;
                 pod.starts_at = now + 500;
@@ -170,7 +170,7 @@ impl Control {
     }
 
     /// Nothing goes wrong from here on, and all clocks are set right.
-    pub(crate) fn peace(&mut self, now: u64, rng: &mut Rng) {
+    pub(crate) fn heal(&mut self, now: u64, rng: &mut Rng) {
         for pod in &mut self.pods {
             pod.clock.set_right(now);
             pod.cut_until = 0;

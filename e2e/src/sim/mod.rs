@@ -132,7 +132,7 @@ impl Simulation {
     pub fn run(mut self, turns: u64, limit_ms: u64) -> Result<Simulation, String> {
         for _ in 0..turns {
             self.now += 1 + self.rng.below(40);
-            self.misfortune();
+            self.inject_faults();
             if self.rng.one_in(6) {
                 self.edit(self.poison);
             }
@@ -164,7 +164,7 @@ impl Simulation {
         manifests::edit(&mut self.rng, &mut self.objects, poison, &mut self.mark);
     }
 
-    fn misfortune(&mut self) {
+    fn inject_faults(&mut self) {
         let Simulation { now, rng, faults, nodes, readings, .. } = self;
         let (now, faults) = (*now, *faults);
         for node in nodes.iter_mut() {
@@ -188,7 +188,7 @@ impl Simulation {
                 }
             }
         }
-        self.control.misfortune(now, &mut self.rng, faults);
+        self.control.inject_faults(now, &mut self.rng, faults);
     }
 
     /// One turn of everything that can move. Gives whether anything did.
@@ -296,7 +296,7 @@ impl Simulation {
     /// Ends the faults and waits for agreement.
     fn settle(&mut self, limit_ms: u64) -> Result<(), String> {
         self.faults = Faults::default();
-        self.control.peace(self.now, &mut self.rng);
+        self.control.heal(self.now, &mut self.rng);
         for node in &mut self.nodes {
             node.set_full(false);
             node.reload_ms = 1;

@@ -182,7 +182,7 @@ pub(crate) struct Proxy {
     /// Whether it refuses every configuration as a whole.
     pub(crate) refuses: bool,
     /// How often it died while it loaded something.
-    pub(crate) deaths: u64,
+    pub(crate) crashes: u64,
 }
 
 impl Proxy {
@@ -276,7 +276,7 @@ impl Proxy {
             return Err(CallError::Refused(format!("no commit {commit}")));
         };
         if state.iter().any(|(key, body)| readings.of(key, body).deadly) {
-            self.deaths += 1;
+            self.crashes += 1;
             return Err(CallError::Gone);
         }
         self.state = state;

@@ -92,7 +92,7 @@ impl Simulation {
     ///
     /// # Errors
     /// What differs in the end.
-    pub fn what_failed_in_passing_is_repeated(&mut self) -> Result<(), String> {
+    pub fn transient_failures_are_retried(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         self.nodes[0].set_full(true);
         self.change(&manifests::fleets()[0].clone());
@@ -226,7 +226,7 @@ impl Simulation {
     ///
     /// # Errors
     /// What differs in the end. Panics when an agent goes back.
-    pub fn a_deposed_leader_changes_nobody(&mut self) -> Result<(), String> {
+    pub fn a_deposed_leader_is_fenced(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         let deposed = self.control.leader().map(|process| process.number).ok_or("nobody leads")?;
         let pod = self.control.pod_of(deposed).ok_or("it is gone")?;

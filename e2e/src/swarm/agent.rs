@@ -19,16 +19,16 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
-use super::board::Board;
 use super::controller::{Addresses, Supervisor};
-use super::held::Held;
 use super::metered::{Meter, Metered};
-use super::{naive, world};
+use super::progress::Progress;
+use super::volume::MemoryVolume;
+use super::{manifest_set, naive};
 
 /// What an agent holds, and which serial each of its sets names.
 #[derive(Default)]
 struct Volume {
-    held: Held,
+    stored: MemoryVolume,
     serials: HashMap<Arc<str>, u64>,
     applied: Option<(Version, Digest)>,
     highest_epoch: u64,
@@ -46,20 +46,20 @@ const MOST_ROOTS: usize = 65_536;
 impl Volume {
     fn apply(&mut self, transfer: Transfer) {
         self.applied = Some((transfer.version, transfer.root));
-        self.held.apply(transfer);
+        self.stored.apply(transfer);
     }
 
     /// Gives the serial that the set named before and the one that it names now; nothing when base or result are not as
     /// they were promised.
     fn change(&mut self, name: &Arc<str>, change: &MembersChange, digest: Prefix) -> Option<(u64, u64)> {
-        if !self.held.change(name, change, digest) {
+        if !self.stored.change(name, change, digest) {
             return None;
         }
-        let Some(set) = self.held.sets.get(name) else {
+        let Some(set) = self.stored.sets.get(name) else {
             self.serials.remove(name);
             return Some((0, 0));
         };
-        let now = set.members.iter().filter_map(|member| world::serial_of(member)).max().unwrap_or(0);
+        let now = set.members.iter().filter_map(|member| manifest_set::serial_of(member)).max().unwrap_or(0);
         let was = self.serials.insert(Arc::clone(name), now).unwrap_or(0);
         Some((was, now))
     }
@@ -69,15 +69,15 @@ impl Volume {
             if roots.len() >= MOST_ROOTS {
                 roots.clear();
             }
-            *roots.entry((before, set)).or_insert_with(|| self.held.members.root())
+            *roots.entry((before, set)).or_insert_with(|| self.stored.members.root())
         })
     }
 }
 
 /// See the module.
-pub(crate) struct Member {
+pub(crate) struct SwarmAgent {
     number: usize,
-    board: Arc<Board>,
+    progress: Arc<Progress>,
     volume: Volume,
     member_root: Digest,
     /// What the board is told once the answers are on their way.
@@ -91,7 +91,7 @@ enum Note {
 
 /// A member of a swarm with one controller after the other, whose addresses the supervisor knows.
 pub(super) struct Enrolled {
-    member: Member,
+    member: SwarmAgent,
     supervisor: Arc<Supervisor>,
     meter: Meter,
     credentials: Credentials,
@@ -102,7 +102,7 @@ impl Enrolled {
     pub(super) async fn enroll(
         number: usize,
         supervisor: Arc<Supervisor>,
-        board: Arc<Board>,
+        progress: Arc<Progress>,
         meter: Meter,
     ) -> Result<Enrolled> {
         let at = supervisor.addresses().await;
@@ -112,7 +112,7 @@ impl Enrolled {
         let trust = supervisor.enrollment.ca.bundle();
         let credentials = client::enroll_with(&at.enroll.to_string(), trust, token, dial).await;
         let credentials = credentials.with_context(|| format!("agent {number}"))?;
-        Ok(Enrolled { member: Member::new(number, board), supervisor, meter, credentials })
+        Ok(Enrolled { member: SwarmAgent::new(number, progress), supervisor, meter, credentials })
     }
 
     /// Connects and serves, again and again, waiting as the shipped agent does.
@@ -122,7 +122,7 @@ impl Enrolled {
         loop {
             let at = self.supervisor.addresses().await;
             let served = match self.connect(&at).await {
-                Ok(link) => self.member.converse(link, &mut Alone).await.served,
+                Ok(link) => self.member.run_session(link, &mut NoControl).await.served,
                 Err(_) => false,
             };
             if served {
@@ -137,8 +137,8 @@ impl Enrolled {
     pub(super) async fn run_naive(self) {
         let at = self.supervisor.addresses().await;
         if let Ok(link) = self.connect(&at).await {
-            let Member { number, board, .. } = &self.member;
-            naive::follow(link, |snapshot| board.members(*number, 0, snapshot, 1)).await;
+            let SwarmAgent { number, progress, .. } = &self.member;
+            naive::follow(link, |snapshot| progress.members(*number, 0, snapshot, 1)).await;
         }
     }
 
@@ -152,7 +152,7 @@ impl Enrolled {
 }
 
 /// What is beside a stream.
-pub(crate) trait Beside {
+pub(crate) trait StreamControl {
     /// How long the first answer may take, in milliseconds, if that is limited.
     fn answer_ms(&self) -> Option<u64> {
         None
@@ -166,30 +166,30 @@ pub(crate) trait Beside {
 }
 
 /// Nothing is.
-struct Alone;
+struct NoControl;
 
-impl Beside for Alone {}
+impl StreamControl for NoControl {}
 
-impl Member {
+impl SwarmAgent {
     /// One that holds nothing.
-    pub(crate) fn new(number: usize, board: Arc<Board>) -> Member {
+    pub(crate) fn new(number: usize, progress: Arc<Progress>) -> SwarmAgent {
         let member_root = MemberTree::default().root();
-        Member { number, board, volume: Volume::default(), member_root, notes: Vec::new() }
+        SwarmAgent { number, progress, volume: Volume::default(), member_root, notes: Vec::new() }
     }
 
     /// Until the stream ends, or another takes its place.
-    pub(crate) async fn converse(&mut self, link: Link, beside: &mut impl Beside) -> Ended {
+    pub(crate) async fn run_session(&mut self, link: Link, control: &mut impl StreamControl) -> Ended {
         let mut ended = Ended { served: false, answered: false, close: None };
-        self.talk(link, beside, &mut ended).await;
-        self.board.ended(self.number);
+        self.drive(link, control, &mut ended).await;
+        self.progress.ended(self.number);
         ended
     }
 
-    async fn talk(&mut self, mut link: Link, beside: &mut impl Beside, ended: &mut Ended) {
+    async fn drive(&mut self, mut link: Link, control: &mut impl StreamControl, ended: &mut Ended) {
         let begun = Instant::now();
         let now = || u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         let mut session = AgentSession::new(limits::STAGING);
-        if let Some(answer_ms) = beside.answer_ms() {
+        if let Some(answer_ms) = control.answer_ms() {
             session = session.with_response_timeout(answer_ms);
         }
         let hello = HelloFacts {
@@ -205,7 +205,7 @@ impl Member {
         loop {
             let mut inputs = vec![input];
             while let Some(input) = inputs.pop() {
-                for effect in session.step(now(), input, &self.volume.held) {
+                for effect in session.step(now(), input, &self.volume.stored) {
                     match effect {
                         Effect::Send(message) => {
                             if link.send.send(message).await.is_err() {
@@ -216,13 +216,13 @@ impl Member {
                             ended.close = Some(close);
                             return;
                         }
-                        Effect::LeaderUnsure => beside.unsure(true),
+                        Effect::LeaderUnsure => control.unsure(true),
                         Effect::Welcomed { version, root } => {
                             ended.served = true;
-                            beside.unsure(false);
-                            self.board.welcomed(self.number, version);
+                            control.unsure(false);
+                            self.progress.welcomed(self.number, version);
                             if self.volume.applied == Some((version, root)) {
-                                self.board.applied(self.number, version);
+                                self.progress.applied(self.number, version);
                             }
                         }
                         effect => inputs.extend(self.perform(effect)),
@@ -231,17 +231,17 @@ impl Member {
             }
             for note in std::mem::take(&mut self.notes) {
                 match note {
-                    Note::Applied(version) => self.board.applied(self.number, version),
-                    Note::Members { was, now, sets } => self.board.members(self.number, was, now, sets),
+                    Note::Applied(version) => self.progress.applied(self.number, version),
+                    Note::Members { was, now, sets } => self.progress.members(self.number, was, now, sets),
                 }
             }
             if let Some((_, root)) = self.volume.applied {
-                self.board.holds(self.number, root, self.member_root);
+                self.progress.holds(self.number, root, self.member_root);
             }
             let wait = Duration::from_millis(session.deadline().unwrap_or(u64::MAX).saturating_sub(now()).min(60_000));
             let message = tokio::select! {
                 message = tokio::time::timeout(wait, link.receive.message()) => message,
-                () = beside.replaced() => return,
+                () = control.replaced() => return,
             };
             input = match message {
                 Ok(Ok(Some(message))) => {
@@ -249,10 +249,10 @@ impl Member {
                     match &message.message {
                         Some(ToAgent::Begin(_) | ToAgent::Chunk(_) | ToAgent::Commit(_) | ToAgent::Members(_)) => {
                             let length = message.encoded_len() as u64;
-                            self.board.count(|counts| counts.payload += length);
+                            self.progress.count(|counts| counts.payload += length);
                         }
                         // The session looks at the whole.
-                        Some(ToAgent::Heartbeat(_)) => drop(self.volume.held.members.root()),
+                        Some(ToAgent::Heartbeat(_)) => drop(self.volume.stored.members.root()),
                         _ => {}
                     }
                     Input::Received(message)
@@ -271,7 +271,7 @@ impl Member {
             Effect::Apply(transfer) => {
                 let (version, root) = (transfer.version, transfer.root);
                 self.volume.apply(*transfer);
-                self.board.count(|counts| counts.transfers += 1);
+                self.progress.count(|counts| counts.transfers += 1);
                 self.notes.push(Note::Applied(version));
                 vec![applied(version, root)]
             }
@@ -290,10 +290,10 @@ impl Member {
                     let root = self.member_root;
                     return vec![Input::MembersApplied { seq, root }, Input::MembersBaseUnknown { set }];
                 };
-                let digest = self.volume.held.members.get(&set).unwrap_or_else(|| digest::members(&set, []));
+                let digest = self.volume.stored.members.get(&set).unwrap_or_else(|| digest::members(&set, []));
                 self.member_root = self.volume.member_root(self.member_root, digest);
-                self.board.count(|counts| counts.members += 1);
-                self.notes.push(Note::Members { was, now, sets: self.volume.held.sets.len() });
+                self.progress.count(|counts| counts.members += 1);
+                self.notes.push(Note::Members { was, now, sets: self.volume.stored.sets.len() });
                 vec![Input::MembersApplied { seq, root: self.member_root }]
             }
             Effect::Send(_) | Effect::Close(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => Vec::new(),

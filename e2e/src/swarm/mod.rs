@@ -1,13 +1,13 @@
 //! A real controller process with many agents of one process: the shipped session and client, volumes in memory.
 
 pub mod agent;
-pub mod board;
 pub mod controller;
-pub mod held;
+pub mod manifest_set;
 pub mod metered;
 pub mod naive;
+pub mod progress;
 pub mod usage;
-pub mod world;
+pub mod volume;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,9 +17,9 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use agent::Enrolled;
-use board::Board;
 use controller::Supervisor;
 use metered::Meter;
+use progress::Progress;
 
 /// Enrollments at one time: an agent's start, not a storm.
 const ENROLLING: usize = 32;
@@ -31,7 +31,7 @@ const QUIET: Duration = Duration::from_millis(300);
 #[derive(Debug)]
 pub struct Swarm {
     runtime: tokio::runtime::Runtime,
-    board: Arc<Board>,
+    progress: Arc<Progress>,
     meter: Meter,
     agents: Vec<JoinHandle<()>>,
 }
@@ -54,12 +54,12 @@ impl Swarm {
             .on_thread_start(move || usage::bind_this_thread(cpu))
             .enable_all()
             .build()?;
-        Ok(Swarm { runtime, board: Arc::default(), meter: Meter::default(), agents: Vec::new() })
+        Ok(Swarm { runtime, progress: Arc::default(), meter: Meter::default(), agents: Vec::new() })
     }
 
     /// What the agents have reached.
-    pub fn board(&self) -> &Arc<Board> {
-        &self.board
+    pub fn progress(&self) -> &Arc<Progress> {
+        &self.progress
     }
 
     /// The bytes of all their connections.
@@ -106,10 +106,10 @@ impl Swarm {
         let enrolling: Vec<_> = (first..count)
             .map(|number| {
                 let (supervisor, places) = (Arc::clone(supervisor), Arc::clone(&places));
-                let (board, meter) = (Arc::clone(&self.board), self.meter.clone());
+                let (progress, meter) = (Arc::clone(&self.progress), self.meter.clone());
                 self.runtime.spawn(async move {
                     let _place = places.acquire().await?;
-                    Enrolled::enroll(number, supervisor, board, meter).await
+                    Enrolled::enroll(number, supervisor, progress, meter).await
                 })
             })
             .collect();
@@ -122,11 +122,11 @@ impl Swarm {
     /// When that does not come within the limit.
     pub fn drained(&self, limit: Duration) -> Result<()> {
         let end = Instant::now() + limit;
-        let mut seen = self.board.counts().members;
+        let mut seen = self.progress.counts().members;
         loop {
             // sleep: the pause is what is waited for.
             std::thread::sleep(QUIET);
-            let now = self.board.counts().members;
+            let now = self.progress.counts().members;
             if now == seen {
                 return Ok(());
             }
@@ -142,9 +142,9 @@ impl Swarm {
     /// # Errors
     /// When that does not come within the limit.
     pub fn settled(&self, epoch: u64, sets: usize, limit: Duration) -> Result<()> {
-        if self.board.wait_current(epoch, sets, self.len(), limit) {
+        if self.progress.wait_current(epoch, sets, self.len(), limit) {
             return Ok(());
         }
-        bail!("not all of {} agents are current within {limit:?}: {}", self.len(), self.board.describe())
+        bail!("not all of {} agents are current within {limit:?}: {}", self.len(), self.progress.describe())
     }
 }

@@ -78,7 +78,7 @@ fn translated(manifests: &Path) -> Result<FleetChange> {
 fn move_endpoint(state: &mut FleetChange, number: usize, serial: u64) {
     let count = state.members.len().max(1);
     if let Some((_, Some(members))) = state.members.get_mut(number % count) {
-        let moved: Arc<str> = super::world::member_of(serial).into();
+        let moved: Arc<str> = super::manifest_set::member_of(serial).into();
         let first = members.first().cloned();
         *members = first.into_iter().chain([moved]).collect();
     }

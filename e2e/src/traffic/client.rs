@@ -20,19 +20,19 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::{Kind, Protocol, Target, websocket};
+use super::{FailureKind, Protocol, Target, websocket};
 
 /// The certificates that may be shown at the moment.
 #[derive(Clone, Debug, Default)]
-pub struct Trusted(Arc<Mutex<Vec<CertificateDer<'static>>>>);
+pub struct AllowedCertificates(Arc<Mutex<Vec<CertificateDer<'static>>>>);
 
-impl Trusted {
+impl AllowedCertificates {
     /// Only this one (PEM; the first certificate counts).
     ///
     /// # Errors
     /// When there is none in it.
-    pub fn only(pem: &str) -> Result<Trusted> {
-        let trusted = Trusted::default();
+    pub fn only(pem: &str) -> Result<AllowedCertificates> {
+        let trusted = AllowedCertificates::default();
         trusted.also(pem)?;
         Ok(trusted)
     }
@@ -62,7 +62,7 @@ impl Trusted {
 
 /// An open connection.
 #[derive(Debug)]
-pub(super) enum Open {
+pub(super) enum Sender {
     /// Of HTTP/1.1.
     Http1(http1::SendRequest<Empty<Bytes>>),
     /// Of HTTP/2.
@@ -72,43 +72,45 @@ pub(super) enum Open {
 /// Ends when the connection does.
 pub(super) type Driver = BoxFuture<'static, Result<(), hyper::Error>>;
 
-impl Open {
+impl Sender {
     /// Whether the other side has closed it.
     pub(super) fn is_closed(&self) -> bool {
         match self {
-            Open::Http1(sender) => sender.is_closed(),
-            Open::Http2(sender) => sender.is_closed(),
+            Sender::Http1(sender) => sender.is_closed(),
+            Sender::Http2(sender) => sender.is_closed(),
         }
     }
 
     /// One request, and what is wrong with its answer.
-    pub(super) async fn ask(&mut self, target: &Target) -> Result<(), Kind> {
-        let broken = |error: hyper::Error| Kind::Reset(error.to_string());
+    pub(super) async fn request(&mut self, target: &Target) -> Result<(), FailureKind> {
+        let broken = |error: hyper::Error| FailureKind::Reset(error.to_string());
         let answer = match self {
-            Open::Http1(sender) => {
+            Sender::Http1(sender) => {
                 let request = Request::get(&target.path).header(http::header::HOST, &target.host).body(Empty::new());
-                let mut request = request.map_err(|error| Kind::Reset(error.to_string()))?;
+                let mut request = request.map_err(|error| FailureKind::Reset(error.to_string()))?;
                 if target.protocol == Protocol::WebSocket {
-                    websocket::ask(request.headers_mut());
+                    websocket::request(request.headers_mut());
                 }
                 sender.ready().await.map_err(broken)?;
                 sender.send_request(request).await.map_err(broken)?
             }
-            Open::Http2(sender) => {
+            Sender::Http2(sender) => {
                 let request = Request::get(format!("https://{}{}", target.host, target.path)).body(Empty::new());
-                let request = request.map_err(|error| Kind::Reset(error.to_string()))?;
+                let request = request.map_err(|error| FailureKind::Reset(error.to_string()))?;
                 let sent = sender.try_send_request(request).await;
                 // One that the server said it would not look at may be sent again (RFC 9113, section 8.7).
-                sent.map_err(|error| if error.message().is_some() { Kind::Unsent } else { broken(error.into_error()) })?
+                sent.map_err(
+                    |error| if error.message().is_some() { FailureKind::Unsent } else { broken(error.into_error()) },
+                )?
             }
         };
         if target.protocol == Protocol::WebSocket {
-            return websocket::converse(answer).await;
+            return websocket::echo(answer).await;
         }
         let (head, body) = answer.into_parts();
         let body = body.collect().await.map_err(broken)?.to_bytes();
         if head.status != StatusCode::OK {
-            return Err(Kind::Status(head.status.as_u16()));
+            return Err(FailureKind::Status(head.status.as_u16()));
         }
         // The echo servers answer with JSON that is printed for people.
         let text = String::from_utf8_lossy(&body);
@@ -116,51 +118,51 @@ impl Open {
         if target.services.iter().any(|known| known == service) {
             Ok(())
         } else {
-            Err(Kind::WrongBackend(service.to_owned()))
+            Err(FailureKind::WrongBackend(service.to_owned()))
         }
     }
 }
 
 /// Opens a connection; the second value has to be polled for anything to happen on it.
-pub(super) async fn open(target: &Target, tls: &Arc<ClientConfig>) -> Result<(Open, Driver), Kind> {
+pub(super) async fn open(target: &Target, tls: &Arc<ClientConfig>) -> Result<(Sender, Driver), FailureKind> {
     let stream = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, target.port))).await;
     let stream = stream.map_err(|error| match error.kind() {
-        io::ErrorKind::ConnectionRefused => Kind::Refused,
-        _ => Kind::Reset(error.to_string()),
+        io::ErrorKind::ConnectionRefused => FailureKind::Refused,
+        _ => FailureKind::Reset(error.to_string()),
     })?;
     let _ = stream.set_nodelay(true);
     let Some(trusted) = &target.tls else { return over(TokioIo::new(stream), target.protocol).await };
     let before = trusted.now();
-    let name = ServerName::try_from(target.host.clone()).map_err(|error| Kind::Tls(error.to_string()))?;
+    let name = ServerName::try_from(target.host.clone()).map_err(|error| FailureKind::Tls(error.to_string()))?;
     let mut tls = Arc::clone(tls);
     if target.protocol == Protocol::Http2 {
         Arc::make_mut(&mut tls).alpn_protocols = vec![b"h2".to_vec()];
     }
     let stream = TlsConnector::from(tls).connect(name, stream).await.map_err(|error| match error.kind() {
         io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe => {
-            Kind::Tls(format!("cut: {error}"))
+            FailureKind::Tls(format!("cut: {error}"))
         }
-        _ => Kind::Tls(error.to_string()),
+        _ => FailureKind::Tls(error.to_string()),
     })?;
     let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     // It may have become right, or wrong, during the handshake.
     if !shown.is_some_and(|shown| before.contains(shown) || trusted.now().contains(shown)) {
-        return Err(Kind::WrongCertificate);
+        return Err(FailureKind::WrongCertificate);
     }
     over(TokioIo::new(stream), target.protocol).await
 }
 
-async fn over<S>(stream: S, protocol: Protocol) -> Result<(Open, Driver), Kind>
+async fn over<S>(stream: S, protocol: Protocol) -> Result<(Sender, Driver), FailureKind>
 where
     S: hyper::rt::Read + hyper::rt::Write + Unpin + Send + 'static,
 {
-    let broken = |error: hyper::Error| Kind::Reset(error.to_string());
+    let broken = |error: hyper::Error| FailureKind::Reset(error.to_string());
     if protocol == Protocol::Http2 {
         let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await.map_err(broken)?;
-        return Ok((Open::Http2(sender), connection.boxed()));
+        return Ok((Sender::Http2(sender), connection.boxed()));
     }
     let (sender, connection) = http1::handshake(stream).await.map_err(broken)?;
-    Ok((Open::Http1(sender), connection.with_upgrades().boxed()))
+    Ok((Sender::Http1(sender), connection.with_upgrades().boxed()))
 }
 
 /// TLS that looks at no authority: which certificate was shown is compared afterwards. Without resumption, so that each

@@ -1,10 +1,10 @@
 //! Traffic at a constant rate against a running `up`, without retries: what fails, when, and what the run was doing then.
 
 mod client;
-pub mod deaths;
-pub mod plane;
+pub mod controller;
+pub mod crashes;
+pub mod fixture;
 mod report;
-pub mod scene;
 mod websocket;
 
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use rustls::ClientConfig;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
-use client::Open;
-pub use client::Trusted;
-pub use report::{Closed, Failed, Kind, Report, Way};
+pub use client::AllowedCertificates;
+use client::Sender;
+pub use report::{ClosedConnection, ConnectionUse, FailedRequest, FailureKind, Report};
 
 /// What is spoken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub struct Target {
     /// The path.
     pub path: String,
     /// The certificates that may be shown; none means plain HTTP.
-    pub tls: Option<Trusted>,
+    pub tls: Option<AllowedCertificates>,
     /// `namespace/name` of the Service whose echo server has to answer, or of several.
     pub services: Vec<String>,
 }
@@ -58,7 +58,7 @@ impl Target {
     }
 
     /// HTTPS for `/`.
-    pub fn https(port: u16, host: &str, services: &[&str], trusted: &Trusted) -> Target {
+    pub fn https(port: u16, host: &str, services: &[&str], trusted: &AllowedCertificates) -> Target {
         Target { tls: Some(trusted.clone()), ..Target::http(port, host, services) }
     }
 }
@@ -95,10 +95,10 @@ struct Run {
     plan: Plan,
     tls: Arc<ClientConfig>,
     began: Instant,
-    doing: Mutex<Arc<str>>,
+    phase: Mutex<Arc<str>>,
     report: Mutex<Report>,
     /// Idle kept connections of each target.
-    idle: Vec<Mutex<Vec<Open>>>,
+    idle: Vec<Mutex<Vec<Sender>>>,
     /// Closed connections do not count any more.
     over: AtomicBool,
 }
@@ -122,7 +122,7 @@ impl Traffic {
             plan,
             tls: client::tls(),
             began: Instant::now(),
-            doing: Mutex::new("nothing".into()),
+            phase: Mutex::new("nothing".into()),
             report: Mutex::default(),
             idle,
             over: AtomicBool::new(false),
@@ -132,14 +132,14 @@ impl Traffic {
         let shared = Arc::clone(&run);
         let thread = std::thread::Builder::new()
             .name("traffic".to_owned())
-            .spawn(move || runtime.block_on(shared.go(stopped)))
+            .spawn(move || runtime.block_on(shared.drive(stopped)))
             .context("the thread of the traffic")?;
         Ok(Traffic { run, stop, thread: Some(thread) })
     }
 
     /// Says what the run does from now on; failures are noted with it.
-    pub fn doing(&self, what: &str) {
-        *self.run.doing.lock() = what.into();
+    pub fn set_phase(&self, what: &str) {
+        *self.run.phase.lock() = what.into();
     }
 
     /// When the traffic began, for who measures on its clock.
@@ -153,8 +153,8 @@ impl Traffic {
     }
 
     /// How many requests were answered until now.
-    pub fn answered(&self) -> usize {
-        self.run.report.lock().answered()
+    pub fn responses(&self) -> usize {
+        self.run.report.lock().responses()
     }
 
     /// Ends it: no more requests, those under way are waited for. Gives what happened.
@@ -183,7 +183,7 @@ impl Drop for Traffic {
 }
 
 impl Run {
-    async fn go(self: Arc<Run>, mut stopped: tokio::sync::watch::Receiver<bool>) -> Result<()> {
+    async fn drive(self: Arc<Run>, mut stopped: tokio::sync::watch::Receiver<bool>) -> Result<()> {
         for (number, target) in self.plan.targets.iter().enumerate() {
             for _ in 0..self.plan.kept(target) {
                 let open = self.open(target, true).await.map_err(|kind| anyhow!("{}: {kind:?}", target.host))?;
@@ -193,7 +193,7 @@ impl Run {
         let mut tick = tokio::time::interval(Duration::from_secs(1) / self.plan.per_second.max(1));
         // What could not be sent in time is sent late, so that the rate holds.
         tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
-        let mut under_way = JoinSet::new();
+        let mut in_flight = JoinSet::new();
         let mut number = 0;
         loop {
             tokio::select! {
@@ -201,59 +201,68 @@ impl Run {
                 _ = stopped.changed() => break,
                 _ = tick.tick() => {}
             }
-            while under_way.try_join_next().is_some() {}
+            while in_flight.try_join_next().is_some() {}
             let (round, which) = (number / self.plan.targets.len(), number % self.plan.targets.len());
             let keeps = self.plan.kept(&self.plan.targets[which]) > 0;
-            let way = if keeps && round.is_multiple_of(2) { Way::Kept } else { Way::New };
-            under_way.spawn(Arc::clone(&self).one(which, way));
+            let connection_use =
+                if keeps && round.is_multiple_of(2) { ConnectionUse::KeepAlive } else { ConnectionUse::New };
+            in_flight.spawn(Arc::clone(&self).send_one(which, connection_use));
             number += 1;
         }
-        while under_way.join_next().await.is_some() {}
+        while in_flight.join_next().await.is_some() {}
         self.over.store(true, Ordering::SeqCst);
         self.idle.iter().for_each(|idle| idle.lock().clear());
         Ok(())
     }
 
     /// One request, from the decision to send it to the whole answer.
-    async fn one(self: Arc<Run>, number: usize, way: Way) {
+    async fn send_one(self: Arc<Run>, number: usize, connection_use: ConnectionUse) {
         let target = &self.plan.targets[number];
-        let (began, doing) = (self.began.elapsed(), self.doing.lock().clone());
-        let result = tokio::time::timeout(self.plan.limit, self.exchange(number, way)).await;
+        let (began, phase) = (self.began.elapsed(), self.phase.lock().clone());
+        let result = tokio::time::timeout(self.plan.limit, self.exchange(number, connection_use)).await;
         let ended = self.began.elapsed();
         let mut report = self.report.lock();
-        match result.unwrap_or(Err(Kind::Timeout)) {
-            Ok(()) => report.answer(way, target.tls.is_some(), ended.saturating_sub(began)),
+        match result.unwrap_or(Err(FailureKind::Timeout)) {
+            Ok(()) => report.answer(connection_use, target.tls.is_some(), ended.saturating_sub(began)),
             Err(kind) => {
-                let after = self.doing.lock().clone();
-                report.failed.push(Failed { began, ended, kind, way, host: target.host.clone(), doing, after });
+                let after = self.phase.lock().clone();
+                report.failed.push(FailedRequest {
+                    began,
+                    ended,
+                    kind,
+                    connection_use,
+                    host: target.host.clone(),
+                    phase,
+                    after,
+                });
             }
         }
     }
 
-    async fn exchange(self: &Arc<Run>, number: usize, way: Way) -> Result<(), Kind> {
+    async fn exchange(self: &Arc<Run>, number: usize, connection_use: ConnectionUse) -> Result<(), FailureKind> {
         let target = &self.plan.targets[number];
-        let idle = match way {
-            Way::Kept => self.idle(number),
-            Way::New => None,
+        let idle = match connection_use {
+            ConnectionUse::KeepAlive => self.idle(number),
+            ConnectionUse::New => None,
         };
         let mut open = match idle {
             Some(open) => open,
-            None => self.open(target, way == Way::Kept).await?,
+            None => self.open(target, connection_use == ConnectionUse::KeepAlive).await?,
         };
-        let mut result = open.ask(target).await;
-        if result == Err(Kind::Unsent) {
-            open = self.open(target, way == Way::Kept).await?;
-            result = open.ask(target).await;
+        let mut result = open.request(target).await;
+        if result == Err(FailureKind::Unsent) {
+            open = self.open(target, connection_use == ConnectionUse::KeepAlive).await?;
+            result = open.request(target).await;
         }
         result?;
-        if way == Way::Kept {
+        if connection_use == ConnectionUse::KeepAlive {
             self.idle[number].lock().push(open);
         }
         Ok(())
     }
 
     /// A kept connection that is idle and was not closed. Those that were are let go: their end is counted.
-    fn idle(&self, number: usize) -> Option<Open> {
+    fn idle(&self, number: usize) -> Option<Sender> {
         let mut idle = self.idle[number].lock();
         // The oldest first, so that each is used.
         while !idle.is_empty() {
@@ -265,15 +274,15 @@ impl Run {
         None
     }
 
-    async fn open(self: &Arc<Run>, target: &Target, kept: bool) -> Result<Open, Kind> {
+    async fn open(self: &Arc<Run>, target: &Target, kept: bool) -> Result<Sender, FailureKind> {
         let (open, driver) = client::open(target, &self.tls).await?;
         let (run, host) = (Arc::clone(self), target.host.clone());
         tokio::spawn(async move {
             // How it ended is told by the request on it, if there is one.
             let _ended = driver.await;
             if kept && !run.over.load(Ordering::SeqCst) {
-                let doing = run.doing.lock().clone();
-                run.report.lock().closed.push(Closed { at: run.began.elapsed(), host, doing });
+                let phase = run.phase.lock().clone();
+                run.report.lock().closed.push(ClosedConnection { at: run.began.elapsed(), host, phase });
             }
         });
         Ok(open)

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 /// Over which connection a request goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum ConnectionUse {
     /// One that is kept.
-    Kept,
+    KeepAlive,
     /// One of its own.
     New,
 }
 
 /// How a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FailureKind {
     /// Nobody listens.
     Refused,
     /// The connection ended before the whole answer.
@@ -36,39 +36,39 @@ pub enum Kind {
 
 /// A request that failed.
 #[derive(Clone, Debug)]
-pub struct Failed {
+pub struct FailedRequest {
     /// When it was to be sent, since the traffic began.
     pub began: Duration,
     /// When it had failed.
     pub ended: Duration,
     /// How.
-    pub kind: Kind,
+    pub kind: FailureKind,
     /// Over which connection.
-    pub way: Way,
+    pub connection_use: ConnectionUse,
     /// The host that it was for.
     pub host: String,
     /// What the run was doing when it was to be sent.
-    pub doing: Arc<str>,
+    pub phase: Arc<str>,
     /// What the run was doing when it had failed.
     pub after: Arc<str>,
 }
 
-impl Failed {
+impl FailedRequest {
     /// Whether its connection was cut, as that of a request which a killed process was about to answer.
-    pub fn is_cut(&self) -> bool {
-        matches!(self.kind, Kind::Reset(_)) || matches!(&self.kind, Kind::Tls(why) if why.contains("cut"))
+    pub fn is_aborted(&self) -> bool {
+        matches!(self.kind, FailureKind::Reset(_)) || matches!(&self.kind, FailureKind::Tls(why) if why.contains("cut"))
     }
 }
 
 /// A kept connection that was closed from the other side.
 #[derive(Clone, Debug)]
-pub struct Closed {
+pub struct ClosedConnection {
     /// When, since the traffic began.
     pub at: Duration,
     /// The host of its requests.
     pub host: String,
     /// What the run was doing.
-    pub doing: Arc<str>,
+    pub phase: Arc<str>,
 }
 
 /// What happened to all requests of a run.
@@ -79,28 +79,28 @@ pub struct Report {
     /// How many of all good answers came over TLS.
     pub over_tls: usize,
     /// Every request that failed.
-    pub failed: Vec<Failed>,
+    pub failed: Vec<FailedRequest>,
     /// Every kept connection that was closed.
-    pub closed: Vec<Closed>,
+    pub closed: Vec<ClosedConnection>,
     /// What good answers took, in microseconds.
     took: Vec<u32>,
 }
 
 impl Report {
     /// Notes a good answer.
-    pub(super) fn answer(&mut self, way: Way, tls: bool, took: Duration) {
-        self.good[usize::from(way == Way::New)] += 1;
+    pub(super) fn answer(&mut self, connection_use: ConnectionUse, tls: bool, took: Duration) {
+        self.good[usize::from(connection_use == ConnectionUse::New)] += 1;
         self.over_tls += usize::from(tls);
         self.took.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
     }
 
     /// Good answers.
-    pub fn answered(&self) -> usize {
+    pub fn responses(&self) -> usize {
         self.good[0] + self.good[1]
     }
 
     /// The time within which this share of the good answers came; zero when there are none.
-    pub fn within(&self, share: f64) -> Duration {
+    pub fn percentile(&self, share: f64) -> Duration {
         let mut took = self.took.clone();
         took.sort_unstable();
         let place = (took.len() as f64 * share) as usize;
@@ -117,7 +117,7 @@ impl Report {
     }
 
     /// The failed requests that `explains` does not explain.
-    pub fn unexplained(&self, explains: impl Fn(&Failed) -> bool) -> Vec<&Failed> {
+    pub fn unexplained(&self, explains: impl Fn(&FailedRequest) -> bool) -> Vec<&FailedRequest> {
         self.failed.iter().filter(|failed| !explains(failed)).collect()
     }
 }
@@ -129,13 +129,13 @@ impl fmt::Display for Report {
             f,
             "{} answered ({kept} over kept connections, {new} over new ones, {} with TLS), {} failed, {} kept connections \
              closed, p50 {:?}, p99 {:?}, all within {:?}",
-            self.answered(),
+            self.responses(),
             self.over_tls,
             self.failed.len(),
             self.closed.len(),
-            self.within(0.5),
-            self.within(0.99),
-            self.within(1.0),
+            self.percentile(0.5),
+            self.percentile(0.99),
+            self.percentile(1.0),
         )
     }
 }
@@ -145,25 +145,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_of_the_answers_and_what_explains_a_failure() {
+    fn percentiles_and_unexplained_failures() {
         let mut report = Report::default();
-        assert_eq!(report.within(0.5), Duration::ZERO);
+        assert_eq!(report.percentile(0.5), Duration::ZERO);
         for ms in 1..=100 {
-            report.answer(Way::New, false, Duration::from_millis(ms));
+            report.answer(ConnectionUse::New, false, Duration::from_millis(ms));
         }
-        assert_eq!(report.within(0.5), Duration::from_millis(51));
-        assert_eq!(report.within(1.0), Duration::from_millis(100));
-        let failed = |kind| Failed {
+        assert_eq!(report.percentile(0.5), Duration::from_millis(51));
+        assert_eq!(report.percentile(1.0), Duration::from_millis(100));
+        let failed = |kind| FailedRequest {
             began: Duration::ZERO,
             ended: Duration::ZERO,
             kind,
-            way: Way::Kept,
+            connection_use: ConnectionUse::KeepAlive,
             host: String::new(),
-            doing: "a".into(),
+            phase: "a".into(),
             after: "b".into(),
         };
-        report.failed = vec![failed(Kind::Reset(String::new())), failed(Kind::Status(503))];
-        assert_eq!(report.unexplained(Failed::is_cut).len(), 1);
+        report.failed = vec![failed(FailureKind::Reset(String::new())), failed(FailureKind::Status(503))];
+        assert_eq!(report.unexplained(FailedRequest::is_aborted).len(), 1);
         assert!(
             report.to_string().starts_with("100 answered (0 over kept connections, 100 over new ones, 0 with TLS), 2")
         );

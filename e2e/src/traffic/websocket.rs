@@ -6,7 +6,7 @@ use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::Kind;
+use super::FailureKind;
 
 /// "Hello", masked, and how it comes back: the examples of section 5.7. A close frame follows.
 const HELLO: &[u8] = &[0x81, 0x85, 0x37, 0xfa, 0x21, 0x3d, 0x7f, 0x9f, 0x4d, 0x51, 0x58];
@@ -14,7 +14,7 @@ const ANSWER: &[u8] = b"\x81\x05Hello";
 const CLOSE: &[u8] = &[0x88, 0x80, 0, 0, 0, 0];
 
 /// What a request has to say to be a handshake (section 4.1).
-pub(super) fn ask(headers: &mut HeaderMap) {
+pub(super) fn request(headers: &mut HeaderMap) {
     headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
     headers.insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static("13"));
@@ -22,11 +22,11 @@ pub(super) fn ask(headers: &mut HeaderMap) {
 }
 
 /// Sends the message over the connection of this answer, and waits for it and for the end.
-pub(super) async fn converse(answer: Response<Incoming>) -> Result<(), Kind> {
+pub(super) async fn echo(answer: Response<Incoming>) -> Result<(), FailureKind> {
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
-        return Err(Kind::Status(answer.status().as_u16()));
+        return Err(FailureKind::Status(answer.status().as_u16()));
     }
-    let stream = hyper::upgrade::on(answer).await.map_err(|error| Kind::Reset(error.to_string()))?;
+    let stream = hyper::upgrade::on(answer).await.map_err(|error| FailureKind::Reset(error.to_string()))?;
     let mut stream = TokioIo::new(stream);
     let came = async {
         stream.write_all(HELLO).await?;
@@ -35,6 +35,6 @@ pub(super) async fn converse(answer: Response<Incoming>) -> Result<(), Kind> {
         stream.read_to_end(&mut came).await?;
         Ok::<_, std::io::Error>(came)
     };
-    let came = came.await.map_err(|error| Kind::Reset(error.to_string()))?;
-    if came.starts_with(ANSWER) { Ok(()) } else { Err(Kind::Reset(format!("a message came back as {came:?}"))) }
+    let came = came.await.map_err(|error| FailureKind::Reset(error.to_string()))?;
+    if came.starts_with(ANSWER) { Ok(()) } else { Err(FailureKind::Reset(format!("a message came back as {came:?}"))) }
 }

@@ -44,7 +44,7 @@ fn rules(objects: &[Value], kind: &str) -> Result<BTreeSet<String>> {
 }
 
 #[test]
-fn the_charts_are_what_was_reviewed() -> Result<()> {
+fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
     if let Err(why) = helm(&["version"]) {
         not_run("the charts", &format!("{why:#}"));
         return Ok(());
@@ -62,7 +62,7 @@ fn the_charts_are_what_was_reviewed() -> Result<()> {
         };
         let names = if name == "another-fleet" { ANOTHER } else { NAMES };
         let rendered = render(names, &["--values", &values.display().to_string()])?;
-        let rendered = rendered.map_err(|said| anyhow::anyhow!("{name}: {said}"))?;
+        let rendered = rendered.map_err(|message| anyhow::anyhow!("{name}: {message}"))?;
         let path = folder.join(format!("{name}.yaml"));
         if std::env::var_os("UPDATE_SNAPSHOTS").is_some() {
             fs::write(&path, &rendered)?;
@@ -79,7 +79,7 @@ fn the_charts_are_what_was_reviewed() -> Result<()> {
     ensure!(seen >= 4, "only {seen} snapshots");
 
     let documented = objects(CONTROLLER_RBAC)?;
-    let rendered = objects(&render(NAMES, &[])?.map_err(|said| anyhow::anyhow!(said))?)?;
+    let rendered = objects(&render(NAMES, &[])?.map_err(|message| anyhow::anyhow!(message))?)?;
     for kind in ["ClusterRole", "Role"] {
         let (chart, documented) = (rules(&rendered, kind)?, rules(&documented, kind)?);
         ensure!(chart == documented, "{kind} of the chart: {chart:#?}\ndocumented: {documented:#?}");
@@ -101,9 +101,9 @@ fn the_charts_are_what_was_reviewed() -> Result<()> {
     ] {
         match render(NAMES, &["--set", wrong])? {
             Ok(_) => anyhow::bail!("--set {wrong} is taken"),
-            Err(said) => {
-                let parts = named.split('.').all(|part| said.contains(part));
-                ensure!(parts, "--set {wrong} is refused without its name: {said}");
+            Err(message) => {
+                let parts = named.split('.').all(|part| message.contains(part));
+                ensure!(parts, "--set {wrong} is refused without its name: {message}");
             }
         }
     }

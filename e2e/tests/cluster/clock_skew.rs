@@ -7,7 +7,7 @@ use e2e::http_client::{Connection, connected_agents, get};
 use e2e::machine::clock::{Clocks, PROGRAMS};
 use e2e::process::Options;
 use e2e::shop::{Shop, ingress, ingress_tls, tls_secret};
-use e2e::traffic::scene::Scene;
+use e2e::traffic::fixture::ShopFixture;
 use http::StatusCode;
 use testkit::until;
 
@@ -17,26 +17,26 @@ const HOUR: i64 = 3_600;
 const WELL: Duration = Duration::from_secs(25);
 
 /// How many agents the controller takes for connected.
-async fn connected(scene: &Scene) -> Result<usize> {
-    let socket = &scene.up.file().controller_socket;
+async fn connected(fixture: &ShopFixture) -> Result<usize> {
+    let socket = &fixture.up.file().controller_socket;
     // While it is started again, nobody answers.
     if Connection::open_unix(socket).await.is_ok() { connected_agents(socket).await } else { Ok(0) }
 }
 
 /// An edit with a certificate, which has to be live, and the way back.
-async fn edit(scene: &Scene, number: &mut u32) -> Result<()> {
+async fn edit(fixture: &ShopFixture, number: &mut u32) -> Result<()> {
     let host = format!("clock-{number}.example.com");
-    scene.shop.write("shop/clock.yaml", &ingress("shop", "clock", &host, "web", 80))?;
+    fixture.shop.write("shop/clock.yaml", &ingress("shop", "clock", &host, "web", 80))?;
     let (_, secret) = tls_secret("shop", "clock-tls", "clock-tls.example.com")?;
     let route = ingress_tls("shop", "clock-tls", "clock-tls.example.com", "web", 80, "clock-tls");
-    scene.shop.write("shop/clock-tls.yaml", &format!("{secret}---\n{route}"))?;
+    fixture.shop.write("shop/clock-tls.yaml", &format!("{secret}---\n{route}"))?;
     // A file that is emptied first, as some editors do, must be read whatever its time is.
-    let path = scene.shop.manifests().join("shop/in-place.yaml");
+    let path = fixture.shop.manifests().join("shop/in-place.yaml");
     std::fs::write(&path, "")?;
     std::fs::write(&path, ingress("shop", "in-place", &format!("in-place-{number}.example.com"), "web", 80))?;
-    scene.up.wait()?;
+    fixture.up.wait()?;
     for host in [host, format!("in-place-{number}.example.com")] {
-        let answer = get(scene.up.file().http, &host, "/").await?;
+        let answer = get(fixture.up.file().http, &host, "/").await?;
         ensure!(answer.status == StatusCode::OK, "{host} is live: {answer:?}");
     }
     *number += 1;
@@ -44,38 +44,38 @@ async fn edit(scene: &Scene, number: &mut u32) -> Result<()> {
 }
 
 /// Everything works while clocks are as they are: edits, and every way that a program comes back.
-async fn works(scene: &Scene, what: &str, number: &mut u32) -> Result<()> {
-    edit(scene, number).await.with_context(|| format!("{what}: an edit"))?;
+async fn works(fixture: &ShopFixture, what: &str, number: &mut u32) -> Result<()> {
+    edit(fixture, number).await.with_context(|| format!("{what}: an edit"))?;
     for (program, argument) in [("scalws-agent", "replica-0"), ("scalws-controller", ""), ("scalws-agent", "replica-1")]
     {
-        scene.traffic.doing(&format!("{what}: {program} {argument} is started again"));
+        fixture.traffic.set_phase(&format!("{what}: {program} {argument} is started again"));
         let began = Instant::now();
-        scene.up.restart(program, argument)?;
+        fixture.up.restart(program, argument)?;
         let mut seen = 0;
         loop {
-            seen = connected(scene).await?.max(seen);
+            seen = connected(fixture).await?.max(seen);
             if seen == 2 {
                 break;
             }
             ensure!(
                 began.elapsed() < WELL,
                 "{what}: {program} {argument} came back, and after {WELL:?} only {seen} agents are connected\n{}",
-                scene.up.said()
+                fixture.up.logs()
             );
             // sleep: looks again until both are connected, within the limit.
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        edit(scene, number).await.with_context(|| format!("{what}: an edit after {program} {argument} came back"))?;
+        edit(fixture, number).await.with_context(|| format!("{what}: an edit after {program} {argument} came back"))?;
         eprintln!("{what}: {program} {argument} came back, all connected and live after {:?}", began.elapsed());
     }
-    scene.answered(50)
+    fixture.wait_responses(50)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clocks_that_are_set_while_everything_runs_lock_nobody_out() -> Result<()> {
+async fn clock_jumps_lock_out_no_agent() -> Result<()> {
     let clocks = Clocks::new()?;
     let options = Options { variables: clocks.variables(), ..Options::default() };
-    let scene = Scene::start(Shop::copy()?, &options, |_, _| Vec::new())?;
+    let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     let mut number = 0;
     let all = PROGRAMS.as_slice();
     let mut steps: Vec<(&str, &[&str], i64)> = vec![
@@ -95,39 +95,39 @@ async fn clocks_that_are_set_while_everything_runs_lock_nobody_out() -> Result<(
         ]);
     }
     for (what, programs, seconds) in steps {
-        scene.traffic.doing(what);
+        fixture.traffic.set_phase(what);
         clocks.set(programs, seconds)?;
-        works(&scene, what, &mut number).await?;
+        works(&fixture, what, &mut number).await?;
     }
-    scene.end()?.ensure_undisturbed()
+    fixture.end()?.ensure_undisturbed()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_refused_because_of_time_is_said_and_is_well_when_the_clock_is_right() -> Result<()> {
+async fn certificates_rejected_by_clock_skew_are_logged_and_recover() -> Result<()> {
     let clocks = Clocks::new()?;
     let options = Options { variables: clocks.variables(), ..Options::default() };
-    let scene = Scene::start(Shop::copy()?, &options, |_, _| Vec::new())?;
+    let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     // No certificate of this controller is good for it.
-    scene.traffic.doing("the agents' clock is a month ahead");
+    fixture.traffic.set_phase("the agents' clock is a month ahead");
     clocks.set(&["scalws-agent"], 30 * 24 * HOUR)?;
-    scene.up.restart("scalws-agent", "replica-0")?;
+    fixture.up.restart("scalws-agent", "replica-0")?;
     until(WELL, "the agent says that a certificate is out of its time", || {
-        Ok(scene.up.said().lines().any(|line| line.contains("replica-0/agent") && line.contains("expired")))
+        Ok(fixture.up.logs().lines().any(|line| line.contains("replica-0/agent") && line.contains("expired")))
     })
-    .with_context(|| scene.up.said())?;
+    .with_context(|| fixture.up.logs())?;
     // The other one keeps its stream, and the proxy of the first goes on.
-    scene.answered(200)?;
-    scene.traffic.doing("the agents' clock is right");
+    fixture.wait_responses(200)?;
+    fixture.traffic.set_phase("the agents' clock is right");
     clocks.set(&["scalws-agent"], 0)?;
     let mut number = 0;
-    edit(&scene, &mut number).await?;
+    edit(&fixture, &mut number).await?;
 
     // The certificates of the agents have ended for it: it says so, and they get new ones.
-    scene.traffic.doing("all clocks 30 hours ahead, and another controller");
+    fixture.traffic.set_phase("all clocks 30 hours ahead, and another controller");
     clocks.set(&PROGRAMS, 30 * HOUR)?;
-    scene.up.restart("scalws-controller", "")?;
-    edit(&scene, &mut number).await?;
-    let said = scene.up.said();
-    ensure!(said.contains("refused because of the time"), "the controller does not say whom it refuses\n{said}");
-    scene.end()?.ensure_undisturbed()
+    fixture.up.restart("scalws-controller", "")?;
+    edit(&fixture, &mut number).await?;
+    let text = fixture.up.logs();
+    ensure!(text.contains("refused because of the time"), "the controller does not say whom it refuses\n{text}");
+    fixture.end()?.ensure_undisturbed()
 }

@@ -20,7 +20,7 @@ fn ingresses(plane: &ControlPlane) -> Result<String> {
 }
 
 #[test]
-fn a_control_plane_keeps_what_it_was_given_through_faults_and_ends_with_the_test() -> Result<()> {
+fn the_control_plane_survives_faults_and_cleans_up() -> Result<()> {
     let what = "a real API server whose processes are killed and hang";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
     plane.kubectl(&["create", "namespace", "shop"])?;

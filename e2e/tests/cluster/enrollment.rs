@@ -10,7 +10,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
 use e2e::http_client::connected_agents;
 use e2e::replicas::proxy::Proxy;
-use e2e::replicas::relay::{Relay, Way};
+use e2e::replicas::relay::{Relay, RelayMode};
 use pki::{AgentIdentity, Ca, bundle_from_pem};
 use prost::Message as _;
 use proto::codec::SmallBuffers;
@@ -32,7 +32,7 @@ const CONTROLLER: &str = "127.0.0.1";
 const ENROLL: u16 = 9443;
 const PUSH: u16 = 9444;
 /// Within this anything happens that needs no waiting, on a slow machine.
-const SOON: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// A stream whose reason is gone ends within this.
 const REVOKED: Duration = Duration::from_secs(10);
 /// The API server keeps what it found of a token for 10 s.
@@ -50,9 +50,9 @@ spec:
 ";
 
 /// The cluster, with a controller, and the fleets `proxies/edge`, which a class names, and `tenant/edge`, which none does.
-struct Scene {
+struct Fixture {
     pod: Pod,
-    way: Relay,
+    mode: Relay,
     plane: ControlPlane,
     folder: TempDir,
     runtime: Runtime,
@@ -145,7 +145,7 @@ fn methods() -> Result<Vec<String>> {
     Ok(known.chain(others.map(str::to_owned)).collect())
 }
 
-fn start(what: &str, arguments: &[&str]) -> Result<Option<Scene>> {
+fn start(what: &str, arguments: &[&str]) -> Result<Option<Fixture>> {
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
     let runtime = plane.enter()?;
     plane.apply(CONTROLLER_RBAC)?;
@@ -156,14 +156,14 @@ fn start(what: &str, arguments: &[&str]) -> Result<Option<Scene>> {
         plane.create(&fleet(namespace, "edge"))?;
     }
     plane.apply(CLASS)?;
-    let way = Relay::start(runtime.handle(), API_RELAY.parse()?, API_SERVER.parse()?)?;
+    let mode = Relay::start(runtime.handle(), API_RELAY.parse()?, API_SERVER.parse()?)?;
     let pod = controller(&plane, &runtime, arguments)?;
-    let scene = Scene { pod, way, plane, folder: tempfile::tempdir()?, runtime };
-    scene.pod.until(SOON, "the controller is ready", || Ok(scene.pod.is_well()))?;
-    scene.pod.until(DISCOVERY_TIMEOUT, "it leads, and has the fleets", || {
-        Ok(scene.pod.metric("scalws_controller_leader", "")? == 1.0 && scene.has_fleet("proxies/edge")?)
+    let fixture = Fixture { pod, mode, plane, folder: tempfile::tempdir()?, runtime };
+    fixture.pod.until(TIMEOUT, "the controller is ready", || Ok(fixture.pod.is_healthy()))?;
+    fixture.pod.until(DISCOVERY_TIMEOUT, "it leads, and has the fleets", || {
+        Ok(fixture.pod.metric("scalws_controller_leader", "")? == 1.0 && fixture.has_fleet("proxies/edge")?)
     })?;
-    Ok(Some(scene))
+    Ok(Some(fixture))
 }
 
 fn controller(plane: &ControlPlane, runtime: &Runtime, arguments: &[&str]) -> Result<Pod> {
@@ -172,7 +172,7 @@ fn controller(plane: &ControlPlane, runtime: &Runtime, arguments: &[&str]) -> Re
     Pod::start(runtime.handle(), plane, API_RELAY.parse()?, own.trim(), &arguments)
 }
 
-impl Scene {
+impl Fixture {
     fn has_fleet(&self, name: &str) -> Result<bool> {
         let config = self.pod.view("/debug/config")?;
         Ok(config["fleets"].as_array().context("no fleets")?.iter().any(|fleet| fleet["name"] == name))
@@ -211,7 +211,9 @@ impl Scene {
         let (before, enrolled) = (count()?, self.results("enrolled")?);
         match self.enroll(token)? {
             Ok(_) => bail!("{what}: it got a certificate\n{}", self.pod.log()),
-            Err(ClientError::Refused(said)) => ensure!(said == "enrollment refused", "{what}: it is told {said:?}"),
+            Err(ClientError::Refused(printed)) => {
+                ensure!(printed == "enrollment refused", "{what}: it is told {printed:?}")
+            }
             Err(other) => bail!("{what}: {other}"),
         }
         let why = || format!("{what}: not refused for {reasons:?}\n{}", self.pod.log());
@@ -266,108 +268,114 @@ impl Scene {
 
 #[test]
 fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -> Result<()> {
-    let Some(scene) = start("tokens of pods at a real API server, good ones and bad ones", &[])? else { return Ok(()) };
-    let plane = &scene.plane;
+    let Some(fixture) = start("tokens of pods at a real API server, good ones and bad ones", &[])? else {
+        return Ok(());
+    };
+    let plane = &fixture.plane;
     let owners = deploy(plane, "proxies", "edge")?;
     let uid = plane.create(&pod("proxies", "edge-1-a", owners.clone()))?;
     let good = plane.pod_token("proxies", "edge", "edge-1-a")?;
 
-    scene.is_refused("no token", "", &[])?;
-    scene.is_refused("no token at all, in words", "let me in", &["not_authenticated"])?;
+    fixture.is_refused("no token", "", &[])?;
+    fixture.is_refused("no token at all, in words", "let me in", &["not_authenticated"])?;
     let (head, _) = good.rsplit_once('.').context("a token has a signature")?;
-    scene.is_refused("a token with another signature", &format!("{head}.AAAA"), &["not_authenticated"])?;
+    fixture.is_refused("a token with another signature", &format!("{head}.AAAA"), &["not_authenticated"])?;
     let ended = aged(plane, &good, Duration::from_secs(3_600))?;
-    scene.is_refused("the pod's token, which has expired", &ended, &["not_authenticated"])?;
+    fixture.is_refused("the pod's token, which has expired", &ended, &["not_authenticated"])?;
     let of_pod = ["--bound-object-kind", "Pod", "--bound-object-name", "edge-1-a"];
     let for_api = plane.token("proxies", "edge", &of_pod)?;
-    scene.is_refused("the pod's token for the API server", &for_api, &["not_authenticated"])?;
+    fixture.is_refused("the pod's token for the API server", &for_api, &["not_authenticated"])?;
     let for_other = plane.token("proxies", "edge", &[&["--audience", "vault"], &of_pod[..]].concat())?;
-    scene.is_refused("the pod's token for somebody else", &for_other, &["not_authenticated"])?;
+    fixture.is_refused("the pod's token for somebody else", &for_other, &["not_authenticated"])?;
     let unbound = plane.token("proxies", "edge", AUDIENCE)?;
-    scene.is_refused("a token of the service account, of no pod", &unbound, &["not_pod_bound"])?;
+    fixture.is_refused("a token of the service account, of no pod", &unbound, &["not_pod_bound"])?;
 
     plane.create(&pod("proxies", "labelled", json!([])))?;
     let token = plane.pod_token("proxies", "edge", "labelled")?;
-    scene.is_refused("a pod that has the fleet's labels and service account", &token, &["no_workload"])?;
+    fixture.is_refused("a pod that has the fleet's labels and service account", &token, &["no_workload"])?;
     plane.create(&pod(
         "proxies",
         "forged",
         owned_by("ReplicaSet", "edge-1", "00000000-0000-0000-0000-000000000000"),
     ))?;
     let token = plane.pod_token("proxies", "edge", "forged")?;
-    scene.is_refused("a pod that names the fleet's ReplicaSet with another UID", &token, &["no_workload"])?;
+    fixture.is_refused("a pod that names the fleet's ReplicaSet with another UID", &token, &["no_workload"])?;
     let others = deploy(plane, "proxies", "other")?;
     plane.create(&pod("proxies", "other-1-a", others))?;
     let token = plane.pod_token("proxies", "edge", "other-1-a")?;
-    scene.is_refused("a pod of a workload beside the fleet's", &token, &["not_declared"])?;
+    fixture.is_refused("a pod of a workload beside the fleet's", &token, &["not_declared"])?;
     let tenants = deploy(plane, "tenant", "edge")?;
     plane.create(&pod("tenant", "edge-1-a", tenants))?;
     let token = plane.pod_token("tenant", "edge", "edge-1-a")?;
-    scene.is_refused("a pod of a fleet that no class names", &token, &["no_consent"])?;
+    fixture.is_refused("a pod of a fleet that no class names", &token, &["no_consent"])?;
     plane.create(&fleet("proxies", "twin"))?;
-    scene.pod.until(SOON, "the twin is there", || scene.has_fleet("proxies/twin"))?;
-    scene.is_refused("a pod whose workload two fleets declare", &good, &["ambiguous"])?;
+    fixture.pod.until(TIMEOUT, "the twin is there", || fixture.has_fleet("proxies/twin"))?;
+    fixture.is_refused("a pod whose workload two fleets declare", &good, &["ambiguous"])?;
     plane.kubectl(&["delete", "proxyfleet", "twin", "--namespace", "proxies"])?;
-    scene.pod.until(SOON, "the twin is gone", || Ok(!scene.has_fleet("proxies/twin")?))?;
+    fixture.pod.until(TIMEOUT, "the twin is gone", || Ok(!fixture.has_fleet("proxies/twin")?))?;
     let mut ending = pod("proxies", "ending", owners.clone());
     ending["metadata"]["finalizers"] = json!(["test.scalws.io/held"]);
     plane.create(&ending)?;
     let token = plane.pod_token("proxies", "edge", "ending")?;
     plane.kubectl(&["delete", "pod", "ending", "--namespace", "proxies", "--wait=false"])?;
-    scene.is_refused("a pod that is ending", &token, &["pod_ended"])?;
+    fixture.is_refused("a pod that is ending", &token, &["pod_ended"])?;
     plane.create(&pod("proxies", "ended", owners.clone()))?;
     let token = plane.pod_token("proxies", "edge", "ended")?;
     let ended = r#"{"status": {"phase": "Failed"}}"#;
     plane.kubectl(&["patch", "pod", "ended", "--namespace", "proxies", "--subresource", "status", "--patch", ended])?;
-    scene.is_refused("a pod that has ended", &token, &["pod_ended"])?;
+    fixture.is_refused("a pod that has ended", &token, &["pod_ended"])?;
     plane.create(&pod("proxies", "gone", owners))?;
     let token = plane.pod_token("proxies", "edge", "gone")?;
     plane.kubectl(&["delete", "pod", "gone", "--namespace", "proxies", "--force", "--grace-period=0"])?;
-    scene.is_refused("a pod that is gone", &token, &["not_authenticated", "no_pod"])?;
+    fixture.is_refused("a pod that is gone", &token, &["not_authenticated", "no_pod"])?;
 
     // So it was the age alone that the expired one was refused for.
     let fresh = aged(plane, &good, Duration::ZERO)?;
-    scene.enroll(&fresh)?.with_context(|| format!("a fresh token of that key\n{}", scene.pod.log()))?;
-    let credentials = scene.enroll(&good)?.map_err(|error| anyhow::anyhow!("{error}\n{}", scene.pod.log()))?;
+    fixture.enroll(&fresh)?.with_context(|| format!("a fresh token of that key\n{}", fixture.pod.log()))?;
+    let credentials = fixture.enroll(&good)?.map_err(|error| anyhow::anyhow!("{error}\n{}", fixture.pod.log()))?;
     let leaf = credentials.chain.first().context("an empty chain")?;
     let agent = AgentIdentity::from_certificate(leaf)?;
     let expected = format!("spiffe://scalws.local/fleet/proxies/edge/pod/{uid}");
     ensure!(agent.spiffe_id() == expected, "{} instead of {expected}", agent.spiffe_id());
-    let log = scene.pod.log();
+    let log = fixture.pod.log();
     ensure!(!log.contains(&good) && !log.contains(head), "a token is in the log");
     Ok(())
 }
 
 #[test]
-fn whoever_loses_its_pod_its_workload_its_fleet_or_its_class_loses_its_stream() -> Result<()> {
-    let Some(scene) = start("a proxy at a real API server whose pod, fleet and class go", &[])? else { return Ok(()) };
-    let (began, before) = (Instant::now(), scene.watches()?);
-    let plane = &scene.plane;
+fn an_agent_is_disconnected_when_its_pod_workload_fleet_or_class_is_removed() -> Result<()> {
+    let Some(fixture) = start("a proxy at a real API server whose pod, fleet and class go", &[])? else {
+        return Ok(());
+    };
+    let (began, before) = (Instant::now(), fixture.watches()?);
+    let plane = &fixture.plane;
     let owners = deploy(plane, "proxies", "edge")?;
     plane.create(&pod("proxies", "edge-1-a", owners.clone()))?;
     let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
-    let proxy = scene.proxy(&scene.pod.trust()?, &token)?;
-    let has_stream = |has: bool| scene.connected().map(|connected| (connected == 1) == has);
-    let said = || proxy.said();
-    scene.pod.until(SOON, "the proxy is served", || has_stream(true)).with_context(said)?;
+    let proxy = fixture.proxy(&fixture.pod.trust()?, &token)?;
+    let has_stream = |has: bool| fixture.connected().map(|connected| (connected == 1) == has);
+    let printed = || proxy.logs();
+    fixture.pod.until(TIMEOUT, "the proxy is served", || has_stream(true)).with_context(printed)?;
 
     plane.kubectl(&["delete", "ingressclass", "edge"])?;
-    let took = scene.pod.until(REVOKED, "without a class it has no stream", || has_stream(false)).with_context(said)?;
+    let took =
+        fixture.pod.until(REVOKED, "without a class it has no stream", || has_stream(false)).with_context(printed)?;
     eprintln!("class gone: stream ended after {:.1} s", took.as_secs_f64());
     plane.apply(CLASS)?;
-    scene.pod.until(SOON, "with the class it is served again", || has_stream(true)).with_context(said)?;
+    fixture.pod.until(TIMEOUT, "with the class it is served again", || has_stream(true)).with_context(printed)?;
 
     plane.kubectl(&["delete", "proxyfleet", "edge", "--namespace", "proxies"])?;
-    let took = scene.pod.until(REVOKED, "without a fleet it has no stream", || has_stream(false)).with_context(said)?;
+    let took =
+        fixture.pod.until(REVOKED, "without a fleet it has no stream", || has_stream(false)).with_context(printed)?;
     eprintln!("fleet gone: stream ended after {:.1} s", took.as_secs_f64());
     plane.create(&fleet("proxies", "edge"))?;
-    scene.pod.until(SOON, "with the fleet it is served again", || has_stream(true)).with_context(said)?;
+    fixture.pod.until(TIMEOUT, "with the fleet it is served again", || has_stream(true)).with_context(printed)?;
 
     redeclare(plane, "other")?;
-    let took = scene.pod.until(REVOKED, "a pod of the old workload has no stream", || has_stream(false));
-    eprintln!("workload replaced: stream ended after {:.1} s", took.with_context(said)?.as_secs_f64());
+    let took = fixture.pod.until(REVOKED, "a pod of the old workload has no stream", || has_stream(false));
+    eprintln!("workload replaced: stream ended after {:.1} s", took.with_context(printed)?.as_secs_f64());
     redeclare(plane, "edge")?;
-    scene.pod.until(SOON, "with its workload it is served again", || has_stream(true)).with_context(said)?;
+    fixture.pod.until(TIMEOUT, "with its workload it is served again", || has_stream(true)).with_context(printed)?;
 
     // What a ReplicaSet does when the labels of a pod are changed, so that somebody can look into it.
     let own = |owners: &Value| {
@@ -376,43 +384,44 @@ fn whoever_loses_its_pod_its_workload_its_fleet_or_its_class_loses_its_stream() 
     };
     own(&Value::Null)?;
     let took =
-        scene.pod.until(REVOKED, "a pod of no workload has no stream", || has_stream(false)).with_context(said)?;
+        fixture.pod.until(REVOKED, "a pod of no workload has no stream", || has_stream(false)).with_context(printed)?;
     eprintln!("pod released: stream ended after {:.1} s", took.as_secs_f64());
     own(&owners)?;
-    scene.pod.until(SOON, "with its owner it is served again", || has_stream(true)).with_context(said)?;
-    let per_second = (scene.watches()? - before) / began.elapsed().as_secs_f64();
+    fixture.pod.until(TIMEOUT, "with its owner it is served again", || has_stream(true)).with_context(printed)?;
+    let per_second = (fixture.watches()? - before) / began.elapsed().as_secs_f64();
     eprintln!("watches of classes and fleets: {per_second:.2} a second");
     ensure!(per_second < 1.5, "{per_second} watches a second");
 
-    let credentials = scene.enroll(&token)?.map_err(|error| anyhow::anyhow!("{error}\n{}", scene.pod.log()))?;
+    let credentials = fixture.enroll(&token)?.map_err(|error| anyhow::anyhow!("{error}\n{}", fixture.pod.log()))?;
     plane.kubectl(&["delete", "pod", "edge-1-a", "--namespace", "proxies", "--force", "--grace-period=0"])?;
-    let took = scene.pod.until(REVOKED, "without a pod it has no stream", || has_stream(false)).with_context(said)?;
+    let took =
+        fixture.pod.until(REVOKED, "without a pod it has no stream", || has_stream(false)).with_context(printed)?;
     eprintln!("pod gone: stream ended after {:.1} s", took.as_secs_f64());
     // A certificate that is good for a day is good for nothing.
     let address = format!("{CONTROLLER}:{PUSH}");
-    match scene.runtime.block_on(client::connect(&address, &credentials)) {
-        Ok(_) => bail!("a certificate of a pod that is gone opens a stream\n{}", scene.pod.log()),
-        Err(error) => ensure!(matches!(&error, ClientError::Refused(said) if said == "not permitted"), "{error}"),
+    match fixture.runtime.block_on(client::connect(&address, &credentials)) {
+        Ok(_) => bail!("a certificate of a pod that is gone opens a stream\n{}", fixture.pod.log()),
+        Err(error) => ensure!(matches!(&error, ClientError::Refused(printed) if printed == "not permitted"), "{error}"),
     }
-    scene.pod.until(KEPT, "its token is refused", || {
-        Ok(matches!(scene.enroll(&token)?, Err(ClientError::Refused(said)) if said == "enrollment refused"))
+    fixture.pod.until(KEPT, "its token is refused", || {
+        Ok(matches!(fixture.enroll(&token)?, Err(ClientError::Refused(printed)) if printed == "enrollment refused"))
     })?;
-    ensure!(has_stream(false)?, "it has a stream again\n{}", proxy.said());
+    ensure!(has_stream(false)?, "it has a stream again\n{}", proxy.logs());
     Ok(())
 }
 
 #[test]
 fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_gone() -> Result<()> {
     let what = "every method of a controller at a real API server, with tokens and certificates of pods";
-    let Some(scene) = start(what, &[])? else { return Ok(()) };
-    let plane = &scene.plane;
+    let Some(fixture) = start(what, &[])? else { return Ok(()) };
+    let plane = &fixture.plane;
     let owners = deploy(plane, "proxies", "edge")?;
     plane.create(&pod("proxies", "edge-1-a", owners.clone()))?;
     plane.create(&pod("proxies", "edge-1-b", owners))?;
     let (token, other) =
         (plane.pod_token("proxies", "edge", "edge-1-a")?, plane.pod_token("proxies", "edge", "edge-1-b")?);
-    let good = scene.enroll(&token)?.with_context(|| scene.pod.log())?;
-    let gone = scene.enroll(&other)?.with_context(|| scene.pod.log())?;
+    let good = fixture.enroll(&token)?.with_context(|| fixture.pod.log())?;
+    let gone = fixture.enroll(&other)?.with_context(|| fixture.pod.log())?;
     // The same names, signed by somebody else.
     let minted = Ca::generate("another", SystemTime::now(), Duration::from_secs(3_600))?;
     let stranger = Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?;
@@ -422,9 +431,9 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
     let foreign = Credentials { chain: signed.chain, key: key.into(), ..good.clone() };
     plane.kubectl(&["delete", "pod", "edge-1-b", "--namespace", "proxies", "--force", "--grace-period=0"])?;
     let sync = "/scalws.push.v1.Push/Sync";
-    scene.pod.until(REVOKED, "the certificate of the pod that is gone opens nothing", || {
-        let connected = scene.runtime.block_on(client::connect(&format!("{CONTROLLER}:{PUSH}"), &gone));
-        Ok(matches!(connected, Err(ClientError::Refused(said)) if said == "not permitted"))
+    fixture.pod.until(REVOKED, "the certificate of the pod that is gone opens nothing", || {
+        let connected = fixture.runtime.block_on(client::connect(&format!("{CONTROLLER}:{PUSH}"), &gone));
+        Ok(matches!(connected, Err(ClientError::Refused(printed)) if printed == "not permitted"))
     })?;
 
     let mut calls = 0;
@@ -439,48 +448,52 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
             ("that, and the token of a pod that is there", Some(&gone), Some(&*token)),
         ];
         for (what, own, token) in credentials {
-            let said = scene.call(PUSH, method, own, token).with_context(|| format!("{method}, {what}"))?;
-            let fixed = said.as_deref().is_none_or(|said| said == "not permitted" || said == "no credentials");
-            ensure!(fixed, "{method}, {what}: it is told {said:?}");
+            let printed = fixture.call(PUSH, method, own, token).with_context(|| format!("{method}, {what}"))?;
+            let fixed =
+                printed.as_deref().is_none_or(|printed| printed == "not permitted" || printed == "no credentials");
+            ensure!(fixed, "{method}, {what}: it is told {printed:?}");
             // Where TLS asks for no certificate the token in the head is as good as none.
-            let said = scene.call(ENROLL, method, own, token).with_context(|| format!("{method}, {what}"))?;
+            let printed = fixture.call(ENROLL, method, own, token).with_context(|| format!("{method}, {what}"))?;
             let expected = if method.ends_with("/Enroll") { "enrollment refused" } else { "not permitted" };
-            ensure!(said.as_deref() == Some(expected), "{method} of enrollment, {what}: it is told {said:?}");
+            ensure!(printed.as_deref() == Some(expected), "{method} of enrollment, {what}: it is told {printed:?}");
             calls += 2;
         }
         if method != sync {
-            let said = scene.call(PUSH, method, Some(&good), Some(&token))?;
-            ensure!(said.as_deref() == Some("not permitted"), "{method}, a good certificate: it is told {said:?}");
+            let printed = fixture.call(PUSH, method, Some(&good), Some(&token))?;
+            ensure!(
+                printed.as_deref() == Some("not permitted"),
+                "{method}, a good certificate: it is told {printed:?}"
+            );
         }
     }
     // And the good one, of which the others are copies, does open a stream.
-    scene.runtime.block_on(client::connect(&format!("{CONTROLLER}:{PUSH}"), &good))?;
+    fixture.runtime.block_on(client::connect(&format!("{CONTROLLER}:{PUSH}"), &good))?;
     eprintln!("{calls} calls of {} methods without live credentials, none answered", all.len());
     Ok(())
 }
 
 #[test]
-fn whoever_is_withdrawn_unseen_on_a_dead_connection_loses_its_stream_in_time() -> Result<()> {
+fn revocation_is_timely_even_when_watches_hang() -> Result<()> {
     let what = "a class, a fleet and a pod that go while the controller's connections to a real API server are dead";
-    let Some(scene) = start(what, &[])? else { return Ok(()) };
-    let plane = &scene.plane;
+    let Some(fixture) = start(what, &[])? else { return Ok(()) };
+    let plane = &fixture.plane;
     let owners = deploy(plane, "proxies", "edge")?;
     plane.create(&pod("proxies", "edge-1-a", owners))?;
     let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
-    let proxy = scene.proxy(&scene.pod.trust()?, &token)?;
-    let said = || proxy.said();
-    let served = |when: &str| scene.pod.until(SOON, when, || Ok(scene.connected()? == 1)).with_context(said);
+    let proxy = fixture.proxy(&fixture.pod.trust()?, &token)?;
+    let printed = || proxy.logs();
+    let served = |when: &str| fixture.pod.until(TIMEOUT, when, || Ok(fixture.connected()? == 1)).with_context(printed);
     served("the proxy is served")?;
 
     // The lead may be lost and won again by this: that ends no stream, and the reason in the log tells one from the other.
     let unseen = |what: &str, reason: &str, withdraw: &dyn Fn() -> Result<()>| -> Result<()> {
-        let reasons = || scene.pod.log().matches(reason).count();
+        let reasons = || fixture.pod.log().matches(reason).count();
         let before = reasons();
-        scene.way.forget();
+        fixture.mode.blackhole_existing();
         withdraw()?;
         let took =
-            scene.pod.until(REVOKED, &format!("{what}: its stream ends because of that"), || Ok(reasons() > before));
-        eprintln!("{what}, unseen: stream ended after {:.1} s", took.with_context(said)?.as_secs_f64());
+            fixture.pod.until(REVOKED, &format!("{what}: its stream ends because of that"), || Ok(reasons() > before));
+        eprintln!("{what}, unseen: stream ended after {:.1} s", took.with_context(printed)?.as_secs_f64());
         Ok(())
     };
     let revoked = "its pod is gone, or its fleet";
@@ -514,79 +527,83 @@ const SHORT: [&str; 8] = [
 ];
 
 #[test]
-fn the_authority_in_a_secret_is_one_for_all_survives_mistakes_and_is_replaced_under_a_proxy() -> Result<()> {
+fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
     let what = "an authority in a Secret at a real API server, through its whole life";
-    let Some(scene) = start(what, &SHORT)? else { return Ok(()) };
-    let plane = &scene.plane;
+    let Some(fixture) = start(what, &SHORT)? else { return Ok(()) };
+    let plane = &fixture.plane;
     let ports = ["--enroll-port", "9543", "--push-port", "9544"];
-    let second = controller(plane, &scene.runtime, &[&SHORT[..], &ports].concat())?;
-    scene.pod.until(SOON, "the other replica is ready", || Ok(second.is_well())).with_context(|| second.log())?;
-    scene
+    let second = controller(plane, &fixture.runtime, &[&SHORT[..], &ports].concat())?;
+    fixture
         .pod
-        .until(SOON, "the bundle is there for everybody", || Ok(scene.bundle().is_ok_and(|text| !text.is_empty())))?;
-    let first = scene.bundle()?;
+        .until(TIMEOUT, "the other replica is ready", || Ok(second.is_healthy()))
+        .with_context(|| second.log())?;
+    fixture.pod.until(TIMEOUT, "the bundle is there for everybody", || {
+        Ok(fixture.bundle().is_ok_and(|text| !text.is_empty()))
+    })?;
+    let first = fixture.bundle()?;
     let owners = deploy(plane, "proxies", "edge")?;
     plane.create(&pod("proxies", "edge-1-a", owners))?;
     let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
     for port in [ENROLL, 9543] {
-        scene.enroll_at(port, &first, &token)?.with_context(|| format!("port {port}: {}", scene.pod.log()))?;
+        fixture.enroll_at(port, &first, &token)?.with_context(|| format!("port {port}: {}", fixture.pod.log()))?;
     }
-    let proxy = scene.proxy(&first, &token)?;
-    let said = || proxy.said();
-    let served = || Ok(scene.connected()? == 1);
-    scene.pod.until(SOON, "the proxy is served", served).with_context(said)?;
+    let proxy = fixture.proxy(&first, &token)?;
+    let printed = || proxy.logs();
+    let served = || Ok(fixture.connected()? == 1);
+    fixture.pod.until(TIMEOUT, "the proxy is served", served).with_context(printed)?;
 
     // Deleted by mistake: a new authority would make strangers of all agents.
     let secret = ["secret", "ca", "--namespace", "scalws"];
     plane.kubectl(&[&["delete"], &secret[..]].concat())?;
     let get = [&["get"], &secret[..], &["--output", r"jsonpath={.data.ca\.key}"]].concat();
-    scene
+    fixture
         .pod
-        .until(SOON, "the Secret is there again", || Ok(plane.kubectl(&get).is_ok_and(|text| !text.is_empty())))?;
+        .until(TIMEOUT, "the Secret is there again", || Ok(plane.kubectl(&get).is_ok_and(|text| !text.is_empty())))?;
     let key = plane.kubectl(&get)?;
     plane.kubectl(&[&["patch"], &secret[..], &["--patch", r#"{"data": {"ca.key": "Tk8gS0VZ"}}"#]].concat())?;
-    scene.pod.until(SOON, "it is said that the Secret cannot be used", || {
-        Ok(scene.pod.log().contains("the Secret holds no authority") && second.log().contains("ca.key cannot be used"))
+    fixture.pod.until(TIMEOUT, "it is said that the Secret cannot be used", || {
+        Ok(fixture.pod.log().contains("the Secret holds no authority")
+            && second.log().contains("ca.key cannot be used"))
     })?;
-    scene.enroll_at(ENROLL, &first, &token)?.context("a Secret that cannot be used took the authority away")?;
+    fixture.enroll_at(ENROLL, &first, &token)?.context("a Secret that cannot be used took the authority away")?;
     plane
         .kubectl(&[&["patch"], &secret[..], &["--patch", &format!(r#"{{"data": {{"ca.key": "{key}"}}}}"#)]].concat())?;
 
     let life = Duration::from_secs(120);
-    scene.pod.until(life, "the next one is announced, and the first signs", || {
-        Ok(scene.trusts(&first)? == (2, true, true))
+    fixture.pod.until(life, "the next one is announced, and the first signs", || {
+        Ok(fixture.trusts(&first)? == (2, true, true))
     })?;
-    scene.pod.until(life, "the next one signs, and the first is trusted", || {
-        Ok(scene.trusts(&first)? == (2, true, false))
+    fixture.pod.until(life, "the next one signs, and the first is trusted", || {
+        Ok(fixture.trusts(&first)? == (2, true, false))
     })?;
-    scene.pod.until(life, "the next one is alone", || Ok(scene.trusts(&first)? == (1, false, false)))?;
-    let next = scene.bundle()?;
+    fixture.pod.until(life, "the next one is alone", || Ok(fixture.trusts(&first)? == (1, false, false)))?;
+    let next = fixture.bundle()?;
     for port in [ENROLL, 9543] {
-        scene.enroll_at(port, &next, &token)?.with_context(|| format!("port {port}: {}", scene.pod.log()))?;
+        fixture.enroll_at(port, &next, &token)?.with_context(|| format!("port {port}: {}", fixture.pod.log()))?;
         ensure!(
-            scene.enroll_at(port, &first, &token)?.is_err(),
+            fixture.enroll_at(port, &first, &token)?.is_err(),
             "port {port} still shows the first authority's certificate"
         );
     }
     // The agent that came under the first authority is still here, and has not been started again.
-    scene.pod.until(SOON, "the proxy is served under the next one", served).with_context(said)?;
-    let ends = scene.pod.metric("scalws_controller_ca_expiration_timestamp_seconds", "")?;
+    fixture.pod.until(TIMEOUT, "the proxy is served under the next one", served).with_context(printed)?;
+    let ends = fixture.pod.metric("scalws_controller_ca_expiration_timestamp_seconds", "")?;
     ensure!(ends > 1.7e9, "the end of the authority is in the metrics: {ends}");
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs_f64();
-    for (whose, pod) in [("one", &scene.pod), ("the other", &second)] {
+    for (whose, pod) in [("one", &fixture.pod), ("the other", &second)] {
         let ends = pod.metric("scalws_controller_certificate_expiration_timestamp_seconds", "")?;
         let left = ends - now;
         ensure!((12.0 * 3600.0..=24.0 * 3600.0).contains(&left), "{whose} controller's certificate: {left} s are left");
     }
     // Who cannot read the Secret does not know who signs next, and what it signs may be worth nothing.
-    scene.way.set(Way::Silent);
+    fixture.mode.set(RelayMode::Silent);
     let unsure = || second.metric("scalws_controller_enrollments_total", "result=\"ca_stale\"");
-    let took = scene.pod.until(SOON, "a replica that is cut off from the Secret signs no more", || {
-        ensure!(scene.enroll_at(9543, &next, &token)?.is_err(), "it signs without the API server");
+    let took = fixture.pod.until(TIMEOUT, "a replica that is cut off from the Secret signs no more", || {
+        ensure!(fixture.enroll_at(9543, &next, &token)?.is_err(), "it signs without the API server");
         Ok(unsure()? > 0.0)
     })?;
     eprintln!("cut off: signs no more after {:.1} s", took.as_secs_f64());
-    for log in [scene.pod.log(), second.log(), proxy.said()] {
+    for log in [fixture.pod.log(), second.log(), proxy.logs()] {
         ensure!(!log.contains("PRIVATE KEY") && !log.contains(&key), "a key is in a log");
     }
     Ok(())

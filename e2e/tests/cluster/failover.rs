@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::Component;
-use e2e::replicas::relay::Way;
-use e2e::replicas::{Scene, Size, Times};
+use e2e::replicas::relay::RelayMode;
+use e2e::replicas::{HaFixture, Size, Times};
 use rustix::process::Signal;
 use testkit::scaled;
 
@@ -53,98 +53,99 @@ impl Fault {
 }
 
 /// Does it to the leader, and gives how long it took until all agents were served by another; heals it afterwards.
-fn strike(scene: &mut Scene, fault: Fault, leader: usize, epoch: u64) -> Result<Duration> {
+fn inject(fixture: &mut HaFixture, fault: Fault, leader: usize, epoch: u64) -> Result<Duration> {
     let began = Instant::now();
-    let served = |scene: &Scene| Ok::<_, anyhow::Error>(scene.served_above(epoch)?.duration_since(began));
+    let served = |fixture: &HaFixture| Ok::<_, anyhow::Error>(fixture.served_above(epoch)?.duration_since(began));
     match fault {
         Fault::Killed => {
-            scene.replicas[leader].kill()?;
-            let time = served(scene)?;
-            scene.replicas[leader].start_again()?;
+            fixture.replicas[leader].kill()?;
+            let time = served(fixture)?;
+            fixture.replicas[leader].start_again()?;
             Ok(time)
         }
         Fault::Stopped => {
-            scene.replicas[leader].send(Signal::STOP)?;
-            let time = served(scene)?;
-            scene.replicas[leader].send(Signal::CONT)?;
+            fixture.replicas[leader].send(Signal::STOP)?;
+            let time = served(fixture)?;
+            fixture.replicas[leader].send(Signal::CONT)?;
             Ok(time)
         }
         Fault::CutFromApi => {
-            scene.replicas[leader].api.set(Way::Silent);
-            let time = served(scene)?;
-            scene.replicas[leader].api.set(Way::Open);
+            fixture.replicas[leader].api.set(RelayMode::Silent);
+            let time = served(fixture)?;
+            fixture.replicas[leader].api.set(RelayMode::Open);
             Ok(time)
         }
         Fault::CutFromAgents => {
-            scene.replicas[leader].set_agents(Way::Silent);
-            let time = served(scene)?;
-            scene.replicas[leader].set_agents(Way::Open);
+            fixture.replicas[leader].set_agents(RelayMode::Silent);
+            let time = served(fixture)?;
+            fixture.replicas[leader].set_agents(RelayMode::Open);
             Ok(time)
         }
         Fault::Ended => {
-            scene.replicas[leader].end()?;
-            let time = served(scene)?;
-            scene.replicas[leader].start_again()?;
+            fixture.replicas[leader].end()?;
+            let time = served(fixture)?;
+            fixture.replicas[leader].start_again()?;
             Ok(time)
         }
         Fault::Rolled => {
             let mut longest = Duration::ZERO;
-            for at in 0..scene.replicas.len() {
-                let (epoch, led) = (scene.epoch(), scene.leader()? == at);
+            for at in 0..fixture.replicas.len() {
+                let (epoch, led) = (fixture.epoch(), fixture.leader()? == at);
                 let began = Instant::now();
-                scene.replicas[at].end()?;
+                fixture.replicas[at].end()?;
                 if led {
-                    longest = longest.max(scene.served_above(epoch)?.duration_since(began));
+                    longest = longest.max(fixture.served_above(epoch)?.duration_since(began));
                 }
-                scene.replicas[at].start_again()?;
-                scene.all_ready()?;
+                fixture.replicas[at].start_again()?;
+                fixture.all_ready()?;
             }
             Ok(longest)
         }
         Fault::ApiServer | Fault::Store => {
             let component = if fault == Fault::Store { Component::Etcd } else { Component::ApiServer };
-            scene.plane.kill(component)?;
-            scene.plane.wait_ready()?;
-            scene.leader()?;
-            scene.served_above(epoch - 1)?;
+            fixture.plane.kill(component)?;
+            fixture.plane.wait_ready()?;
+            fixture.leader()?;
+            fixture.served_above(epoch - 1)?;
             Ok(began.elapsed())
         }
     }
 }
 
 #[test]
-fn the_lead_moves_and_nobody_notices() -> Result<()> {
+fn failover_drops_no_request_and_no_update() -> Result<()> {
     let size = Size { agents: 49, routes: 20, times: ["3s", "2s", "500ms"] };
-    let Some(mut scene) = Scene::start("three controllers at a real API server, whose leader fails", &size)? else {
+    let Some(mut fixture) = HaFixture::start("three controllers at a real API server, whose leader fails", &size)?
+    else {
         return Ok(());
     };
     let mut serial = 0;
     for fault in FAULTS {
         let (mut times, mut changes) = (Times::default(), 0);
         for round in 0..scaled(2, 50) {
-            scene.traffic.doing(&format!("{fault:?}, round {round}"));
-            scene.all_ready()?;
-            let (leader, epoch) = (scene.leader()?, scene.epoch());
+            fixture.traffic.set_phase(&format!("{fault:?}, round {round}"));
+            fixture.all_ready()?;
+            let (leader, epoch) = (fixture.leader()?, fixture.epoch());
             // Every other time nothing changes, so that agents that are current stay so.
             let quiet = round % 2 == 1;
-            let before = scene.transfers();
-            let churn = (!quiet).then(|| scene.world.churn(scene.runtime.handle(), CHURN, serial));
-            times.add(strike(&mut scene, fault, leader, epoch).with_context(|| format!("{fault:?}, round {round}"))?);
+            let before = fixture.transfers();
+            let churn = (!quiet).then(|| fixture.workload.churn(fixture.runtime.handle(), CHURN, serial));
+            times.add(inject(&mut fixture, fault, leader, epoch).with_context(|| format!("{fault:?}, round {round}"))?);
             if let Some(churn) = churn {
-                let last = scene.runtime.block_on(churn.end())?;
+                let last = fixture.runtime.block_on(churn.end())?;
                 changes += last - serial;
                 serial = last;
             }
-            scene.agree().with_context(|| format!("after {fault:?}, round {round}"))?;
-            let sent = scene.transfers() - before;
+            fixture.wait_converged().with_context(|| format!("after {fault:?}, round {round}"))?;
+            let sent = fixture.transfers() - before;
             ensure!(
                 !quiet || sent == 0,
                 "{sent} configurations were sent to current agents by {fault:?}, round {round}"
             );
             ensure!(
-                !fault.moves_the_lead() || scene.epoch() > epoch,
+                !fault.moves_the_lead() || fixture.epoch() > epoch,
                 "{fault:?}: still epoch {epoch}\n{}",
-                scene.said()
+                fixture.logs()
             );
         }
         eprintln!(
@@ -152,7 +153,7 @@ fn the_lead_moves_and_nobody_notices() -> Result<()> {
             times.histogram()
         );
     }
-    let answered = scene.end()?;
+    let answered = fixture.end()?;
     eprintln!("{answered} requests answered, none failed");
     Ok(())
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use testkit::until;
 
 /// Within this anything happens that needs no waiting, on a slow machine.
-const SOON: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The fleet of the test.
 const FLEET: &str = "proxies/edge";
 
@@ -95,7 +95,7 @@ fn workload() -> Value {
 }
 
 fn apply(plane: &ControlPlane, object: &Value) -> Result<String> {
-    plane.kubectl_reading(&object.to_string(), &["apply", "--server-side", "--filename", "-"])
+    plane.kubectl_stdin(&object.to_string(), &["apply", "--server-side", "--filename", "-"])
 }
 
 /// What the definition refuses, each with a part of what the API server says.
@@ -158,7 +158,7 @@ fn the_definition_holds(plane: &ControlPlane) -> Result<()> {
                 "{object} is taken in a folder"
             );
         }
-        match plane.kubectl_reading(&object.to_string(), &["create", "--filename", "-"]) {
+        match plane.kubectl_stdin(&object.to_string(), &["create", "--filename", "-"]) {
             Ok(_) => anyhow::bail!("{object} was taken"),
             Err(error) => {
                 ensure!(format!("{error:#}").contains(why), "{object} was refused without {why:?}: {error:#}")
@@ -208,10 +208,12 @@ fn of_nginx(number: usize) -> Value {
 fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
     let ingresses = json!({ "apiVersion": "v1", "kind": "List", "items": Vec::from_iter((0..MANY).map(of_nginx)) });
     for objects in [NGINX, &ingresses.to_string()] {
-        plane.kubectl_reading(objects, &["create", "--validate=false", "--filename", "-"])?;
+        plane.kubectl_stdin(objects, &["create", "--validate=false", "--filename", "-"])?;
     }
     plane.kubectl(&["create", "clusterrolebinding", "reader", "--clusterrole=reader", "--user=reader"])?;
-    until(SOON, "the reader has its rights", || Ok(plane.kubectl(&["get", "ingressclasses", "--as=reader"]).is_ok()))?;
+    until(TIMEOUT, "the reader has its rights", || {
+        Ok(plane.kubectl(&["get", "ingressclasses", "--as=reader"]).is_ok())
+    })?;
     let mut config: Value =
         serde_json::from_str(&plane.kubectl(&["config", "view", "--flatten", "--minify", "--output=json"])?)?;
     config["users"][0]["user"]["as"] = json!("reader");
@@ -241,7 +243,7 @@ fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
 }
 
 #[test]
-fn a_proxy_fleet_is_checked_by_the_api_server_and_taken_up_and_dropped_by_the_controller() -> Result<()> {
+fn a_proxy_fleet_is_validated_and_reconciled() -> Result<()> {
     let what = "ProxyFleet at a real API server";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
     let runtime = plane.enter()?;
@@ -253,14 +255,14 @@ fn a_proxy_fleet_is_checked_by_the_api_server_and_taken_up_and_dropped_by_the_co
     let token = plane.kubectl(&["create", "token", "scalws-controller", "--namespace", "scalws"])?;
     let mut pod = Pod::start(runtime.handle(), &plane, API_SERVER.parse()?, token.trim(), &[])?;
 
-    pod.until(SOON, "the controller is ready without the definition", || Ok(pod.is_well()))?;
+    pod.until(TIMEOUT, "the controller is ready without the definition", || Ok(pod.is_healthy()))?;
     ensure!(served(&pod, "Ingress/shop/web")? == "refused" && resources(&pod)?.is_none(), "its fleet is not there yet");
     ensure!(served(&pod, "Ingress/shop/elsewhere")? == "full", "the fleet of the command line is");
 
     define(&plane)?;
     the_definition_holds(&plane)?;
     pod.until(DISCOVERY_TIMEOUT, "the fleet is taken up", || Ok(resources(&pod)?.is_some()))?;
-    pod.until(SOON, "the Ingress is served", || Ok(served(&pod, "Ingress/shop/web")? == "full"))?;
+    pod.until(TIMEOUT, "the Ingress is served", || Ok(served(&pod, "Ingress/shop/web")? == "full"))?;
     ensure!(served(&pod, "ProxyFleet/proxies/edge")? == "full", "{:?}", pod.view("/v1/status"));
     let mut has = resources(&pod)?.context("the fleet went")?;
     has.retain(|resource| resource.starts_with("listener/") || resource.starts_with("fragment/"));
@@ -275,9 +277,9 @@ fn a_proxy_fleet_is_checked_by_the_api_server_and_taken_up_and_dropped_by_the_co
     let well = |text: &str| {
         text.starts_with("0 ") && !text.starts_with("0 0") && text.ends_with(" Accepted Consented Live True True False")
     };
-    pod.until(SOON, "the leader writes the status", || Ok(well(&shown()?)))?;
+    pod.until(TIMEOUT, "the leader writes the status", || Ok(well(&shown()?)))?;
     plane.kubectl(&["delete", "ingressclass", "edge"])?;
-    pod.until(SOON, "the class goes, and that is written", || {
+    pod.until(TIMEOUT, "the class goes, and that is written", || {
         Ok(shown()?.ends_with(" Accepted Consented Live True False False"))
     })?;
     let columns = plane.kubectl(&["get", "proxyfleets", "edge", "--namespace", "proxies", "--no-headers"])?;
@@ -285,13 +287,13 @@ fn a_proxy_fleet_is_checked_by_the_api_server_and_taken_up_and_dropped_by_the_co
     plane.apply(SHOP)?;
 
     apply(&plane, &fleet("edge", workload(), None))?;
-    pod.until(SOON, "the ports change", || {
+    pod.until(TIMEOUT, "the ports change", || {
         Ok(resources(&pod)?.is_some_and(|all| all.contains(&"listener/tcp/443".to_owned())))
     })?;
     plane.kubectl(&["delete", "proxyfleet", "edge", "--namespace", "proxies"])?;
-    pod.until(SOON, "the fleet is dropped", || Ok(resources(&pod)?.is_none()))?;
-    pod.until(SOON, "and that is said", || Ok(served(&pod, "Ingress/shop/web")? == "refused"))?;
+    pod.until(TIMEOUT, "the fleet is dropped", || Ok(resources(&pod)?.is_none()))?;
+    pod.until(TIMEOUT, "and that is said", || Ok(served(&pod, "Ingress/shop/web")? == "refused"))?;
     ensure!(served(&pod, "Ingress/shop/elsewhere")? == "full", "another fleet goes on");
     a_migration_is_examined(&plane)?;
-    pod.is_unharmed()
+    pod.ensure_running()
 }

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, Component, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
-use e2e::replicas::relay::{Relay, Way};
+use e2e::replicas::relay::{Relay, RelayMode};
 use fake_apiserver::changes::{NAMESPACE, SAMPLES};
 use testkit::until;
 use tokio::runtime::Runtime;
 
 /// Within this anything happens that needs no waiting, on a slow machine.
-const SOON: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait between two tries of a watch is 10 s; the rest is for a slow machine.
 const TRIED_AGAIN: Duration = Duration::from_secs(25);
 /// No server at all is looked for every 2 to 4 s, and one that has just come up may refuse once or twice.
@@ -27,7 +27,7 @@ const SHOWN_TWICE: Duration = Duration::from_secs(25);
 const AWAY: Duration = Duration::from_secs(30);
 
 /// The cluster and the controller.
-struct Scene {
+struct Fixture {
     pod: Pod,
     relay: Relay,
     plane: ControlPlane,
@@ -36,14 +36,14 @@ struct Scene {
     _runtime: Runtime,
 }
 
-impl Scene {
-    fn say(&self, what: &str) {
+impl Fixture {
+    fn log_step(&self, what: &str) {
         eprintln!("{:5.1} s  {what}", self.began.elapsed().as_secs_f64());
     }
 
     fn until_known(&self, limit: Duration, name: &str, known: bool) -> Result<Duration> {
         let what = format!("{name} is {}", if known { "known" } else { "gone" });
-        self.pod.until(limit, &what, || Ok(self.pod.world()?.contains(name) == known))
+        self.pod.until(limit, &what, || Ok(self.pod.objects()?.contains(name) == known))
     }
 
     /// Makes or edits an object of a kind. Gives its name in the controller's world.
@@ -55,8 +55,8 @@ impl Scene {
 
     /// Ends all connections of the pod with the API server; new ones are free.
     fn cut(&self) {
-        self.relay.set(Way::Cut);
-        self.relay.set(Way::Open);
+        self.relay.set(RelayMode::Cut);
+        self.relay.set(RelayMode::Open);
     }
 }
 
@@ -69,7 +69,7 @@ fn token(plane: &ControlPlane, secret: &str) -> Result<String> {
 }
 
 /// Starts everything; gives the token that the controller has, too.
-fn start(what: &str) -> Result<Option<(Scene, String)>> {
+fn start(what: &str) -> Result<Option<(Fixture, String)>> {
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
     let runtime = plane.enter()?;
     plane.apply(CONTROLLER_RBAC)?;
@@ -77,166 +77,166 @@ fn start(what: &str) -> Result<Option<(Scene, String)>> {
     let token = token(&plane, "first")?;
     let relay = Relay::start(runtime.handle(), API_RELAY.parse()?, API_SERVER.parse()?)?;
     let pod = Pod::start(runtime.handle(), &plane, API_RELAY.parse()?, &token, &[])?;
-    Ok(Some((Scene { pod, relay, plane, began: Instant::now(), _runtime: runtime }, token)))
+    Ok(Some((Fixture { pod, relay, plane, began: Instant::now(), _runtime: runtime }, token)))
 }
 
 /// The documented rights are enough: everything is followed, and the Lease is taken.
-fn has_all_that_it_needs(scene: &Scene) -> Result<()> {
+fn documented_rbac_suffices(fixture: &Fixture) -> Result<()> {
     let names = ["Ingress", "IngressClass", "Service", "EndpointSlice", "Secret", "ConfigMap", "Namespace"];
-    let names = names.iter().map(|kind| scene.put(kind, "first")).collect::<Result<Vec<_>>>()?;
-    scene.pod.until(SOON, "the controller is ready", || Ok(scene.pod.is_well()))?;
+    let names = names.iter().map(|kind| fixture.put(kind, "first")).collect::<Result<Vec<_>>>()?;
+    fixture.pod.until(TIMEOUT, "the controller is ready", || Ok(fixture.pod.is_healthy()))?;
     for name in names {
-        scene.until_known(SOON, &name, true)?;
+        fixture.until_known(TIMEOUT, &name, true)?;
     }
-    scene.pod.until(SOON, "it leads", || Ok(scene.pod.metric("scalws_controller_leader", "")? == 1.0))?;
-    ensure!(!scene.pod.log().contains("the kind is not followed"), "{}", scene.pod.log());
-    scene.say("ready and leading with the documented rights");
+    fixture.pod.until(TIMEOUT, "it leads", || Ok(fixture.pod.metric("scalws_controller_leader", "")? == 1.0))?;
+    ensure!(!fixture.pod.log().contains("the kind is not followed"), "{}", fixture.pod.log());
+    fixture.log_step("ready and leading with the documented rights");
     Ok(())
 }
 
 /// Without the right to one kind the others go on, and it is said; with it again everything is well without a restart.
-fn loses_a_right_and_gets_it_again(scene: &Scene) -> Result<()> {
+fn recovers_from_revoked_rbac(fixture: &Fixture) -> Result<()> {
     let fewer = CONTROLLER_RBAC.replace("services, secrets, configmaps", "services, configmaps");
     ensure!(fewer != CONTROLLER_RBAC, "the rights name Secrets in another way");
-    scene.plane.apply(&fewer)?;
+    fixture.plane.apply(&fewer)?;
     // A watch that is open stays; the next one is refused.
-    scene.cut();
-    let said = "Secret is not followed; what was known stays in force: HTTP 403";
-    scene.pod.until(SOON, "the refusal is told", || {
-        let (status, text) = scene.pod.readyz()?;
+    fixture.cut();
+    let message = "Secret is not followed; what was known stays in force: HTTP 403";
+    fixture.pod.until(TIMEOUT, "the refusal is told", || {
+        let (status, text) = fixture.pod.readyz()?;
         ensure!(status == 200, "it has what it needs to serve, and is not ready: {text}");
-        Ok(text.contains(said) && text.lines().count() == 2)
+        Ok(text.contains(message) && text.lines().count() == 2)
     })?;
-    let metric = |name: &str, labels: &str| scene.pod.metric(name, labels);
-    scene.pod.until(SOON, "the refusal is counted", || {
+    let metric = |name: &str, labels: &str| fixture.pod.metric(name, labels);
+    fixture.pod.until(TIMEOUT, "the refusal is counted", || {
         Ok(metric("scalws_controller_watch_restarts_total", "kind=\"Secret\",reason=\"forbidden\"")? > 1.0)
     })?;
     ensure!(
         metric("scalws_controller_watches", "kind=\"Ingress\",state=\"watching\"")? == 1.0,
         "Ingresses are followed: {:?}",
-        scene.pod.readyz()
+        fixture.pod.readyz()
     );
-    let log = scene.pod.log();
+    let log = fixture.pod.log();
     let named = ["the kind is not followed", "\"Secret\"", "HTTP 403"];
     let line = log.lines().find(|line| named.iter().all(|part| line.contains(part)));
     ensure!(line.is_some(), "the log does not name the kind and the reason\n{log}");
-    let hidden = scene.put("Secret", "hidden")?;
-    let other = scene.put("Ingress", "other")?;
-    scene.until_known(SOON, &other, true)?;
-    let world = scene.pod.world()?;
+    let hidden = fixture.put("Secret", "hidden")?;
+    let other = fixture.put("Ingress", "other")?;
+    fixture.until_known(TIMEOUT, &other, true)?;
+    let world = fixture.pod.objects()?;
     ensure!(world.contains("Secret/shop/first") && !world.contains(&hidden), "what was known stays: {world:?}");
-    scene.plane.apply(CONTROLLER_RBAC)?;
-    let time = scene.until_known(TRIED_AGAIN, &hidden, true)?;
-    scene.pod.until(SOON, "it is well again", || Ok(scene.pod.is_well()))?;
-    scene.say(&format!("allowed again: known after {:.1} s", time.as_secs_f64()));
+    fixture.plane.apply(CONTROLLER_RBAC)?;
+    let time = fixture.until_known(TRIED_AGAIN, &hidden, true)?;
+    fixture.pod.until(TIMEOUT, "it is well again", || Ok(fixture.pod.is_healthy()))?;
+    fixture.log_step(&format!("allowed again: known after {:.1} s", time.as_secs_f64()));
     Ok(())
 }
 
 /// Kinds whose definitions came after the start are followed; when one goes, its objects do, and that is said.
-fn definitions_come_and_go(scene: &Scene, defined: Instant) -> Result<()> {
-    let (gateway, route) = (scene.put("Gateway", "late")?, scene.put("HTTPRoute", "late")?);
-    scene.until_known(DISCOVERY_TIMEOUT, &gateway, true)?;
-    scene.until_known(DISCOVERY_TIMEOUT, &route, true)?;
-    scene.say(&format!("kinds defined {:.0} s ago are followed", defined.elapsed().as_secs_f64()));
-    scene.plane.kubectl(&["delete", "customresourcedefinition", "httproutes.gateway.networking.k8s.io"])?;
-    scene.until_known(SOON, &route, false)?;
-    scene.pod.until(SOON, "it is told that the kind is absent", || {
+fn definitions_come_and_go(fixture: &Fixture, defined: Instant) -> Result<()> {
+    let (gateway, route) = (fixture.put("Gateway", "late")?, fixture.put("HTTPRoute", "late")?);
+    fixture.until_known(DISCOVERY_TIMEOUT, &gateway, true)?;
+    fixture.until_known(DISCOVERY_TIMEOUT, &route, true)?;
+    fixture.log_step(&format!("kinds defined {:.0} s ago are followed", defined.elapsed().as_secs_f64()));
+    fixture.plane.kubectl(&["delete", "customresourcedefinition", "httproutes.gateway.networking.k8s.io"])?;
+    fixture.until_known(TIMEOUT, &route, false)?;
+    fixture.pod.until(TIMEOUT, "it is told that the kind is absent", || {
         let absent = "kind=\"HTTPRoute\",state=\"absent\"";
-        Ok(scene.pod.metric("scalws_controller_watches", absent)? == 1.0)
+        Ok(fixture.pod.metric("scalws_controller_watches", absent)? == 1.0)
     })?;
-    let log = scene.pod.log();
+    let log = fixture.pod.log();
     let absent = |line: &str| line.contains("does not serve this kind") && line.contains("\"HTTPRoute\"");
     ensure!(log.lines().filter(|line| absent(line)).count() >= 2, "before it came and after it went\n{log}");
     // Other kinds may be refused for a moment while the API server arranges itself anew.
-    scene.pod.until(SOON, "the other kinds are followed", || Ok(scene.pod.is_well()))?;
-    ensure!(scene.pod.world()?.contains(&gateway), "a definition went, and took an object of another kind with it");
-    scene.say("a definition went, and its objects with it");
+    fixture.pod.until(TIMEOUT, "the other kinds are followed", || Ok(fixture.pod.is_healthy()))?;
+    ensure!(fixture.pod.objects()?.contains(&gateway), "a definition went, and took an object of another kind with it");
+    fixture.log_step("a definition went, and its objects with it");
     Ok(())
 }
 
 /// While there is no API server the world stays, and it is said; when it is back everything is followed within seconds. It has
 /// forgotten the past, so everything is listed anew, and the one Gateway that went unseen goes when two lists have shown it.
-fn api_server_goes_away_and_comes_back(scene: &Scene) -> Result<()> {
-    let before = scene.pod.world()?;
-    scene.relay.set(Way::Cut);
-    scene.plane.kubectl(&["delete", "gateway", "late", "--namespace", NAMESPACE])?;
-    scene.plane.compact()?;
-    scene.plane.stop(Component::ApiServer)?;
-    scene.relay.set(Way::Open);
+fn api_server_goes_away_and_comes_back(fixture: &Fixture) -> Result<()> {
+    let before = fixture.pod.objects()?;
+    fixture.relay.set(RelayMode::Cut);
+    fixture.plane.kubectl(&["delete", "gateway", "late", "--namespace", NAMESPACE])?;
+    fixture.plane.compact()?;
+    fixture.plane.stop(Component::ApiServer)?;
+    fixture.relay.set(RelayMode::Open);
     let gone = Instant::now();
-    let waiting = || scene.pod.metric("scalws_controller_watches", "state=\"waiting\"");
-    scene.pod.until(SOON, "it is told that nothing is followed", || {
-        let (status, text) = scene.pod.readyz()?;
+    let waiting = || fixture.pod.metric("scalws_controller_watches", "state=\"waiting\"");
+    fixture.pod.until(TIMEOUT, "it is told that nothing is followed", || {
+        let (status, text) = fixture.pod.readyz()?;
         ensure!(status == 200, "it is not ready without an API server: {text}");
         Ok(text.contains("Ingress is not followed; what was known stays in force: ") && waiting()? >= 8.0)
     })?;
     // sleep: how long it is away is the input of the test.
     std::thread::sleep(AWAY.saturating_sub(gone.elapsed()));
-    ensure!(scene.pod.world()? == before, "the world changed although there was nobody to say so");
-    let silence = scene.pod.metric("scalws_controller_watch_silence_seconds", "kind=\"Ingress\"")?;
-    let lines = scene.pod.log().lines().filter(|line| line.contains("\"ERROR\"")).count();
-    ensure!(lines == 0, "{lines} lines of errors although everything is said once\n{}", scene.pod.log());
+    ensure!(fixture.pod.objects()? == before, "the world changed although there was nobody to say so");
+    let silence = fixture.pod.metric("scalws_controller_watch_silence_seconds", "kind=\"Ingress\"")?;
+    let lines = fixture.pod.log().lines().filter(|line| line.contains("\"ERROR\"")).count();
+    ensure!(lines == 0, "{lines} lines of errors although everything is said once\n{}", fixture.pod.log());
     ensure!(silence >= AWAY.as_secs_f64() / 2.0, "silent for {silence} s");
-    scene.plane.start_again(Component::ApiServer)?;
-    scene.plane.wait_ready()?;
-    let meanwhile = scene.put("ConfigMap", "meanwhile")?;
-    let time = scene.pod.until(BACK, "everything is followed again", || {
-        Ok(scene.pod.readyz().is_ok_and(|(status, text)| status == 200 && !text.contains("is not followed")))
+    fixture.plane.start_again(Component::ApiServer)?;
+    fixture.plane.wait_ready()?;
+    let meanwhile = fixture.put("ConfigMap", "meanwhile")?;
+    let time = fixture.pod.until(BACK, "everything is followed again", || {
+        Ok(fixture.pod.readyz().is_ok_and(|(status, text)| status == 200 && !text.contains("is not followed")))
     })?;
-    scene.until_known(BACK, &meanwhile, true)?;
-    scene.say(&format!(
+    fixture.until_known(BACK, &meanwhile, true)?;
+    fixture.log_step(&format!(
         "away for {:.0} s, all followed {:.1} s after the return",
         AWAY.as_secs_f64(),
         time.as_secs_f64()
     ));
-    let time = scene.until_known(SHOWN_TWICE, &format!("Gateway/{NAMESPACE}/late"), false)?;
-    scene.pod.until(SOON, "it is well again", || Ok(scene.pod.is_well()))?;
-    scene.say(&format!("the last Gateway, which went unseen, was gone {:.1} s later", time.as_secs_f64()));
-    let after: Vec<_> = before.difference(&scene.pod.world()?).cloned().collect();
+    let time = fixture.until_known(SHOWN_TWICE, &format!("Gateway/{NAMESPACE}/late"), false)?;
+    fixture.pod.until(TIMEOUT, "it is well again", || Ok(fixture.pod.is_healthy()))?;
+    fixture.log_step(&format!("the last Gateway, which went unseen, was gone {:.1} s later", time.as_secs_f64()));
+    let after: Vec<_> = before.difference(&fixture.pod.objects()?).cloned().collect();
     ensure!(after == [format!("Gateway/{NAMESPACE}/late")], "nothing else went: {after:?}");
     Ok(())
 }
 
 /// The token that it began with ends, and it goes on with the one that took its place.
-fn goes_on_with_another_token(scene: &Scene, replaced: Instant, first: &str) -> Result<()> {
+fn uses_the_rotated_token(fixture: &Fixture, replaced: Instant, first: &str) -> Result<()> {
     let wait = TOKEN_IS_READ.saturating_sub(replaced.elapsed());
-    scene.say(&format!("waiting for {:.0} s more until the file was read again", wait.as_secs_f64()));
+    fixture.log_step(&format!("waiting for {:.0} s more until the file was read again", wait.as_secs_f64()));
     // sleep: the client reads the file by its own clock and tells nobody.
     std::thread::sleep(wait);
-    scene.plane.kubectl(&["delete", "secret", "first", "--namespace", "scalws"])?;
+    fixture.plane.kubectl(&["delete", "secret", "first", "--namespace", "scalws"])?;
     let token = format!("--token={first}");
     let nobody = ["--kubeconfig=/dev/null", "--server=https://127.0.0.1:6443", "--insecure-skip-tls-verify", &token];
     let mut last = String::new();
-    let refused = scene.pod.until(TOKEN_ENDS, "the first token is refused", || {
-        let asked = scene.plane.kubectl(&[&nobody[..], &["get", "ingresses", "--all-namespaces"]].concat());
+    let refused = fixture.pod.until(TOKEN_ENDS, "the first token is refused", || {
+        let asked = fixture.plane.kubectl(&[&nobody[..], &["get", "ingresses", "--all-namespaces"]].concat());
         last = asked.unwrap_or_else(|error| format!("{error:#}"));
         // What it says depends on whether it remembers which kinds the server has.
         Ok(["Unauthorized", "asked for the client to provide credentials"].iter().any(|word| last.contains(word)))
     });
     let time = refused.with_context(|| format!("the last answer was {last:?}"))?;
-    scene.say(&format!("the first token is refused after {:.1} s", time.as_secs_f64()));
-    scene.cut();
-    let after = scene.put("Service", "after")?;
-    scene.until_known(SOON, &after, true)?;
-    scene.pod.until(SOON, "everything is followed", || Ok(scene.pod.is_well()))?;
-    ensure!(!scene.pod.log().contains("HTTP 401"), "{}", scene.pod.log());
-    scene.say("the first token is refused, and the controller has the second");
+    fixture.log_step(&format!("the first token is refused after {:.1} s", time.as_secs_f64()));
+    fixture.cut();
+    let after = fixture.put("Service", "after")?;
+    fixture.until_known(TIMEOUT, &after, true)?;
+    fixture.pod.until(TIMEOUT, "everything is followed", || Ok(fixture.pod.is_healthy()))?;
+    ensure!(!fixture.pod.log().contains("HTTP 401"), "{}", fixture.pod.log());
+    fixture.log_step("the first token is refused, and the controller has the second");
     Ok(())
 }
 
 #[test]
-fn a_controller_in_a_pod_serves_on_whatever_happens_to_its_rights_its_token_and_its_api_server() -> Result<()> {
+fn a_controller_survives_rbac_changes_token_rotation_and_api_outages() -> Result<()> {
     let what = "a controller in a pod of a real cluster";
-    let Some((mut scene, first)) = start(what)? else { return Ok(()) };
-    has_all_that_it_needs(&scene)?;
-    let second = token(&scene.plane, "second")?;
-    scene.pod.give_token(&second)?;
+    let Some((mut fixture, first)) = start(what)? else { return Ok(()) };
+    documented_rbac_suffices(&fixture)?;
+    let second = token(&fixture.plane, "second")?;
+    fixture.pod.set_token(&second)?;
     let replaced = Instant::now();
-    scene.plane.define_sample_kinds()?;
+    fixture.plane.define_sample_kinds()?;
     let defined = Instant::now();
-    loses_a_right_and_gets_it_again(&scene)?;
-    definitions_come_and_go(&scene, defined)?;
-    api_server_goes_away_and_comes_back(&scene)?;
-    goes_on_with_another_token(&scene, replaced, &first)?;
-    scene.pod.is_unharmed()
+    recovers_from_revoked_rbac(&fixture)?;
+    definitions_come_and_go(&fixture, defined)?;
+    api_server_goes_away_and_comes_back(&fixture)?;
+    uses_the_rotated_token(&fixture, replaced, &first)?;
+    fixture.pod.ensure_running()
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use controller::source::api_server::{ApiServer, Connections};
 use controller::source::cluster::{Cluster, KindWatchSettings, Pace, WatchStates};
 use e2e::cluster::{API_RELAY, API_SERVER, ControlPlane, Settings};
-use e2e::replicas::relay::{Relay, Way};
+use e2e::replicas::relay::{Relay, RelayMode};
 use fake_apiserver::changes::{self, Act, Change, SAMPLES, Sample};
 use http::{Method, Request};
 use kube::Client;
@@ -27,20 +27,20 @@ const SEEN: Duration = Duration::from_secs(20);
 type Objects = BTreeMap<String, Arc<Object>>;
 
 /// What a controller holds: the shipped watches, and all that came out of them.
-struct Follower {
+struct Watcher {
     cluster: Cluster,
     states: Arc<WatchStates>,
-    held: Objects,
+    cached: Objects,
 }
 
-impl Follower {
-    fn start(runtime: &Runtime, connections: &Connections) -> Result<Follower> {
+impl Watcher {
+    fn start(runtime: &Runtime, connections: &Connections) -> Result<Watcher> {
         let _within = runtime.enter();
         // Reconnects at once, and is not helped by a comparison.
         let pace = Pace { first_wait_ms: 2, longest_wait_ms: 200, compare_ms: 3_600_000, ..Pace::default() };
         let settings = KindWatchSettings { pace, ..KindWatchSettings::default() };
         let states = Arc::default();
-        Ok(Follower { cluster: Cluster::start(connections, &settings, &states)?, states, held: Objects::new() })
+        Ok(Watcher { cluster: Cluster::start(connections, &settings, &states)?, states, cached: Objects::new() })
     }
 
     /// Takes in what has come.
@@ -50,8 +50,8 @@ impl Follower {
             let listed = batch.listed.map(|listing| listing.changes).unwrap_or_default();
             for change in batch.observed.into_iter().chain(listed) {
                 match change {
-                    translate::Change::Put(object) => drop(self.held.insert(object.reference().to_string(), object)),
-                    translate::Change::Delete(object) => drop(self.held.remove(&object.to_string())),
+                    translate::Change::Put(object) => drop(self.cached.insert(object.reference().to_string(), object)),
+                    translate::Change::Delete(object) => drop(self.cached.remove(&object.to_string())),
                     translate::Change::Settings(_) => {}
                 }
             }
@@ -60,7 +60,7 @@ impl Follower {
     }
 
     /// Waits until something holds of what it holds.
-    fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Follower) -> bool) -> Result<()> {
+    fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Watcher) -> bool) -> Result<()> {
         let waited = until(SEEN, what, || {
             self.step()?;
             Ok(holds(self))
@@ -71,7 +71,7 @@ impl Follower {
     /// Waits until everything has come that the API server has now.
     fn catch_up(&mut self) -> Result<()> {
         let ticket = self.cluster.ask(None);
-        self.until("everything that the API server has has come", |follower| follower.cluster.seen() >= ticket)
+        self.until("everything that the API server has has come", |watcher| watcher.cluster.seen() >= ticket)
     }
 
     /// How often watches ended, for any reason or for this one.
@@ -151,22 +151,24 @@ impl Writer<'_> {
 }
 
 /// What the first differences are; nothing when there is none.
-fn differences(held: &Objects, truth: &Objects) -> Vec<String> {
-    let names = truth.keys().chain(held.keys().filter(|name| !truth.contains_key(*name)));
-    let differ = names.filter(|name| held.get(*name) != truth.get(*name));
-    differ.map(|name| format!("{name}: held {:?}, the API server has {:?}", held.get(name), truth.get(name))).collect()
+fn differences(cached: &Objects, actual: &Objects) -> Vec<String> {
+    let names = actual.keys().chain(cached.keys().filter(|name| !actual.contains_key(*name)));
+    let differ = names.filter(|name| cached.get(*name) != actual.get(*name));
+    differ
+        .map(|name| format!("{name}: held {:?}, the API server has {:?}", cached.get(name), actual.get(name)))
+        .collect()
 }
 
 #[test]
-fn what_happens_behind_a_cut_or_dead_way_to_a_real_api_server_is_always_seen() -> Result<()> {
+fn changes_during_a_broken_watch_are_never_missed() -> Result<()> {
     let what = "changes behind cut watches of a real API server";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
     let runtime = plane.enter()?;
     let folder = tempfile::tempdir()?;
     let text = std::fs::read_to_string(plane.kubeconfig())?.replace("192.0.2.10:6443", API_RELAY);
     ensure!(text.contains(API_RELAY), "the kubeconfig names another server: {text}");
-    let over_the_way = folder.path().join("kubeconfig");
-    std::fs::write(&over_the_way, text)?;
+    let relayed = folder.path().join("kubeconfig");
+    std::fs::write(&relayed, text)?;
     let connections =
         |kubeconfig| runtime.block_on(ApiServer { kubeconfig: Some(kubeconfig), context: None }.connections());
     let writer = Writer { runtime: &runtime, client: connections(plane.kubeconfig())?.client().clone() };
@@ -174,16 +176,16 @@ fn what_happens_behind_a_cut_or_dead_way_to_a_real_api_server_is_always_seen() -
     plane.define_sample_kinds()?;
 
     let relay = Relay::start(runtime.handle(), API_RELAY.parse()?, API_SERVER.parse()?)?;
-    let mut follower = Follower::start(&runtime, &connections(over_the_way)?)?;
-    follower.catch_up()?;
+    let mut watcher = Watcher::start(&runtime, &connections(relayed)?)?;
+    watcher.catch_up()?;
     let mut random = StdRng::seed_from_u64(0x5ca1ab1e);
     let rounds = scaled(200, 2_000);
-    let (began, before) = (Instant::now(), follower.restarts(None));
+    let (began, before) = (Instant::now(), watcher.restarts(None));
     let (mut number, mut longest) = (0, Duration::ZERO);
     for round in 0..rounds {
         // Cut: connections end, and new ones too. Silent: nothing comes through; what was sent meanwhile comes late, or never
         // when the connections end as well.
-        let (during, lost) = *[(Way::Cut, true), (Way::Silent, true), (Way::Silent, false)]
+        let (during, lost) = *[(RelayMode::Cut, true), (RelayMode::Silent, true), (RelayMode::Silent, false)]
             .get(random.random_range(0..3))
             .context("one of three")?;
         relay.set(during);
@@ -199,22 +201,22 @@ fn what_happens_behind_a_cut_or_dead_way_to_a_real_api_server_is_always_seen() -
             plane.forget()?;
         }
         if lost {
-            relay.set(Way::Cut);
+            relay.set(RelayMode::Cut);
         }
         let healed = Instant::now();
-        relay.set(Way::Open);
-        let seen = follower.until("the changes are seen", |follower| {
-            expected.iter().all(|(name, object)| follower.held.get(name) == object.as_ref())
+        relay.set(RelayMode::Open);
+        let seen = watcher.until("the changes are seen", |watcher| {
+            expected.iter().all(|(name, object)| watcher.cached.get(name) == object.as_ref())
         });
         seen.with_context(|| format!("round {round}: {during:?}, lost {lost}: {expected:?}"))?;
         longest = longest.max(healed.elapsed());
         if round % 20 == 19 {
-            follower.catch_up()?;
-            let differences = differences(&follower.held, &writer.all()?);
+            watcher.catch_up()?;
+            let differences = differences(&watcher.cached, &writer.all()?);
             ensure!(differences.is_empty(), "round {round}: {}", differences.join("\n"));
         }
     }
-    let (restarts, expired) = (follower.restarts(None) - before, follower.restarts(Some("expired")));
+    let (restarts, expired) = (watcher.restarts(None) - before, watcher.restarts(Some("expired")));
     ensure!(restarts > rounds, "watches ended only {restarts} times, so this shows little");
     ensure!(expired > 0, "no watch had to begin anew, so this shows less than it could");
     eprintln!(

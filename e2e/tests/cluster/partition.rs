@@ -15,7 +15,7 @@ const NOTICED: Duration = Duration::from_secs(16);
 const WHOLE: Duration = Duration::from_secs(20);
 
 #[test]
-fn a_link_that_is_cut_is_noticed_and_what_was_missed_comes_when_it_is_whole() -> Result<()> {
+fn a_partition_is_detected_and_agents_catch_up() -> Result<()> {
     let Some(network) = Network::new(true) else {
         not_run("a cut link", "no network namespace can be made; it needs root and iproute2");
         return Ok(());
@@ -41,6 +41,6 @@ fn a_link_that_is_cut_is_noticed_and_what_was_missed_comes_when_it_is_whole() ->
     until(WHOLE, "both agents are connected again", || Ok(connected()? == 2))?;
     up.wait()?;
     eprintln!("cut: noticed after {noticed:?}; whole: everything live after {:?}", whole.elapsed());
-    ensure!(up.children() == children, "a process was started again\n{}", up.said());
+    ensure!(up.children() == children, "a process was started again\n{}", up.logs());
     up.stop()
 }

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use e2e::machine::trace::{Act, Trace};
-use e2e::process::{ChildGuard, Options, SOON, STOP, program, send};
+use e2e::process::{ChildGuard, Options, STOP, TIMEOUT, program, send};
 use e2e::shop::{Shop, ingress_tls, tls_secret};
 use fake_apiserver::Server;
 use fake_apiserver::http::Running;
@@ -54,7 +54,7 @@ fn gone(runtime: &Path, key: &str, since: Instant, what: &str) -> Result<()> {
 }
 
 #[test]
-fn keys_are_written_to_private_files_in_memory_only_and_go_with_their_last_use() -> Result<()> {
+fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Result<()> {
     let Some(trace) = Trace::new("which files keys are written to")? else { return Ok(()) };
     let shop = Shop::copy()?;
     let host = "private.example.com";
@@ -144,12 +144,12 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
         .stderr(fs::File::create(at("log"))?);
     let mut controller = ChildGuard::spawn(&mut command)?;
     let status = folder.path().join("state/status/objects.json");
-    let all = until(SOON, "the controller says what it serves, and has an authority", || {
+    let all = until(TIMEOUT, "the controller says what it serves, and has an authority", || {
         let served = fs::read_to_string(&status).is_ok_and(|text| text.contains("Ingress/shop/private"));
         Ok(served && api.with(|server| server.object("secrets", "scalws", "ca").is_some()))
     });
     send(i32::try_from(controller.0.id())?, Signal::TERM)?;
-    controller.wait(SOON)?;
+    controller.wait(TIMEOUT)?;
     all.with_context(|| fs::read_to_string(at("log")).unwrap_or_default())?;
     let folder = fs::canonicalize(folder.path())?;
     let written = Written::read(trace, &[&folder], Path::new("/nonexistent"), &[key_in(&secret)?])?;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use e2e::http_client::{get, unix_json};
 use e2e::machine::link::{Conditions, Link};
-use e2e::process::{Options, SOON, Up, stderr};
+use e2e::process::{Options, TIMEOUT, Up, stderr};
 use e2e::shop::{Shop, ingress};
-use e2e::traffic::scene::Scene;
+use e2e::traffic::fixture::ShopFixture;
 use http::StatusCode;
 use serde_json::Value;
 use testkit::{scaled, until};
@@ -18,17 +18,17 @@ const SLOW: Conditions =
 const SEED: u64 = 5;
 
 /// What the controller knows of the agent behind the link, and the version that it should run.
-async fn behind_the_link(scene: &Scene) -> Result<(Value, String)> {
-    let view = unix_json(&scene.up.file().controller_socket, "/debug/agents").await?;
+async fn behind_the_link(fixture: &ShopFixture) -> Result<(Value, String)> {
+    let view = unix_json(&fixture.up.file().controller_socket, "/debug/agents").await?;
     let fleet = view["fleets"][0].clone();
     let agent = fleet["agents"].as_array().into_iter().flatten().find(|agent| agent["name"] == "replica-0").cloned();
     Ok((agent.context("replica-0 is not known")?, fleet["version"].as_str().unwrap_or_default().to_owned()))
 }
 
 /// How often an agent said something.
-fn said(up: &Up, replica: u16, what: &str) -> usize {
+fn count_log_lines(up: &Up, replica: u16, what: &str) -> usize {
     let prefix = format!("replica-{replica}/agent");
-    up.said().lines().filter(|line| line.contains(&prefix) && line.contains(what)).count()
+    up.logs().lines().filter(|line| line.contains(&prefix) && line.contains(what)).count()
 }
 
 #[test]
@@ -42,43 +42,45 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
     let began = Instant::now();
     let up = shop.up(&Options { programs: programs.folder(), ..Options::default() })?;
     let first = began.elapsed();
-    let scene = Scene::over(shop, up, |_, _| Vec::new())?;
+    let fixture = ShopFixture::over(shop, up, |_, _| Vec::new())?;
 
     let (mut routes, mut members) = (Vec::new(), Vec::new());
-    let web = scene.shop.read("shop/web.yaml")?;
+    let web = fixture.shop.read("shop/web.yaml")?;
     let turns = scaled(4, 200);
     for turn in 0..turns {
-        scene.traffic.doing(&format!("a new host, {turn}"));
+        fixture.traffic.set_phase(&format!("a new host, {turn}"));
         let (name, host) = (format!("slow-{turn}"), format!("slow-{turn}.example.com"));
         let began = Instant::now();
-        scene.shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "web", 80))?;
-        scene.up.wait()?;
+        fixture.shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "web", 80))?;
+        fixture.up.wait()?;
         routes.push(began.elapsed());
-        scene.traffic.doing(&format!("a member, {turn}"));
+        fixture.traffic.set_phase(&format!("a member, {turn}"));
         let ready = if turn % 2 == 0 { "{ready: false}" } else { "{ready: true}" };
         let began = Instant::now();
-        scene.shop.write("shop/web.yaml", &web.replacen("{ready: true}", ready, 1))?;
-        scene.up.wait()?;
+        fixture.shop.write("shop/web.yaml", &web.replacen("{ready: true}", ready, 1))?;
+        fixture.up.wait()?;
         members.push(began.elapsed());
         for _ in 0..8 {
-            let answer = runtime.block_on(get(scene.up.file().http, &host, "/"))?;
+            let answer = runtime.block_on(get(fixture.up.file().http, &host, "/"))?;
             ensure!(answer.status == StatusCode::OK, "{host} is said to be live and answers {answer:?}");
             let pod = answer.echo("pod");
             ensure!(ready == "{ready: true}" || pod == "web-b", "{pod} was taken away and got a request");
         }
     }
     for (replica, what) in [(0, "the agent behind the link"), (1, "the agent before it")] {
-        let (served, lost) =
-            (said(&scene.up, replica, "a controller serves this agent"), said(&scene.up, replica, "the stream"));
+        let (served, lost) = (
+            count_log_lines(&fixture.up, replica, "a controller serves this agent"),
+            count_log_lines(&fixture.up, replica, "the stream"),
+        );
         ensure!(
             served == 1 && lost == 0,
             "{what} was served {served} times and lost its stream {lost} times\n{}",
-            scene.up.said()
+            fixture.up.logs()
         );
     }
     let worst = |times: &[Duration]| times.iter().max().copied().unwrap_or_default();
     let packets = link.packets();
-    let report = scene.end().context("the end")?;
+    let report = fixture.end().context("the end")?;
     eprintln!(
         "a link with 200 ms and 5 % of loss: all live {first:?} after the start; {turns} hosts, each live within {:?}; {turns} members, \
          each within {:?}; {packets:?}",
@@ -125,14 +127,14 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let programs = link.behind("replica-0")?;
     let options = Options { replicas: 1, programs: programs.folder(), ..Options::default() };
-    let scene = Scene::start(Shop::copy()?, &options, |_, _| Vec::new())?;
-    scene.shop.write("shop/web-ingress.yaml", &ingress("shop", "web-only", "web.example.com", "web", 80))?;
-    scene.up.wait()?;
-    let sent = |lane: &str| runtime.block_on(scene.controller_metric("scalws_controller_sent_bytes_total", lane));
+    let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
+    fixture.shop.write("shop/web-ingress.yaml", &ingress("shop", "web-only", "web.example.com", "web", 80))?;
+    fixture.up.wait()?;
+    let sent = |lane: &str| runtime.block_on(fixture.controller_metric("scalws_controller_sent_bytes_total", lane));
     let configuration = "lane=\"configuration\"";
 
     // A folder that is moved in is one change.
-    let (outside, inside) = (scene.shop.state().join("large"), scene.shop.manifests().join("large"));
+    let (outside, inside) = (fixture.shop.state().join("large"), fixture.shop.manifests().join("large"));
     std::fs::create_dir(&outside)?;
     let mut bytes = 0;
     for number in 0..LARGE.0 {
@@ -142,33 +144,33 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     }
     let before = sent(configuration)?;
     link.set(Conditions { bytes_per_second: Some(NARROW), ..fast });
-    scene.traffic.doing("20 MB are under way");
+    fixture.traffic.set_phase("20 MB are under way");
     std::fs::rename(outside, inside)?;
-    until(SOON, "a large transfer begins", || Ok(sent(configuration)? > before + 1e6))?;
+    until(TIMEOUT, "a large transfer begins", || Ok(sent(configuration)? > before + 1e6))?;
     let began = Instant::now();
 
     // Each change is made after the transfer began, and counts if it is served before the agent has applied what it should run.
-    let web = scene.shop.read("shop/web.yaml")?;
+    let web = fixture.shop.read("shop/web.yaml")?;
     let [head, between, tail] = web.splitn(3, "{ready: true}").collect::<Vec<_>>()[..] else {
         bail!("other pods: {web}")
     };
     let mut changes = Vec::new();
-    let port = scene.up.file().http;
+    let port = fixture.up.file().http;
     for turn in 0.. {
         let (gone, text) = if turn % 2 == 0 {
             ("web-a", [head, "{ready: false}", between, "{ready: true}", tail].concat())
         } else {
             ("web-b", [head, "{ready: true}", between, "{ready: false}", tail].concat())
         };
-        let members = runtime.block_on(behind_the_link(&scene))?.0["memberVersion"].clone();
+        let members = runtime.block_on(behind_the_link(&fixture))?.0["memberVersion"].clone();
         let made = Instant::now();
-        scene.shop.write("shop/web.yaml", &text)?;
+        fixture.shop.write("shop/web.yaml", &text)?;
         let mut now = Value::Null;
-        until(SOON, "a change of members is acknowledged", || {
-            now = runtime.block_on(behind_the_link(&scene))?.0;
+        until(TIMEOUT, "a change of members is acknowledged", || {
+            now = runtime.block_on(behind_the_link(&fixture))?.0;
             Ok(now["memberVersion"] != members)
         })
-        .with_context(|| scene.up.said())?;
+        .with_context(|| fixture.up.logs())?;
         let acknowledged = made.elapsed();
         for _ in 0..4 {
             let answer = runtime.block_on(get(port, "web.example.com", "/"))?;
@@ -179,14 +181,14 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
         }
         let served = made.elapsed();
         // Only now it is looked whether the generation was applied meanwhile: what came before was served under way.
-        let (agent, version) = runtime.block_on(behind_the_link(&scene))?;
+        let (agent, version) = runtime.block_on(behind_the_link(&fixture))?;
         if agent["applied"] == *version {
             break;
         }
         changes.push(Change { acknowledged, served });
     }
     let under_way = began.elapsed();
-    scene.up.wait()?;
+    fixture.up.wait()?;
     let carried = sent(configuration)? - before;
     let answer = runtime.block_on(get(port, &format!("large-{}.example.com", LARGE.0 - 1), "/"))?;
     ensure!(answer.status == StatusCode::OK, "what was under way is live: {answer:?}");
@@ -199,9 +201,9 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
         worst(|change| change.served),
         link.packets()
     );
-    let once = said(&scene.up, 0, "a controller serves this agent");
-    ensure!(once == 1, "the agent was served {once} times\n{}", scene.up.said());
-    let report = scene.end()?;
+    let once = count_log_lines(&fixture.up, 0, "a controller serves this agent");
+    ensure!(once == 1, "the agent was served {once} times\n{}", fixture.up.logs());
+    let report = fixture.end()?;
     ensure!(carried > 19e6, "only {carried} bytes of configuration went out");
     ensure!(
         changes.len() >= 5,
@@ -220,19 +222,19 @@ fn a_configuration_that_takes_long_over_a_lossy_link_is_live_in_the_end_and_sent
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let programs = link.behind("replica-0")?;
     let options = Options { replicas: 1, programs: programs.folder(), ..Options::default() };
-    let scene = Scene::start(Shop::copy()?, &options, |_, _| Vec::new())?;
+    let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     let sent =
-        || runtime.block_on(scene.controller_metric("scalws_controller_sent_bytes_total", "lane=\"configuration\""));
+        || runtime.block_on(fixture.controller_metric("scalws_controller_sent_bytes_total", "lane=\"configuration\""));
     let before = sent()?;
     let began = Instant::now();
     let objects = scaled(1, 8);
     for number in 0..objects {
-        scene.shop.write(&format!("shop/large-{number}.yaml"), &large(number as usize))?;
+        fixture.shop.write(&format!("shop/large-{number}.yaml"), &large(number as usize))?;
     }
-    let waited = scene.up.wait_output("280s")?;
+    let waited = fixture.up.wait_output("280s")?;
     let (took, carried) = (began.elapsed(), sent()? - before);
-    ensure!(waited.status.success(), "after {took:?} and {carried} bytes: {}\n{}", stderr(&waited), scene.up.said());
-    let report = scene.end()?;
+    ensure!(waited.status.success(), "after {took:?} and {carried} bytes: {}\n{}", stderr(&waited), fixture.up.logs());
+    let report = fixture.end()?;
     eprintln!("{objects} objects of 0.5 MB over a link with loss: {carried} bytes in {took:?}; {:?}", link.packets());
     // Nothing was begun again.
     ensure!(carried < f64::from(objects) * 530_000.0, "{carried} bytes were sent for {objects} objects of 512,000");

@@ -7,12 +7,12 @@ use e2e::shop::{Shop, ingress};
 use rustix::process::Signal;
 
 #[test]
-fn top_shows_who_is_stuck_and_when_it_hears_nothing() -> Result<()> {
+fn top_shows_stuck_agents_and_stale_data() -> Result<()> {
     let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
     let up = Up::start(&shop.manifests(), &operator.home().join(".scalws"), &Options::default())?;
     up.wait()?;
-    operator.types("top", 1, &["needs a terminal"])?;
-    let Some(top) = operator.opens("top")? else { return up.stop() };
+    operator.run("top", 1, &["needs a terminal"])?;
+    let Some(top) = operator.open_terminal("top")? else { return up.stop() };
     top.shows(&["local `up`", "2 current", "> replica-0"])?;
     let (agent, controller) = (up.find("scalws-agent", "replica-1")?, up.find("scalws-controller", "")?);
     send(agent.pid, Signal::STOP)?;

@@ -9,9 +9,9 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::{API_SERVER, ControlPlane, Pod, Settings};
 use e2e::http_client::Connection;
-use e2e::process::{Below, below, events_in};
+use e2e::process::{Process, children_of, events_in};
 use e2e::replicas::proxy::Proxy;
-use e2e::secrets::{Secrets, Seen, files, views};
+use e2e::secrets::{Artifact, Secrets, files, views};
 use e2e::shop::Pair;
 use pki::{Ca, bundle_from_pem};
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
 /// Where the controllers are.
 const HOME: &str = "scalws-system";
 /// Within this anything happens that needs no waiting, on a slow machine.
-const SOON: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the certificate of a proxy is valid, in seconds. Each step of a change of the authority takes as long.
 const CERTIFICATE: u64 = 10;
 /// A password that nothing here reads.
@@ -106,22 +106,13 @@ impl Fleet {
     }
 
     /// The certificates that its proxies are told to trust; none if nobody told them.
-    fn trust(&self, plane: &ControlPlane) -> Result<String> {
-        let data = r"--output=jsonpath={.data.ca\.crt}";
-        plane.kubectl(&[
-            "get",
-            "configmap",
-            "scalws-ca-bundle",
-            "--ignore-not-found",
-            "--namespace",
-            self.namespace,
-            data,
-        ])
+    fn ca_bundle(&self, plane: &ControlPlane) -> Result<String> {
+        plane.ca_bundle(self.namespace, "scalws-ca-bundle")
     }
 }
 
 fn apply(plane: &ControlPlane, namespace: &str, objects: &str) -> Result<()> {
-    plane.kubectl_reading(objects, &["apply", "--namespace", namespace, "--filename", "-"]).map(drop)
+    plane.kubectl_stdin(objects, &["apply", "--namespace", namespace, "--filename", "-"]).map(drop)
 }
 
 /// What a ProxyFleet says of the certificates in its namespace.
@@ -132,10 +123,10 @@ fn condition(plane: &ControlPlane, namespace: &str) -> Result<String> {
 }
 
 /// The cluster with both charts, and what runs in it.
-struct Scene {
+struct Fixture {
     secrets: Secrets,
     /// The certificate of the first authority.
-    authority: String,
+    ca: String,
     proxies: Vec<Proxy>,
     controllers: Vec<Pod>,
     plane: ControlPlane,
@@ -143,13 +134,13 @@ struct Scene {
     runtime: Runtime,
 }
 
-impl Scene {
+impl Fixture {
     fn until(&self, what: &str, holds: impl FnMut() -> Result<bool>) -> Result<()> {
-        let said = || {
+        let printed = || {
             let controllers = self.controllers.iter().map(|pod| last(&pod.log()));
-            controllers.chain(self.proxies.iter().map(Proxy::said)).collect::<Vec<_>>().join("\n")
+            controllers.chain(self.proxies.iter().map(Proxy::logs)).collect::<Vec<_>>().join("\n")
         };
-        until(SOON, what, holds).with_context(said)
+        until(TIMEOUT, what, holds).with_context(printed)
     }
 
     fn leads(&self, controller: usize) -> Result<bool> {
@@ -160,22 +151,22 @@ impl Scene {
         let token = self.plane.token(HOME, "scalws-controller", &[])?;
         self.secrets.add("a token of the controllers", signature(&token)?);
         let (own, certificate) = (CONTROLLERS[self.controllers.len()], format!("{CERTIFICATE}s"));
-        let [fleet, lease, authority, trust] =
+        let [fleet, lease, ca, ca_bundle] =
             ["default", "scalws-controller", "scalws-ca", "scalws-ca-bundle"].map(|name| format!("{HOME}/{name}"));
         let arguments = [
             ["--agent-auth", "pod-token"],
             ["--listen", own],
             ["--fleet", &fleet],
             ["--lease", &lease],
-            ["--ca-secret", &authority],
-            ["--ca-configmap", &trust],
+            ["--ca-secret", &ca],
+            ["--ca-configmap", &ca_bundle],
             ["--certificate-lifetime", &certificate],
         ];
         let runtime = self.runtime.handle();
         let pod =
             Pod::start_logging(runtime, &self.plane, API_SERVER.parse()?, &token, arguments.as_flattened(), Some(LOG))?;
         self.controllers.push(pod);
-        self.until("the controller is ready", || Ok(self.controllers.iter().all(Pod::is_well)))
+        self.until("the controller is ready", || Ok(self.controllers.iter().all(Pod::is_healthy)))
     }
 
     /// Starts a proxy of each fleet, which trusts what is published in its namespace.
@@ -185,10 +176,10 @@ impl Scene {
             self.secrets.add(&format!("the token of {}", fleet.class), signature(&token)?);
             let folder = self.folder.path().join(fleet.class);
             fs::create_dir(&folder)?;
-            let trust = folder.join("ca.crt");
-            fs::write(&trust, fleet.trust(&self.plane)?)?;
+            let ca_bundle = folder.join("ca.crt");
+            fs::write(&ca_bundle, fleet.ca_bundle(&self.plane)?)?;
             let controllers = CONTROLLERS.map(str::to_owned);
-            let proxy = Proxy::start_logging(&folder, &controllers, [9443, 9444], &trust, &token, Some(LOG))?;
+            let proxy = Proxy::start_logging(&folder, &controllers, [9443, 9444], &ca_bundle, &token, Some(LOG))?;
             self.proxies.push(proxy);
         }
         Ok(())
@@ -218,7 +209,7 @@ impl Scene {
     }
 
     /// Notes the keys of the authority.
-    fn note_authority(&mut self, when: &str) -> Result<()> {
+    fn record_ca_keys(&mut self, when: &str) -> Result<()> {
         let secret = self.plane.kubectl(&["get", "secret", "scalws-ca", "--namespace", HOME, "--output=json"])?;
         let secret: Value = serde_json::from_str(&secret)?;
         for name in ["ca.key", "next.key"] {
@@ -244,7 +235,7 @@ fn last(text: &str) -> String {
 
 /// A cluster with both charts and without controllers. The authority is old enough to be replaced at once, somebody has a ConfigMap of the
 /// name of ours, and a third fleet came without the chart.
-fn start(what: &str) -> Result<Option<Scene>> {
+fn start(what: &str) -> Result<Option<Fixture>> {
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
     let runtime = plane.enter()?;
     plane.define_fleets()?;
@@ -281,69 +272,69 @@ fn start(what: &str) -> Result<Option<Scene>> {
     secrets.add("the password", PASSWORD);
     secrets.add_key("the first key of the authority", key)?;
     let folder = tempfile::tempdir()?;
-    let authority = minted.certificate_pem;
-    Ok(Some(Scene { secrets, authority, proxies: Vec::new(), controllers: Vec::new(), plane, folder, runtime }))
+    let ca = minted.certificate_pem;
+    Ok(Some(Fixture { secrets, ca, proxies: Vec::new(), controllers: Vec::new(), plane, folder, runtime }))
 }
 
 /// The leader writes the ConfigMap wherever a fleet is, unless it is somebody else's or out of reach; that is said.
-fn trust_is_published_where_fleets_are(scene: &Scene) -> Result<()> {
-    let plane = &scene.plane;
+fn ca_bundle_is_published_to_each_fleet(fixture: &Fixture) -> Result<()> {
+    let plane = &fixture.plane;
     let [first, second] = &FLEETS;
     let says = |namespace: &str, status: &str, why: &str| -> Result<bool> {
         let condition = condition(plane, namespace)?;
         Ok(condition.starts_with(status) && condition.contains(why))
     };
-    scene.until("a ConfigMap of somebody else is left alone", || says("proxies", "False", "delete it"))?;
-    ensure!(second.trust(plane)? == "mine", "it was overwritten");
+    fixture.until("a ConfigMap of somebody else is left alone", || says("proxies", "False", "delete it"))?;
+    ensure!(second.ca_bundle(plane)? == "mine", "it was overwritten");
     plane.kubectl(&["delete", "configmap", "scalws-ca-bundle", "--namespace", "proxies"])?;
-    scene.until("it is made anew", || says("proxies", "True", ""))?;
-    scene.until("both say the same", || Ok(first.trust(plane)? == second.trust(plane)?))?;
-    scene.until("what may not be written is said", || says("tenant", "False", "controller.enabled=false"))
+    fixture.until("it is made anew", || says("proxies", "True", ""))?;
+    fixture.until("both say the same", || Ok(first.ca_bundle(plane)? == second.ca_bundle(plane)?))?;
+    fixture.until("what may not be written is said", || says("tenant", "False", "controller.enabled=false"))
 }
 
 /// However often the leader looks, it says once what it cannot write, and writes only what changed: the certificates change three times.
-fn is_said_and_written_once(leader: &Pod) -> Result<()> {
+fn is_logged_and_written_once(leader: &Pod) -> Result<()> {
     let log = leader.log();
     let lines =
         |message: &str, place: &str| log.lines().filter(|line| line.contains(message) && line.contains(place)).count();
-    let said = lines("new proxies there do not trust", "tenant/scalws-ca-bundle");
+    let printed = lines("new proxies there do not trust", "tenant/scalws-ca-bundle");
     let written = lines("the trust bundle was written", "proxies/scalws-ca-bundle");
-    ensure!(said == 1 && written <= 3, "said {said} times, written {written} times\n{}", last(&log));
+    ensure!(printed == 1 && written <= 3, "said {printed} times, written {written} times\n{}", last(&log));
     Ok(())
 }
 
 /// What anybody can look at.
-fn outputs(scene: &Scene) -> Result<Vec<Seen>> {
-    let mut seen = files(scene.folder.path())?;
-    let ask = |socket: PathBuf, calls: &[&str]| scene.runtime.block_on(views(&socket, calls));
-    for controller in &scene.controllers {
+fn outputs(fixture: &Fixture) -> Result<Vec<Artifact>> {
+    let mut seen = files(fixture.folder.path())?;
+    let ask = |socket: PathBuf, calls: &[&str]| fixture.runtime.block_on(views(&socket, calls));
+    for controller in &fixture.controllers {
         seen.extend(of_controller(controller)?);
         let calls = ["/metrics", "/readyz", "/v1/status", "/debug/world", "/debug/config", "/debug/agents"];
         seen.extend(ask(controller.socket(), &calls)?);
     }
-    for proxy in &scene.proxies {
+    for proxy in &fixture.proxies {
         seen.extend(ask(proxy.volume().join("admin.sock"), &["/metrics", "/v1/config", "/v1/upstreams"])?);
         seen.extend(ask(proxy.volume().join("agent.sock"), &["/metrics", "/readyz"])?);
     }
-    let kinds = scene.plane.kubectl(&["api-resources", "--verbs=list", "--output=name"])?;
+    let kinds = fixture.plane.kubectl(&["api-resources", "--verbs=list", "--output=name"])?;
     let kinds: Vec<_> = kinds.lines().filter(|kind| *kind != "secrets").collect();
     let all = ["get", &kinds.join(","), "--all-namespaces", "--output=json", "--show-managed-fields"];
-    seen.push(("all objects but Secrets".to_owned(), scene.plane.kubectl(&all)?.into_bytes()));
+    seen.push(("all objects but Secrets".to_owned(), fixture.plane.kubectl(&all)?.into_bytes()));
     Ok(seen)
 }
 
 /// What a controller leaves behind.
-fn of_controller(controller: &Pod) -> Result<Vec<Seen>> {
+fn of_controller(controller: &Pod) -> Result<Vec<Artifact>> {
     let mut seen = files(&controller.state())?;
     seen.push(("a controller's log".to_owned(), controller.log().into_bytes()));
     Ok(seen)
 }
 
 /// Arguments and variables of all our processes, none of which may leave a core file.
-fn of_processes() -> Result<Vec<Seen>> {
-    let mut ours = below(i32::try_from(std::process::id())?);
+fn of_processes() -> Result<Vec<Artifact>> {
+    let mut ours = children_of(i32::try_from(std::process::id())?);
     ours.retain(|process| ["scalws-controller", "scalws-agent", "scalwsd"].iter().any(|name| process.is(name)));
-    let workers: Vec<Below> = ours.iter().flat_map(|process| below(process.pid)).collect();
+    let workers: Vec<Process> = ours.iter().flat_map(|process| children_of(process.pid)).collect();
     ours.extend(workers);
     ensure!(ours.len() >= 5, "a controller, two agents and two proxies: {ours:?}");
     let mut seen = Vec::new();
@@ -360,52 +351,52 @@ fn of_processes() -> Result<Vec<Seen>> {
 
 #[test]
 fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_fleet() -> Result<()> {
-    let Some(mut scene) = start("two fleets at a real API server, and a search for their secrets")? else {
+    let Some(mut fixture) = start("two fleets at a real API server, and a search for their secrets")? else {
         return Ok(());
     };
-    scene.controller()?;
-    scene.until("it leads", || scene.leads(0))?;
-    trust_is_published_where_fleets_are(&scene)?;
-    scene.controller()?;
-    scene.proxies()?;
-    scene.note_authority("at the start")?;
-    scene.rotate("first")?;
-    let second = scene.rotate("second")?;
+    fixture.controller()?;
+    fixture.until("it leads", || fixture.leads(0))?;
+    ca_bundle_is_published_to_each_fleet(&fixture)?;
+    fixture.controller()?;
+    fixture.proxies()?;
+    fixture.record_ca_keys("at the start")?;
+    fixture.rotate("first")?;
+    let second = fixture.rotate("second")?;
 
     // An object becomes invalid, in two ways, and the other fleet goes on.
     let odd = FLEETS[0].pair()?;
-    scene.secrets.add_key("a key without a certificate", &odd.key)?;
+    fixture.secrets.add_key("a key without a certificate", &odd.key)?;
     for (certificate, key) in [(&*second[0].certificate, &*odd.key), (PASSWORD, PASSWORD)] {
-        FLEETS[0].give(&scene.plane, certificate, key)?;
-        scene.until("the Secret is refused", || scene.is_refused())?;
-        FLEETS[0].give(&scene.plane, &second[0].certificate, &second[0].key)?;
-        scene.until("it is taken", || Ok(!scene.is_refused()?))?;
+        FLEETS[0].give(&fixture.plane, certificate, key)?;
+        fixture.until("the Secret is refused", || fixture.is_refused())?;
+        FLEETS[0].give(&fixture.plane, &second[0].certificate, &second[0].key)?;
+        fixture.until("it is taken", || Ok(!fixture.is_refused()?))?;
     }
 
     // The leader dies, and the other one serves both.
-    is_said_and_written_once(&scene.controllers[0])?;
-    let mut seen = of_controller(&scene.controllers[0])?;
-    drop(scene.controllers.remove(0));
-    scene.until("the other controller leads", || scene.leads(0))?;
-    scene.rotate("third")?;
+    is_logged_and_written_once(&fixture.controllers[0])?;
+    let mut seen = of_controller(&fixture.controllers[0])?;
+    drop(fixture.controllers.remove(0));
+    fixture.until("the other controller leads", || fixture.leads(0))?;
+    fixture.rotate("third")?;
 
     // The authority is replaced under both, and both namespaces have the new one alone.
-    scene.until("the next authority is alone", || {
-        let trust = FLEETS[1].trust(&scene.plane)?;
-        Ok(trust == FLEETS[0].trust(&scene.plane)?
-            && !trust.contains(scene.authority.trim())
-            && bundle_from_pem(&trust)?.len() == 1)
+    fixture.until("the next authority is alone", || {
+        let ca_bundle = FLEETS[1].ca_bundle(&fixture.plane)?;
+        Ok(ca_bundle == FLEETS[0].ca_bundle(&fixture.plane)?
+            && !ca_bundle.contains(fixture.ca.trim())
+            && bundle_from_pem(&ca_bundle)?.len() == 1)
     })?;
-    scene.note_authority("at the end")?;
-    scene.rotate("fourth")?;
+    fixture.record_ca_keys("at the end")?;
+    fixture.rotate("fourth")?;
 
-    is_said_and_written_once(&scene.controllers[0])?;
+    is_logged_and_written_once(&fixture.controllers[0])?;
 
-    let search = scene.secrets.search()?;
-    for (fleet, proxy) in FLEETS.iter().zip(&scene.proxies) {
+    let search = fixture.secrets.search()?;
+    for (fleet, proxy) in FLEETS.iter().zip(&fixture.proxies) {
         let expected = [format!("the fourth key of {}", fleet.class), format!("the token of {}", fleet.class)];
         let expected = BTreeSet::from(expected.each_ref().map(String::as_str));
-        scene.until(&format!("the volume of {} has its own present key, and no other", fleet.class), || {
+        fixture.until(&format!("the volume of {} has its own present key, and no other", fleet.class), || {
             let files = files(proxy.volume())?;
             Ok(files.iter().flat_map(|(_, bytes)| search.found(bytes)).collect::<BTreeSet<_>>() == expected)
         })?;
@@ -413,10 +404,10 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
         // The test gives the token there.
         seen.extend(places.into_iter().filter(|(path, _)| !path.contains("/keys/") && !path.ends_with("/join-token")));
     }
-    seen.extend(outputs(&scene)?);
+    seen.extend(outputs(&fixture)?);
     seen.extend(of_processes()?);
     let says_little =
-        |(place, bytes): &&Seen| place.ends_with("log") && !String::from_utf8_lossy(bytes).contains("TRACE");
+        |(place, bytes): &&Artifact| place.ends_with("log") && !String::from_utf8_lossy(bytes).contains("TRACE");
     let quiet = seen.iter().find(says_little);
     ensure!(quiet.is_none(), "not all that can be said is in {:?}", quiet.map(|(place, _)| place));
     let bytes = search.none_in(&seen)?;

@@ -7,19 +7,19 @@ use anyhow::{Context, Result, ensure};
 /// Runs a bench and gives what it printed.
 fn bench(arguments: &[&str]) -> Result<String> {
     let output = Command::new(env!("CARGO_BIN_EXE_bench")).args(arguments).output()?;
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    ensure!(output.status.success(), "bench {arguments:?}: {said}\n{}", String::from_utf8_lossy(&output.stderr));
-    eprintln!("{said}");
-    Ok(said)
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    ensure!(output.status.success(), "bench {arguments:?}: {text}\n{}", String::from_utf8_lossy(&output.stderr));
+    eprintln!("{text}");
+    Ok(text)
 }
 
 /// The rows of the table with this first column, below the head, as cells.
-fn rows(said: &str, first: &str) -> Result<Vec<Vec<String>>> {
-    let head = said.find(&format!("| {first} |")).with_context(|| format!("no table with {first}: {said}"))?;
-    let lines = said[head..].lines().skip(2).take_while(|line| line.starts_with('|'));
+fn rows(text: &str, first: &str) -> Result<Vec<Vec<String>>> {
+    let head = text.find(&format!("| {first} |")).with_context(|| format!("no table with {first}: {text}"))?;
+    let lines = text[head..].lines().skip(2).take_while(|line| line.starts_with('|'));
     let cells = |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().to_owned()).collect();
     let rows: Vec<Vec<String>> = lines.map(cells).collect();
-    ensure!(!rows.is_empty(), "the table with {first} is empty: {said}");
+    ensure!(!rows.is_empty(), "the table with {first} is empty: {text}");
     Ok(rows)
 }
 
@@ -36,9 +36,9 @@ const ROUTE_BYTES: u64 = 400;
 
 #[test]
 fn a_change_costs_few_bytes_for_few_and_many_agents_and_routes() -> Result<()> {
-    let said = bench(&["push", "--short"])?;
+    let text = bench(&["push", "--short"])?;
     for (first, column) in [("agents", 5), ("routes", 2)] {
-        let rows = rows(&said, first)?;
+        let rows = rows(&text, first)?;
         let (endpoint, route) = (most(&rows, "endpoint", column)?, most(&rows, "route", column)?);
         ensure!(endpoint <= ENDPOINT_BYTES, "{endpoint} bytes for an endpoint change, by {first}");
         ensure!(route <= ROUTE_BYTES, "{route} bytes for a route change, by {first}");
@@ -47,30 +47,30 @@ fn a_change_costs_few_bytes_for_few_and_many_agents_and_routes() -> Result<()> {
 }
 
 #[test]
-fn agents_that_are_current_are_sent_nothing_after_the_death_of_a_controller() -> Result<()> {
-    let said = bench(&["fleet", "--short"])?;
-    for row in rows(&said, "agents")?.iter().filter(|row| row.len() > 8) {
+fn a_controller_restart_resends_nothing_to_current_agents() -> Result<()> {
+    let text = bench(&["fleet", "--short"])?;
+    for row in rows(&text, "agents")?.iter().filter(|row| row.len() > 8) {
         let (sent, all) = (&row[row.len() - 3..], row.join(" "));
         ensure!(sent.iter().all(|count| count == "0"), "bytes, transfers and member messages are 0: {all}");
     }
-    rows(&said, "Ingresses")?;
+    rows(&text, "Ingresses")?;
     Ok(())
 }
 
 #[test]
 fn memory_and_processor_time_are_measured() -> Result<()> {
-    let said = bench(&["footprint", "--short"])?;
+    let text = bench(&["footprint", "--short"])?;
     for first in ["routes", "agents"] {
-        rows(&said, first)?;
+        rows(&text, first)?;
     }
     Ok(())
 }
 
 #[test]
 fn the_counts_benchmark_measures_every_stage() -> Result<()> {
-    let said = bench(&["counts", "--short"])?;
+    let text = bench(&["counts", "--short"])?;
     for stage in ["read", "translate", "publish", "encode", "apply"] {
-        ensure!(said.contains(&format!("| {stage} |")), "{stage} is missing");
+        ensure!(text.contains(&format!("| {stage} |")), "{stage} is missing");
     }
     Ok(())
 }

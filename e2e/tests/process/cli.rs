@@ -26,24 +26,24 @@ fn start() -> Result<(Shop, Operator, Up)> {
 }
 
 #[test]
-fn what_is_not_served_is_named_and_never_called_live() -> Result<()> {
+fn unserved_objects_are_reported_and_never_live() -> Result<()> {
     let (shop, operator, up) = start()?;
-    operator.types("wait --strict", 0, &["# local `up` on .scalws", "live: "])?;
-    operator.types("why ing first -n shop", 0, &["is live on 2 of 2", "replica-1", "shop/web:80"])?;
-    operator.types("check", 0, &["All is well."])?;
-    operator.types("why ingress/first", 1, &["Ingress/default/first"])?;
-    operator.types("wait ingres", 2, &["no kind"])?;
-    operator.types("wait -n shpo --strict", 1, &["no such object"])?;
+    operator.run("wait --strict", 0, &["# local `up` on .scalws", "live: "])?;
+    operator.run("why ing first -n shop", 0, &["is live on 2 of 2", "replica-1", "shop/web:80"])?;
+    operator.run("check", 0, &["All is well."])?;
+    operator.run("why ingress/first", 1, &["Ingress/default/first"])?;
+    operator.run("wait ingres", 2, &["no kind"])?;
+    operator.run("wait -n shpo --strict", 1, &["no such object"])?;
 
     shop.write("shop/second.yaml", &ingress("shop", "second", "first.example.com", "assets", 80))?;
     shop.write("shop/evil.yaml", &ingress("shop", "evil", r#""\e[2J\u009b.example.com""#, "web", 80))?;
-    let said = operator.types("wait", 0, &["NOT SERVED IN FULL", "Ingress/shop/second"])?;
-    ensure!(!said.contains("live: "), "{said}");
-    operator.types("wait ingress -n shop --strict", 1, &["Ingress/shop/second"])?;
-    operator.types("wait ingress -n blog --strict", 0, &["live: "])?;
-    operator.types("why Ingress/shop/second", 1, &["PathConflict", "shop/first"])?;
-    operator.types("status -o wide", 0, &["Ingress/shop/evil", "SCALWSD"])?;
-    ensure!(!operator.types("status -n blog", 0, &["Ingress/blog/"])?.contains("/shop/"), "-n leaves others in");
+    let text = operator.run("wait", 0, &["NOT SERVED IN FULL", "Ingress/shop/second"])?;
+    ensure!(!text.contains("live: "), "{text}");
+    operator.run("wait ingress -n shop --strict", 1, &["Ingress/shop/second"])?;
+    operator.run("wait ingress -n blog --strict", 0, &["live: "])?;
+    operator.run("why Ingress/shop/second", 1, &["PathConflict", "shop/first"])?;
+    operator.run("status -o wide", 0, &["Ingress/shop/evil", "SCALWSD"])?;
+    ensure!(!operator.run("status -n blog", 0, &["Ingress/blog/"])?.contains("/shop/"), "-n leaves others in");
     for (line, code, field) in [
         ("status", 0, "/objects"),
         ("wait", 0, "/unserved"),
@@ -51,26 +51,26 @@ fn what_is_not_served_is_named_and_never_called_live() -> Result<()> {
         ("why Ingress/shop/evil", 1, "/object/events"),
         ("check", 0, "/0/outcome"),
     ] {
-        let json: Value = serde_json::from_str(&operator.types(&format!("{line} -o json"), code, &[])?)?;
-        let yaml: Value = serde_saphyr::from_str(&operator.types(&format!("{line} -o yaml"), code, &[])?)?;
+        let json: Value = serde_json::from_str(&operator.run(&format!("{line} -o json"), code, &[])?)?;
+        let yaml: Value = serde_saphyr::from_str(&operator.run(&format!("{line} -o yaml"), code, &[])?)?;
         ensure!(json.pointer(field).is_some() && json.pointer(field) == yaml.pointer(field), "{line}: {json}\n{yaml}");
     }
     up.stop()?;
-    operator.types("why Ingress/shop/first --state .scalws", 4, &["no live"])?;
-    operator.dumps("dump --state .scalws", &[("missing.txt", "status.json"), ("check.txt", "FAILED")]).map(drop)
+    operator.run("why Ingress/shop/first --state .scalws", 4, &["no live"])?;
+    operator.dump("dump --state .scalws", &[("missing.txt", "status.json"), ("check.txt", "FAILED")]).map(drop)
 }
 
 #[test]
-fn an_up_is_never_taken_for_the_cluster_nor_the_cluster_for_it() -> Result<()> {
+fn local_and_cluster_targets_are_never_confused() -> Result<()> {
     let (_shop, operator, up) = start()?;
     fs::create_dir(operator.home().join(".kube"))?;
     fs::write(operator.home().join(".kube/config"), KUBECONFIG)?;
-    operator.types("confirm", 2, &["--context NAME, or --state .scalws"])?;
-    operator.types("agents --state .scalws", 0, &["# local `up`", "2 current"])?;
-    operator.types("check --context prod", 1, &["# cluster prod", "cannot be reached"])?;
-    operator.types("status --context other", 2, &["other"])?;
-    operator.types("status --context prod --state .scalws", 2, &["cannot be used with"])?;
-    operator.types("dump .kube/config --state .scalws", 1, &["exists"])?;
+    operator.run("confirm", 2, &["--context NAME, or --state .scalws"])?;
+    operator.run("agents --state .scalws", 0, &["# local `up`", "2 current"])?;
+    operator.run("check --context prod", 1, &["# cluster prod", "cannot be reached"])?;
+    operator.run("status --context other", 2, &["other"])?;
+    operator.run("status --context prod --state .scalws", 2, &["cannot be used with"])?;
+    operator.run("dump .kube/config --state .scalws", 1, &["exists"])?;
     up.stop()
 }
 

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use e2e::http_client::Connection;
-use e2e::process::{ChildGuard, Options, SOON, program};
+use e2e::process::{ChildGuard, Options, TIMEOUT, program};
 use e2e::shop::{Shop, ingress};
-use e2e::swarm::held::Held;
+use e2e::swarm::volume::MemoryVolume;
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use proto::v1::{AgentMessage, ControllerMessage};
@@ -60,7 +60,7 @@ struct Publication {
 
 /// `state.json`: where everything led.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct Reached {
+struct FinalState {
     version: String,
     root: String,
     member_root: String,
@@ -93,7 +93,7 @@ fn conversation(release: &Path) -> Result<Vec<Line>> {
     text.lines().map(|line| serde_json::from_str(line).with_context(|| line.to_owned())).collect()
 }
 
-fn reached(release: &Path) -> Result<Reached> {
+fn final_state(release: &Path) -> Result<FinalState> {
     Ok(serde_json::from_slice(&fs::read(release.join("state.json"))?)?)
 }
 
@@ -117,7 +117,7 @@ fn change(publication: &Publication) -> Result<FleetChange> {
 /// What an agent holds, without a disk.
 #[derive(Default)]
 struct Volume {
-    held: Held,
+    stored: MemoryVolume,
     secrets: BTreeSet<Digest>,
     named: BTreeMap<Key, Vec<Digest>>,
 
@@ -126,11 +126,11 @@ struct Volume {
 
 impl LocalState for Volume {
     fn tree(&self) -> &Tree {
-        &self.held.tree
+        &self.stored.tree
     }
 
     fn members(&self) -> &MemberTree {
-        &self.held.members
+        &self.stored.members
     }
 
     fn has_secret(&self, digest: &Digest) -> bool {
@@ -138,7 +138,7 @@ impl LocalState for Volume {
     }
 
     fn body(&self, key: &Key) -> Option<Bytes> {
-        self.held.bodies.get(key).cloned()
+        self.stored.bodies.get(key).cloned()
     }
 }
 
@@ -146,27 +146,27 @@ impl Volume {
     fn apply(&mut self, transfer: &Transfer) -> Result<()> {
         self.secrets.extend(transfer.blobs.iter().map(|(digest, _)| *digest));
         for key in &transfer.removes {
-            self.held.tree.remove(key);
+            self.stored.tree.remove(key);
             self.named.remove(key);
-            self.held.bodies.remove(key);
+            self.stored.bodies.remove(key);
         }
         for put in &transfer.puts {
-            self.held.tree.insert(put.key.clone(), leaf(&put.key, &put.body));
+            self.stored.tree.insert(put.key.clone(), leaf(&put.key, &put.body));
             self.named.insert(put.key.clone(), put.secrets.clone());
-            self.held.bodies.insert(put.key.clone(), put.body.clone());
+            self.stored.bodies.insert(put.key.clone(), put.body.clone());
         }
-        ensure!(self.held.tree.root() == transfer.root, "a transfer leads to another root than the one it names");
+        ensure!(self.stored.tree.root() == transfer.root, "a transfer leads to another root than the one it names");
         self.applied = Some(transfer.version);
         let named: BTreeSet<Digest> = self.named.values().flatten().copied().collect();
         self.secrets.retain(|secret| named.contains(secret));
         Ok(())
     }
 
-    fn reached(&mut self) -> Reached {
-        Reached {
+    fn final_state(&mut self) -> FinalState {
+        FinalState {
             version: self.applied.map(|version| version.to_string()).unwrap_or_default(),
-            root: self.held.tree.root().to_string(),
-            member_root: self.held.members.root().to_string(),
+            root: self.stored.tree.root().to_string(),
+            member_root: self.stored.members.root().to_string(),
             secrets: self.secrets.iter().map(ToString::to_string).collect(),
         }
     }
@@ -183,25 +183,25 @@ impl Volume {
 }
 
 /// An agent of this build: its session and what it holds.
-struct Half {
+struct TestAgent {
     session: AgentSession,
     volume: Volume,
 }
 
-impl Half {
-    fn new() -> Half {
-        Half { session: AgentSession::new(64 << 20), volume: Volume::default() }
+impl TestAgent {
+    fn new() -> TestAgent {
+        TestAgent { session: AgentSession::new(64 << 20), volume: Volume::default() }
     }
 
     /// One input with all that follows; gives what it says.
     fn step(&mut self, now: u64, input: agent_session::Input) -> Result<Vec<AgentMessage>> {
         use agent_session::Input;
-        let mut said = Vec::new();
+        let mut printed = Vec::new();
         let mut effects = VecDeque::from(self.session.step(now, input, &self.volume));
         while let Some(effect) = effects.pop_front() {
             let follows = match effect {
                 Effect::Send(message) => {
-                    said.push(message);
+                    printed.push(message);
                     None
                 }
                 Effect::Apply(transfer) => {
@@ -213,8 +213,8 @@ impl Half {
                     Some((version, root))
                 }
                 Effect::Members { seq, set, change, digest } => {
-                    ensure!(self.volume.held.change(&set, &change, digest), "{set}: wrong base or digest");
-                    let root = self.volume.held.members.root();
+                    ensure!(self.volume.stored.change(&set, &change, digest), "{set}: wrong base or digest");
+                    let root = self.volume.stored.members.root();
                     effects.extend(self.session.step(now, Input::MembersApplied { seq, root }, &self.volume));
                     None
                 }
@@ -226,7 +226,7 @@ impl Half {
                 effects.extend(self.session.step(now, applied, &self.volume));
             }
         }
-        Ok(said)
+        Ok(printed)
     }
 }
 
@@ -267,7 +267,7 @@ fn story() -> Vec<Publication> {
 
 /// Has both ends of this build tell the story, and writes down what they say.
 fn record(into: &Path) -> Result<()> {
-    let (mut fleet, mut agent, mut server, mut now) = (Fleet::new(7), Half::new(), controller(0), 0);
+    let (mut fleet, mut agent, mut server, mut now) = (Fleet::new(7), TestAgent::new(), controller(0), 0);
     let mut lines = Vec::new();
     let mut up = VecDeque::from(agent.step(now, agent_session::Input::Connected(Volume::facts()))?);
     for publication in story() {
@@ -291,19 +291,19 @@ fn record(into: &Path) -> Result<()> {
             server.step(now, server_session::Input::Tick, &mut fleet);
         }
     }
-    ensure!(agent.volume.held.tree.root() == fleet.root(), "the story does not end");
+    ensure!(agent.volume.stored.tree.root() == fleet.root(), "the story does not end");
     fs::create_dir_all(into)?;
     let text = lines.iter().map(|line| Ok(serde_json::to_string(line)? + "\n")).collect::<Result<String>>()?;
     fs::write(into.join("conversation.jsonl"), text)?;
-    fs::write(into.join("state.json"), serde_json::to_string_pretty(&agent.volume.reached())? + "\n")?;
+    fs::write(into.join("state.json"), serde_json::to_string_pretty(&agent.volume.final_state())? + "\n")?;
     Ok(())
 }
 
 /// Today's agent hears what a controller of that release said.
-fn agent_of_today(release: &Path) -> Result<Reached> {
-    let (mut agent, mut now) = (Half::new(), 0);
-    let said = agent.step(now, agent_session::Input::Connected(Volume::facts()))?;
-    ensure!(said.len() == 1, "an agent begins with Hello");
+fn replay_to_agent(release: &Path) -> Result<FinalState> {
+    let (mut agent, mut now) = (TestAgent::new(), 0);
+    let printed = agent.step(now, agent_session::Input::Connected(Volume::facts()))?;
+    ensure!(printed.len() == 1, "an agent begins with Hello");
     for line in conversation(release)? {
         match line {
             Line::Controller(message) => {
@@ -316,11 +316,11 @@ fn agent_of_today(release: &Path) -> Result<Reached> {
             Line::Agent(_) | Line::Publish(_) => {}
         }
     }
-    Ok(agent.volume.reached())
+    Ok(agent.volume.final_state())
 }
 
 /// Today's controller hears what an agent of that release said, whose world is the same.
-fn controller_of_today(release: &Path) -> Result<(Reached, bool)> {
+fn replay_to_controller(release: &Path) -> Result<(FinalState, bool)> {
     let (mut fleet, mut server, mut now) = (Fleet::new(7), controller(0), 0);
     let (mut applied, mut current) = (None, 0);
     for line in conversation(release)? {
@@ -352,9 +352,9 @@ fn controller_of_today(release: &Path) -> Result<(Reached, bool)> {
     }
     let published = fleet.published();
     let (version, root) = applied.context("nothing was applied")?;
-    let secrets = reached(release)?.secrets;
+    let secrets = final_state(release)?.secrets;
     let (root, member_root) = (root.to_string(), published.member_root.to_string());
-    Ok((Reached { version: version.to_string(), root, member_root, secrets }, current == published.member_version))
+    Ok((FinalState { version: version.to_string(), root, member_root, secrets }, current == published.member_version))
 }
 
 /// `volume.json`: what `scalwsd` and the agent of that release said of the volume.
@@ -415,7 +415,7 @@ fn volume_state(release: &Path) -> Result<VolumeState> {
         ensure!(reply.status.is_success(), "{path}: {reply:?}");
         Ok(serde_json::from_slice(&reply.body)?)
     };
-    until(SOON, "scalwsd answers", || Ok(ask("/v1/config").is_ok()))?;
+    until(TIMEOUT, "scalwsd answers", || Ok(ask("/v1/config").is_ok()))?;
     let (config, upstreams) = (ask("/v1/config")?, ask("/v1/upstreams")?);
     let mut sets = BTreeMap::new();
     for set in upstreams["sets"].as_array().into_iter().flatten() {
@@ -451,7 +451,7 @@ fn volume_state(release: &Path) -> Result<VolumeState> {
 }
 
 #[test]
-fn the_volume_of_each_release_is_read_and_run_as_it_was_then() -> Result<()> {
+fn volumes_of_earlier_releases_still_load() -> Result<()> {
     if let Ok(version) = std::env::var(RECORD) {
         record_volume(&fixtures().join(version))?;
     }
@@ -466,17 +466,17 @@ fn the_volume_of_each_release_is_read_and_run_as_it_was_then() -> Result<()> {
 }
 
 #[test]
-fn both_ends_of_today_understand_what_the_other_end_of_each_release_said() -> Result<()> {
+fn messages_of_earlier_releases_are_still_understood() -> Result<()> {
     if let Ok(version) = std::env::var(RECORD) {
         record(&fixtures().join(version))?;
     }
     for release in releases()? {
         let name = release.display();
-        let wanted = reached(&release)?;
-        let got = agent_of_today(&release).with_context(|| format!("{name}: today's agent. {WHAT_TO_DO}"))?;
+        let wanted = final_state(&release)?;
+        let got = replay_to_agent(&release).with_context(|| format!("{name}: today's agent. {WHAT_TO_DO}"))?;
         ensure!(got == wanted, "{name}: today's agent comes to {got:?}, not to {wanted:?}. {WHAT_TO_DO}");
         let (got, current) =
-            controller_of_today(&release).with_context(|| format!("{name}: today's controller. {WHAT_TO_DO}"))?;
+            replay_to_controller(&release).with_context(|| format!("{name}: today's controller. {WHAT_TO_DO}"))?;
         ensure!(got == wanted, "{name}: today's controller believes {got:?}, not {wanted:?}. {WHAT_TO_DO}");
         ensure!(current, "{name}: today's controller does not take the members for current. {WHAT_TO_DO}");
         eprintln!("{name}: {} lines lead both ends to {}", conversation(&release)?.len(), wanted.version);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
-use e2e::process::{Options, SOON, Up, scalwsctl, send, stderr};
+use e2e::process::{Options, TIMEOUT, Up, scalwsctl, send, stderr};
 use e2e::shop::{Shop, ingress};
 use http::StatusCode;
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat};
@@ -21,17 +21,17 @@ fn start(shop: &Shop) -> Result<Up> {
 }
 
 /// The folder goes on working: a new Ingress is served, an old one still is, and nothing panicked.
-async fn goes_on(shop: &Shop, up: &Up, host: &str) -> Result<()> {
+async fn ensure_still_serving(shop: &Shop, up: &Up, host: &str) -> Result<()> {
     shop.write("shop/after.yaml", &ingress("shop", "after", host, "web", 80))?;
     up.wait()?;
     assert_eq!(get(up.file().http, host, "/").await?.echo("service"), "shop/web");
     assert_eq!(get(up.file().http, "assets.example.com", "/").await?.echo("service"), "shop/assets");
-    ensure!(!up.said().contains("panicked"), "{}", up.said());
+    ensure!(!up.logs().contains("panicked"), "{}", up.logs());
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_read_is_named_and_keeps_its_last_good_objects() -> Result<()> {
+async fn an_invalid_file_is_reported_and_keeps_its_last_good_objects() -> Result<()> {
     let shop = Shop::copy()?;
     shop.write("shop/mine.yaml", &ingress("shop", "mine", "mine.example.com", "web", 80))?;
     let up = start(&shop)?;
@@ -65,16 +65,16 @@ async fn what_cannot_be_read_is_named_and_keeps_its_last_good_objects() -> Resul
         let events = up.events("File//shop/mine.yaml").with_context(|| format!("text {turn}"))?;
         ensure!(events.iter().any(|e| e.starts_with("Warning ") && e.contains(word)), "text {turn}: {events:?}");
     }
-    ensure!(!up.said().contains('\u{1b}'), "a control character of a manifest reached the log");
+    ensure!(!up.logs().contains('\u{1b}'), "a control character of a manifest reached the log");
     fs::write(shop.manifests().join("shop/mine.yaml"), b"kind: \xff\xfe\n")?;
     up.wait()?;
     assert_eq!(get(up.file().http, "mine.example.com", "/").await?.echo("service"), "shop/web");
-    goes_on(&shop, &up, "after.example.com").await?;
+    ensure_still_serving(&shop, &up, "after.example.com").await?;
     up.stop()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn files_that_are_no_manifests_stop_nobody() -> Result<()> {
+async fn special_files_do_not_block_updates() -> Result<()> {
     let shop = Shop::copy()?;
     let up = start(&shop)?;
     let folder = shop.manifests();
@@ -88,7 +88,7 @@ async fn files_that_are_no_manifests_stop_nobody() -> Result<()> {
         (0..5_000).map(|n| format!("---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: m{n}}}\n")).collect();
     fs::write(folder.join("many.yaml"), many)?;
     fs::write(folder.join("kinds.yaml"), "apiVersion: example.io/v1\nkind: Whatever\nmetadata: {name: x}\n")?;
-    goes_on(&shop, &up, "after.example.com").await?;
+    ensure_still_serving(&shop, &up, "after.example.com").await?;
     let status = up.status()?.to_string();
     ensure!(status.contains("huge.yaml"), "the file that is too large is not named: {status}");
     up.stop()
@@ -111,7 +111,7 @@ async fn a_second_object_of_one_name_is_refused_and_the_first_stays() -> Result<
     shop.remove("shop/first.yaml")?;
     up.wait()?;
     assert_eq!(get(up.file().http, "twin.example.com", "/").await?.echo("service"), "shop/assets");
-    goes_on(&shop, &up, "after.example.com").await?;
+    ensure_still_serving(&shop, &up, "after.example.com").await?;
     up.stop()
 }
 
@@ -145,12 +145,12 @@ async fn a_good_file_that_becomes_something_else_keeps_its_objects() -> Result<(
     up.wait()?;
     assert_eq!(get(up.file().http, "mine.example.com", "/").await?.echo("service"), "shop/assets", "mended");
     ensure!(up.events("File//shop/mine.yaml").is_err(), "the finding is still there");
-    goes_on(&shop, &up, "after.example.com").await?;
+    ensure_still_serving(&shop, &up, "after.example.com").await?;
     up.stop()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn folders_too_deep_to_name_stop_nobody() -> Result<()> {
+async fn paths_longer_than_path_max_do_not_block_updates() -> Result<()> {
     let shop = Shop::copy()?;
     let up = start(&shop)?;
     let deep = shop.manifests().join("d/".repeat(200));
@@ -165,12 +165,12 @@ async fn folders_too_deep_to_name_stop_nobody() -> Result<()> {
     }
     up.wait()?;
     assert_eq!(get(up.file().http, "deep.example.com", "/").await?.echo("service"), "shop/web");
-    goes_on(&shop, &up, "after.example.com").await?;
+    ensure_still_serving(&shop, &up, "after.example.com").await?;
     up.stop()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_folder_that_goes_away_and_comes_back_loses_nothing() -> Result<()> {
+async fn a_temporarily_missing_directory_deletes_nothing() -> Result<()> {
     let shop = Shop::copy()?;
     let up = start(&shop)?;
     let generation = |up: &Up| anyhow::Ok(up.status()?["fleets"][0]["generation"].clone());
@@ -178,23 +178,23 @@ async fn a_folder_that_goes_away_and_comes_back_loses_nothing() -> Result<()> {
     let away = shop.manifests().with_extension("away");
     fs::rename(shop.manifests(), &away)?;
     let begin = Instant::now();
-    let held = up.wait_output("60s")?;
-    ensure!(begin.elapsed() < SOON, "a wait for a held world took {:?}", begin.elapsed());
-    let said = stderr(&held);
-    assert_eq!(held.status.code(), Some(3), "{said}");
-    ensure!(said.contains(&format!("scalwsctl confirm --state {}", shop.state().display())), "{said}");
+    let paused = up.wait_output("60s")?;
+    ensure!(begin.elapsed() < TIMEOUT, "a wait for a held world took {:?}", begin.elapsed());
+    let message = stderr(&paused);
+    assert_eq!(paused.status.code(), Some(3), "{message}");
+    ensure!(message.contains(&format!("scalwsctl confirm --state {}", shop.state().display())), "{message}");
     ensure!(up.status()?["held"].is_string(), "the status does not say that the world is held");
     assert_eq!(get(up.file().http, "assets.example.com", "/").await?.echo("service"), "shop/assets");
     fs::rename(&away, shop.manifests())?;
     up.wait()?;
     ensure!(up.status()?["held"].is_null(), "still held");
     assert_eq!(generation(&up)?, before, "nothing was published meanwhile");
-    goes_on(&shop, &up, "after.example.com").await?;
+    ensure_still_serving(&shop, &up, "after.example.com").await?;
     up.stop()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_folder_is_served_as_such_unless_a_controller_finds_it_after_its_restart() -> Result<()> {
+async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> {
     let shop = Shop::copy()?;
     let full = shop.manifests().with_extension("full");
     fs::rename(shop.manifests(), &full)?;
@@ -208,7 +208,7 @@ async fn an_empty_folder_is_served_as_such_unless_a_controller_finds_it_after_it
     // The echo servers follow the folder on their own, a little later than the proxies.
     let begin = Instant::now();
     while get(up.file().http, "assets.example.com", "/").await?.echo("service") != "shop/assets" {
-        ensure!(begin.elapsed() < SOON, "what came into the empty folder is not served\n{}", up.said());
+        ensure!(begin.elapsed() < TIMEOUT, "what came into the empty folder is not served\n{}", up.logs());
     }
     // How much is in force is written down beside the pushes, and needed below.
     let remembered = || {
@@ -216,7 +216,7 @@ async fn an_empty_folder_is_served_as_such_unless_a_controller_finds_it_after_it
         let memory: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
         Ok(memory["objects"].as_u64().is_some_and(|objects| objects > 0))
     };
-    until(SOON, "it is written down how much is in force", remembered)?;
+    until(TIMEOUT, "it is written down how much is in force", remembered)?;
 
     // Nobody sees the folder become empty.
     let controller = up.find("scalws-controller", "")?;
@@ -225,9 +225,9 @@ async fn an_empty_folder_is_served_as_such_unless_a_controller_finds_it_after_it
     send(controller.pid, Signal::KILL)?;
     up.wait_restarted(&controller, "")?;
     let begin = Instant::now();
-    let held = up.wait_output("60s")?;
-    ensure!(begin.elapsed() < SOON, "a wait for a held world took {:?}", begin.elapsed());
-    assert_eq!(held.status.code(), Some(3), "{}", stderr(&held));
+    let paused = up.wait_output("60s")?;
+    ensure!(begin.elapsed() < TIMEOUT, "a wait for a held world took {:?}", begin.elapsed());
+    assert_eq!(paused.status.code(), Some(3), "{}", stderr(&paused));
     // The echo servers went with their manifests; the route did not.
     let reply = get(up.file().http, "assets.example.com", "/").await?;
     ensure!(reply.status != StatusCode::NOT_FOUND, "{reply:?}");
@@ -244,14 +244,14 @@ mod serial {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_file_as_large_as_may_be_holds_no_change_of_others_up() -> Result<()> {
+    async fn the_largest_allowed_file_does_not_delay_other_updates() -> Result<()> {
         let shop = Shop::copy()?;
         let up = start(&shop)?;
         let object = |n: usize| format!("---\napiVersion: v1\nkind: Nothing\nmetadata: {{name: m{n}}}\nspec: [\n");
         shop.write("flood.yaml", &(0..50_000).map(object).collect::<String>())?;
         shop.write("many.yaml", &(0..20_000).map(object).map(|o| o.replace("spec: [\n", "")).collect::<String>())?;
         let begin = Instant::now();
-        goes_on(&shop, &up, "after.example.com").await?;
+        ensure_still_serving(&shop, &up, "after.example.com").await?;
         ensure!(begin.elapsed() < Duration::from_secs(10), "a change of somebody else took {:?}", begin.elapsed());
         let events = up.events("File//flood.yaml")?;
         ensure!(events.len() == 1_001 && events[1_000].contains("49000 more findings"), "{:?}", events.last());

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
-use e2e::process::{Options, SOON, Up, events_in};
+use e2e::process::{Options, TIMEOUT, Up, events_in};
 use e2e::shop::{Shop, ingress};
 use http::StatusCode;
 use testkit::until;
@@ -25,7 +25,7 @@ fn full_shop() -> Result<Shop> {
 }
 
 /// Adds an Ingress of somebody else and gives how long it took until a request saw it.
-async fn someone_else_changes(shop: &Shop, up: &Up, turn: usize) -> Result<Duration> {
+async fn unrelated_change(shop: &Shop, up: &Up, turn: usize) -> Result<Duration> {
     let (name, host) = (format!("other-{turn}"), format!("other-{turn}.example.com"));
     let start = Instant::now();
     shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "assets", 8080))?;
@@ -36,7 +36,7 @@ async fn someone_else_changes(shop: &Shop, up: &Up, turn: usize) -> Result<Durat
         // Who answers counts: before, it is the catch-all of the example.
         let answer = get(up.file().http, &host, "/").await.map(|reply| reply.echo("service"));
         right = if matches!(answer.as_deref(), Ok("shop/assets")) { right + 1 } else { 0 };
-        ensure!(start.elapsed() < SOON, "{host} still answers {answer:?}\n{}", up.said());
+        ensure!(start.elapsed() < TIMEOUT, "{host} still answers {answer:?}\n{}", up.logs());
     }
     Ok(start.elapsed())
 }
@@ -51,7 +51,7 @@ fn poisoned(service: &str) -> String {
 }
 
 /// Both proxies serve the others and answer 503 for the poison.
-async fn is_set_aside(up: &Up) -> Result<()> {
+async fn ensure_isolated(up: &Up) -> Result<()> {
     for _ in 0..6 {
         assert_eq!(get(up.file().http, "poison.example.com", "/").await?.status, StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(get(up.file().http, "good-7.example.com", "/").await?.echo("service"), "shop/web");
@@ -60,12 +60,12 @@ async fn is_set_aside(up: &Up) -> Result<()> {
 }
 
 /// How often each proxy has died.
-fn deaths(up: &Up) -> [usize; 2] {
-    ["replica-0", "replica-1"].map(|name| up.said().matches(&format!("restarted scalwsd of {name} ")).count())
+fn crashes(up: &Up) -> [usize; 2] {
+    ["replica-0", "replica-1"].map(|name| up.logs().matches(&format!("restarted scalwsd of {name} ")).count())
 }
 
 /// The owner, and nobody else, is told with a Warning that has this word in it.
-fn the_owner_is_told(up: &Up, word: &str) -> Result<()> {
+fn ensure_owner_warned(up: &Up, word: &str) -> Result<()> {
     let status = up.status()?;
     let events = events_in(&status, "Ingress/shop/poison")?;
     ensure!(
@@ -81,30 +81,30 @@ fn the_owner_is_told(up: &Up, word: &str) -> Result<()> {
 }
 
 /// The median of how long some changes of somebody else took.
-async fn usual(shop: &Shop, up: &Up, turns: std::ops::Range<usize>) -> Result<Duration> {
+async fn median_latency(shop: &Shop, up: &Up, turns: std::ops::Range<usize>) -> Result<Duration> {
     let mut took = Vec::new();
     for turn in turns {
-        took.push(someone_else_changes(shop, up, turn).await?);
+        took.push(unrelated_change(shop, up, turn).await?);
     }
     took.sort();
     Ok(took[took.len() / 2])
 }
 
-async fn poison_is_set_aside(service: &str, word: &str, most: usize) -> Result<()> {
+async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()> {
     let shop = full_shop()?;
     let up = shop.up(&Options::default())?;
-    let before = usual(&shop, &up, 0..5).await?;
+    let before = median_latency(&shop, &up, 0..5).await?;
     shop.write("shop/poison.yaml", &poisoned(service))?;
     for turn in 5..8 {
-        let took = someone_else_changes(&shop, &up, turn).await?;
-        ensure!(took < OTHERS, "with the poison others waited {took:?}, without it {before:?}\n{}", up.said());
+        let took = unrelated_change(&shop, &up, turn).await?;
+        ensure!(took < OTHERS, "with the poison others waited {took:?}, without it {before:?}\n{}", up.logs());
     }
     up.wait()?;
-    the_owner_is_told(&up, word)?;
-    is_set_aside(&up).await?;
-    let died = deaths(&up);
-    ensure!(died.iter().all(|died| (most.min(1)..=most).contains(died)), "deaths: {died:?}\n{}", up.said());
-    let after = usual(&shop, &up, 8..13).await?;
+    ensure_owner_warned(&up, word)?;
+    ensure_isolated(&up).await?;
+    let died = crashes(&up);
+    ensure!(died.iter().all(|died| (most.min(1)..=most).contains(died)), "deaths: {died:?}\n{}", up.logs());
+    let after = median_latency(&shop, &up, 8..13).await?;
     ensure!(after < before * 3 + Duration::from_millis(100), "others take {after:?} now, {before:?} before");
 
     // What is known of it survives whoever knew it.
@@ -112,11 +112,11 @@ async fn poison_is_set_aside(service: &str, word: &str, most: usize) -> Result<(
         up.restart(program, argument)?;
         up.wait()?;
     }
-    someone_else_changes(&shop, &up, 13).await?;
+    unrelated_change(&shop, &up, 13).await?;
     up.wait()?;
-    assert_eq!(deaths(&up), [died[0], died[1] + 1], "the poison killed again\n{}", up.said());
-    the_owner_is_told(&up, word)?;
-    is_set_aside(&up).await?;
+    assert_eq!(crashes(&up), [died[0], died[1] + 1], "the poison killed again\n{}", up.logs());
+    ensure_owner_warned(&up, word)?;
+    ensure_isolated(&up).await?;
 
     shop.write("shop/poison.yaml", &ingress("shop", "poison", "poison.example.com", "web", 80))?;
     up.wait()?;
@@ -129,7 +129,7 @@ async fn poison_is_set_aside(service: &str, word: &str, most: usize) -> Result<(
     }
     ensure!(up.events("Ingress/shop/poison")?.iter().all(|e| !e.starts_with("Warning ")), "it is mended and blamed");
     // The one that is asked for by its trigger says that it panicked; nothing else may.
-    ensure!(service.ends_with("panic") || !up.said().contains("panicked"), "{}", up.said());
+    ensure!(service.ends_with("panic") || !up.logs().contains("panicked"), "{}", up.logs());
     up.stop()
 }
 
@@ -139,17 +139,17 @@ async fn both_answer(up: &Up, host: &str, status: StatusCode) -> Result<()> {
     while right < 6 {
         let answer = get(up.file().http, host, "/").await.map(|reply| reply.status);
         right = if answer.as_ref().is_ok_and(|answer| *answer == status) { right + 1 } else { 0 };
-        ensure!(start.elapsed() < OTHERS, "{host} answers {answer:?} after {OTHERS:?}\n{}", up.said());
+        ensure!(start.elapsed() < OTHERS, "{host} answers {answer:?} after {OTHERS:?}\n{}", up.logs());
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_a_load_hangs_members_change_and_then_its_body_is_set_aside() -> Result<()> {
+async fn a_hanging_resource_is_quarantined_while_members_still_update() -> Result<()> {
     let (shop, limit) = (full_shop()?, "6000".to_owned());
     let options = Options { variables: vec![("SCALWS_TEST_LOAD_LIMIT_MS".to_owned(), limit)], ..Options::default() };
     let up = shop.up(&options)?;
-    someone_else_changes(&shop, &up, 0).await?;
+    unrelated_change(&shop, &up, 0).await?;
     let ready = shop.read("shop/assets.yaml")?;
     let none = ready.replace("ready: true", "ready: false");
     ensure!(none != ready, "the example has no ready endpoints");
@@ -161,29 +161,29 @@ async fn while_a_load_hangs_members_change_and_then_its_body_is_set_aside() -> R
         shop.write("shop/assets.yaml", &ready)?;
         both_answer(&up, "other-0.example.com", StatusCode::OK).await?;
     }
-    ensure!(deaths(&up) == [0, 0], "it did not hang for as long as it may: {:?}", deaths(&up));
+    ensure!(crashes(&up) == [0, 0], "it did not hang for as long as it may: {:?}", crashes(&up));
     // Once the load and two children each came to the end of their time.
     until(Duration::from_secs(60), "the hanging body is set aside", || {
         Ok(events_in(&up.status()?, "Ingress/shop/poison")
             .is_ok_and(|events| events.iter().any(|e| e.contains("stopped a proxy"))))
     })?;
     up.wait()?;
-    the_owner_is_told(&up, "stopped a proxy")?;
-    is_set_aside(&up).await?;
-    let died = deaths(&up);
-    ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "deaths: {died:?}\n{}", up.said());
+    ensure_owner_warned(&up, "stopped a proxy")?;
+    ensure_isolated(&up).await?;
+    let died = crashes(&up);
+    ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "deaths: {died:?}\n{}", up.logs());
     up.stop()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_kills_is_set_aside_even_when_it_is_there_from_the_start() -> Result<()> {
+async fn a_crashing_resource_is_quarantined_at_startup() -> Result<()> {
     let shop = full_shop()?;
     shop.write("shop/poison.yaml", &poisoned("scalws-test-abort"))?;
     let up = shop.up(&Options::default())?;
-    the_owner_is_told(&up, "stopped a proxy")?;
-    is_set_aside(&up).await?;
-    let died = deaths(&up);
-    ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "deaths: {died:?}\n{}", up.said());
+    ensure_owner_warned(&up, "stopped a proxy")?;
+    ensure_isolated(&up).await?;
+    let died = crashes(&up);
+    ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "deaths: {died:?}\n{}", up.logs());
     up.stop()
 }
 
@@ -250,28 +250,28 @@ mod serial {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_body_that_proxies_refuse_hurts_only_its_owner() -> Result<()> {
-        poison_is_set_aside("scalws-test-refuse", "refused", 0).await
+    async fn a_rejected_resource_affects_only_its_owner() -> Result<()> {
+        poison_is_isolated("scalws-test-refuse", "refused", 0).await
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_body_that_kills_proxies_does_so_twice_at_most_and_hurts_only_its_owner() -> Result<()> {
-        poison_is_set_aside("scalws-test-abort", "stopped a proxy", 2).await
+    async fn a_crashing_resource_is_quarantined_after_at_most_two_crashes() -> Result<()> {
+        poison_is_isolated("scalws-test-abort", "stopped a proxy", 2).await
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_body_on_which_proxies_panic_is_set_aside_like_one_that_kills_them() -> Result<()> {
-        poison_is_set_aside("scalws-test-panic", "stopped a proxy", 2).await
+    async fn a_panicking_resource_is_quarantined() -> Result<()> {
+        poison_is_isolated("scalws-test-panic", "stopped a proxy", 2).await
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn malformed_objects_of_every_kind_are_named_hold_nobody_up_and_recover() -> Result<()> {
+    async fn malformed_objects_are_reported_and_isolated() -> Result<()> {
         let shop = full_shop()?;
         let up = shop.up(&Options::default())?;
         let assets = shop.read("shop/assets.yaml")?;
         let address = assets.split(['[', ']']).find(|part| part.starts_with("127.")).context("no address")?;
         let good = |text: &str| text.replace("ADDRESS", address);
-        let before = usual(&shop, &up, 0..5).await?;
+        let before = median_latency(&shop, &up, 0..5).await?;
         // First as they are when they come malformed, then as good ones that go bad: those stay as they were.
         for round in 0..2_usize {
             for (reference, text, word, wrong) in MALFORMED {
@@ -279,7 +279,7 @@ mod serial {
                 shop.write(&file_of(reference), &good(text).replace(word, wrong))?;
             }
             let turns = 5 + 10 * round..10 + 10 * round;
-            let took = usual(&shop, &up, turns).await?;
+            let took = median_latency(&shop, &up, turns).await?;
             ensure!(
                 took < OTHERS && took < before * 3 + Duration::from_millis(100),
                 "{took:?}, without them {before:?}"
@@ -308,7 +308,7 @@ mod serial {
             }
             assert_eq!(get(up.file().http, "bad.example.com", "/").await?.echo("service"), "shop/assets", "mended");
         }
-        ensure!(!up.said().contains("panicked"), "{}", up.said());
+        ensure!(!up.logs().contains("panicked"), "{}", up.logs());
         up.stop()
     }
 }

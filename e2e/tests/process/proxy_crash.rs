@@ -2,72 +2,72 @@
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
-use e2e::process::{Options, SOON, send};
+use e2e::process::{Options, TIMEOUT, send};
 use e2e::shop::{Shop, ingress};
 use e2e::traffic::Report;
-use e2e::traffic::deaths::{Death, Deaths};
-use e2e::traffic::scene::Scene;
+use e2e::traffic::crashes::{Crash, CrashWatcher};
+use e2e::traffic::fixture::ShopFixture;
 use http::StatusCode;
 use rustix::process::Signal;
 use testkit::{scaled, until};
 
 /// Every failed request was under way when a proxy died, on a connection of that proxy; says how many each death took.
-fn explained(report: &Report, deaths: &[Death]) {
-    let rest = report.unexplained(|failed| deaths.iter().any(|death| death.explains(failed)));
-    assert!(rest.is_empty(), "failed, and was not under way at a death ({deaths:?}): {rest:#?}");
-    let cut = |death: &Death| report.failed.iter().filter(|failed| death.explains(failed)).count();
-    let most = deaths.iter().map(cut).max().unwrap_or_default();
+fn explained(report: &Report, crashes: &[Crash]) {
+    let rest = report.unexplained(|failed| crashes.iter().any(|crash| crash.explains(failed)));
+    assert!(rest.is_empty(), "failed, and was not under way at a death ({crashes:?}): {rest:#?}");
+    let cut = |crash: &Crash| report.failed.iter().filter(|failed| crash.explains(failed)).count();
+    let most = crashes.iter().map(cut).max().unwrap_or_default();
     let cut = report.failed.len();
-    eprintln!("{report}; {} deaths cut {cut} requests that were under way, at most {most} at one", deaths.len());
+    eprintln!("{report}; {} deaths cut {cut} requests that were under way, at most {most} at one", crashes.len());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_controller() -> Result<()> {
     let options = Options { replicas: 1, ..Options::default() };
-    let scene = Scene::start(Shop::copy()?, &options, |_, _| Vec::new())?;
-    let deaths = Deaths::watch(scene.up.file().pid, "scalwsd", scene.traffic.began());
+    let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
+    let crashes = CrashWatcher::watch(fixture.up.file().pid, "scalwsd", fixture.traffic.began());
     let mut killed = 0;
     for turn in 0..scaled(5, 100) {
-        scene.traffic.doing(&format!("kill -9 of scalwsd, {turn}"));
-        let victim = scene.up.kill("scalwsd", "/r0")?;
+        fixture.traffic.set_phase(&format!("kill -9 of scalwsd, {turn}"));
+        let victim = fixture.up.kill("scalwsd", "/r0")?;
         killed += 1;
         // It waits in the queue of the listening socket, which the supervisor holds.
-        let service = get(scene.up.file().http, "assets.example.com", "/").await?.echo("service");
+        let service = get(fixture.up.file().http, "assets.example.com", "/").await?.echo("service");
         assert_eq!(service, "shop/assets");
-        scene.up.wait_restarted(&victim, "/r0")?;
-        scene.up.wait()?;
+        fixture.up.wait_restarted(&victim, "/r0")?;
+        fixture.up.wait()?;
         // What waited is served before the next one dies. The supervisor pauses for up to 2 s after many deaths in a row,
         // and 200 requests a second come meanwhile.
-        scene.answered(scaled(60, 460))?;
+        fixture.wait_responses(scaled(60, 460))?;
     }
 
     // The members change, and then nobody can tell the next one: it reads what was accepted last.
-    scene.shop.write("shop/new.yaml", &ingress("shop", "web", "web.example.com", "web", 80))?;
-    let web = scene.shop.read("shop/web.yaml")?;
-    scene.shop.write("shop/web.yaml", &web.replacen("{ready: true}", "{ready: false}", 1))?;
-    scene.up.wait()?;
-    let quiet = [scene.up.find("scalws-controller", "")?, scene.up.find("scalws-agent", "replica-0")?];
+    fixture.shop.write("shop/new.yaml", &ingress("shop", "web", "web.example.com", "web", 80))?;
+    let web = fixture.shop.read("shop/web.yaml")?;
+    fixture.shop.write("shop/web.yaml", &web.replacen("{ready: true}", "{ready: false}", 1))?;
+    fixture.up.wait()?;
+    let quiet = [fixture.up.find("scalws-controller", "")?, fixture.up.find("scalws-agent", "replica-0")?];
     for process in &quiet {
         send(process.pid, Signal::STOP)?;
     }
-    scene.traffic.doing("kill -9 of scalwsd while controller and agent are stopped");
-    scene.up.kill("scalwsd", "/r0")?;
+    fixture.traffic.set_phase("kill -9 of scalwsd while controller and agent are stopped");
+    fixture.up.kill("scalwsd", "/r0")?;
     killed += 1;
     for _ in 0..8 {
-        let answer = get(scene.up.file().http, "assets.example.com", "/").await?;
+        let answer = get(fixture.up.file().http, "assets.example.com", "/").await?;
         assert_eq!(answer.echo("service"), "shop/assets", "the last accepted state is served without the controller");
-        let answer = get(scene.up.file().http, "web.example.com", "/").await?;
+        let answer = get(fixture.up.file().http, "web.example.com", "/").await?;
         assert_eq!(answer.echo("pod"), "web-b", "the member that was not ready got a request after the death");
     }
-    scene.answered(200)?;
+    fixture.wait_responses(200)?;
     for process in &quiet {
         send(process.pid, Signal::CONT)?;
     }
-    scene.up.wait()?;
-    let deaths = deaths.stop()?;
-    let report = scene.end()?;
-    ensure!(deaths.len() == killed, "{killed} were killed, {} deaths were seen", deaths.len());
-    explained(&report, &deaths);
+    fixture.up.wait()?;
+    let crashes = crashes.stop()?;
+    let report = fixture.end()?;
+    ensure!(crashes.len() == killed, "{killed} were killed, {} deaths were seen", crashes.len());
+    explained(&report, &crashes);
     Ok(())
 }
 
@@ -81,36 +81,36 @@ fn deadly(number: u32) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn proxies_that_die_while_they_load_again_and_again_keep_serving_the_others() -> Result<()> {
-    let scene = Scene::start(Shop::copy()?, &Options::default(), |_, _| Vec::new())?;
+async fn repeated_reload_crashes_leave_other_hosts_served() -> Result<()> {
+    let fixture = ShopFixture::start(Shop::copy()?, &Options::default(), |_, _| Vec::new())?;
     let died = |text: &str| text.matches("restarted scalwsd of").count();
-    let seen = Deaths::watch(scene.up.file().pid, "scalwsd", scene.traffic.began());
+    let seen = CrashWatcher::watch(fixture.up.file().pid, "scalwsd", fixture.traffic.began());
     let rounds = scaled(3, 40);
     for round in 0..rounds {
-        scene.traffic.doing(&format!("a body that kills proxies, {round}"));
-        scene.shop.write(&format!("shop/deadly-{round}.yaml"), &deadly(round))?;
-        scene.up.wait()?;
+        fixture.traffic.set_phase(&format!("a body that kills proxies, {round}"));
+        fixture.shop.write(&format!("shop/deadly-{round}.yaml"), &deadly(round))?;
+        fixture.up.wait()?;
         for number in 0..=round {
             let host = format!("deadly-{number}.example.com");
-            let status = get(scene.up.file().http, &host, "/").await?.status;
+            let status = get(fixture.up.file().http, &host, "/").await?.status;
             assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{host} is claims only, on every proxy");
         }
-        let events = scene.up.events(&format!("Ingress/shop/deadly-{round}"))?;
+        let events = fixture.up.events(&format!("Ingress/shop/deadly-{round}"))?;
         ensure!(events.iter().any(|e| e.contains("stopped a proxy")), "the owner is not told: {events:?}");
     }
-    let deaths = died(&scene.up.said());
+    let crashes = died(&fixture.up.logs());
     let most = usize::try_from(rounds)? * 4;
-    ensure!((1..=most).contains(&deaths), "{deaths} deaths for {rounds} bodies, each may kill each proxy twice");
+    ensure!((1..=most).contains(&crashes), "{crashes} deaths for {rounds} bodies, each may kill each proxy twice");
     // A newcomer is not killed by what is known.
-    scene.traffic.doing("kill -9 of scalwsd after that");
-    scene.up.restart("scalwsd", "/r1")?;
-    scene.up.wait()?;
-    until(SOON, "the restart is said", || Ok(died(&scene.up.said()) > deaths)).context("restart")?;
-    scene.answered(100)?;
-    let after = died(&scene.up.said());
-    ensure!(after == deaths + 1, "what is known killed again: {deaths} deaths, then {after}");
+    fixture.traffic.set_phase("kill -9 of scalwsd after that");
+    fixture.up.restart("scalwsd", "/r1")?;
+    fixture.up.wait()?;
+    until(TIMEOUT, "the restart is said", || Ok(died(&fixture.up.logs()) > crashes)).context("restart")?;
+    fixture.wait_responses(100)?;
+    let after = died(&fixture.up.logs());
+    ensure!(after == crashes + 1, "what is known killed again: {crashes} deaths, then {after}");
     let seen = seen.stop()?;
-    let report = scene.end()?;
+    let report = fixture.end()?;
     ensure!(seen.len() == after, "{after} deaths were said, {} were seen", seen.len());
     explained(&report, &seen);
     Ok(())

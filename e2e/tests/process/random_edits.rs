@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use e2e::http_client::unix_json;
 use e2e::process::{Options, Up};
 use e2e::shop::{Shop, ingress, ingress_tls, tls_secret};
-use e2e::traffic::scene::{Scene, at_rate};
+use e2e::traffic::fixture::{ShopFixture, at_rate};
 use proxy_api::Replay;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -124,23 +124,23 @@ async fn look(up: &Up) -> Result<Final> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn random_edits_disturb_nobody_and_end_where_a_cold_start_ends() -> Result<()> {
-    let scene = Scene::start(Shop::copy()?, &Options::default(), |_, _| Vec::new())?;
+async fn random_edits_converge_to_the_cold_start_state() -> Result<()> {
+    let fixture = ShopFixture::start(Shop::copy()?, &Options::default(), |_, _| Vec::new())?;
     let mut rng = StdRng::seed_from_u64(SEED);
     let secret = |n: u32| tls_secret("shop", "any", &format!("edit-{}.example.com", n / 2));
     let secrets = (0..SLOTS * 2).map(secret).collect::<Result<Vec<_>>>()?;
     let edits = scaled(250, 10_000);
-    scene.traffic.doing("random edits");
-    let late = at_rate(RATE, edits, |_| edit(&scene.shop, &mut rng, &secrets))?;
-    scene.up.wait()?;
-    scene.traffic.doing("after the edits");
-    scene.answered(50)?;
-    let after_edits = look(&scene.up).await?;
-    let (http, https) = (scene.up.file().http, scene.up.file().https);
+    fixture.traffic.set_phase("random edits");
+    let late = at_rate(RATE, edits, |_| edit(&fixture.shop, &mut rng, &secrets))?;
+    fixture.up.wait()?;
+    fixture.traffic.set_phase("after the edits");
+    fixture.wait_responses(50)?;
+    let after_edits = look(&fixture.up).await?;
+    let (http, https) = (fixture.up.file().http, fixture.up.file().https);
     eprintln!("{edits} edits at {RATE} per second (seed {SEED}, the last {late:?} late)");
-    let Scene { shop, up, traffic } = scene;
+    let ShopFixture { shop, up, traffic } = fixture;
     traffic.stop()?.ensure_undisturbed()?;
-    ensure!(!up.said().contains("panicked"), "{}", up.said());
+    ensure!(!up.logs().contains("panicked"), "{}", up.logs());
     up.stop()?;
 
     let cold = shop.state().with_extension("cold");

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use e2e::http_client::{Connection, get};
 use e2e::operator::Operator;
 use e2e::process::{Options, Up, scalwsctl};
-use e2e::secrets::{Secrets, Seen, files, views};
+use e2e::secrets::{Artifact, Secrets, files, views};
 use e2e::shop::{Pair, Shop, ingress_tls};
 use rustix::process::Signal;
 
@@ -49,7 +49,7 @@ fn passwords() -> Vec<(String, String)> {
 }
 
 /// Everything that anybody can look at, with the name of the place.
-async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Seen>> {
+async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Artifact>> {
     let mut seen = Vec::new();
     let (state, manifests) = (shop.state().display().to_string(), shop.manifests().display().to_string());
     for arguments in [
@@ -66,7 +66,7 @@ async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Seen>> {
         }
     }
     let parts = [("status.json", "Ingress/shop/canary"), ("controller.txt", "scalws_controller_")];
-    seen.extend(Operator::new(None)?.dumps(&format!("dump --state {state}"), &parts)?);
+    seen.extend(Operator::new(None)?.dump(&format!("dump --state {state}"), &parts)?);
     let calls = ["/metrics", "/v1/status", "/debug/world", "/debug/config", "/debug/agents"];
     seen.extend(views(&up.file().controller_socket, &calls).await?);
     for replica in ["r0", "r1"] {
@@ -126,11 +126,11 @@ async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
     let mut told = up.status()?;
     let objects = told["objects"].take();
     up.signal(Signal::TERM)?;
-    let (status, said) = up.ended(e2e::process::STOP)?;
+    let (status, message) = up.ended(e2e::process::STOP)?;
     ensure!(status.success(), "{status}");
-    ensure!(said.contains("TRACE"), "nothing was logged at the level of most words");
-    ensure!(!said.contains("panicked"), "a program panicked");
-    seen.push(("log".to_owned(), said.into_bytes()));
+    ensure!(message.contains("TRACE"), "nothing was logged at the level of most words");
+    ensure!(!message.contains("panicked"), "a program panicked");
+    seen.push(("log".to_owned(), message.into_bytes()));
     seen.extend(files(&shop.state())?);
 
     let mut secrets = Secrets::default();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::{Connection, get};
-use e2e::process::{Options, SOON, STOP, lives, scalwsctl, send, stderr};
+use e2e::process::{Options, STOP, TIMEOUT, is_running, scalwsctl, send, stderr};
 use e2e::secrets::files;
 use e2e::shop::{Shop, ingress};
 use http::StatusCode;
@@ -33,8 +33,8 @@ async fn the_shop_is_served_over_http_and_https() -> Result<()> {
     assert!(redirect.headers["location"].to_str()?.starts_with("https://shop.example.com"), "{redirect:?}");
     assert_eq!(get(http, "nobody.example.org", "/").await?.echo("service"), "blog/lost-and-found");
 
-    until(SOON, "the banner is printed", || Ok(up.said().contains("Stop with Ctrl-C")))?;
-    assert!(up.said().contains("curl -k --resolve shop.example.com") || up.said().contains("curl -k --resolve"));
+    until(TIMEOUT, "the banner is printed", || Ok(up.logs().contains("Stop with Ctrl-C")))?;
+    assert!(up.logs().contains("curl -k --resolve shop.example.com") || up.logs().contains("curl -k --resolve"));
     up.stop()
 }
 
@@ -90,7 +90,7 @@ async fn a_broken_manifest_hurts_only_its_object_and_the_status_names_it() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_is_killed_is_started_again_and_traffic_goes_on() -> Result<()> {
+async fn killed_processes_are_restarted() -> Result<()> {
     let shop = Shop::copy()?;
     let up = shop.up(&Options::default())?;
     let http = up.file().http;
@@ -107,8 +107,8 @@ async fn whatever_is_killed_is_started_again_and_traffic_goes_on() -> Result<()>
         // Who answered, not only that somebody did: the catch-all of the example answers for every host.
         let service = get(http, "assets.example.com", "/").await?.echo("service");
         assert_eq!(service, "shop/assets", "after the {name}");
-        let said = format!("restarted {name} (killed by signal 9)");
-        until(SOON, &said, || Ok(up.said().contains(&said)))?;
+        let message = format!("restarted {name} (killed by signal 9)");
+        until(TIMEOUT, &message, || Ok(up.logs().contains(&message)))?;
         up.wait()?;
     }
     // A change reaches both proxies after all that.
@@ -122,13 +122,13 @@ async fn whatever_is_killed_is_started_again_and_traffic_goes_on() -> Result<()>
 
 /// A terminal that is held, a pipe that nobody empties.
 #[test]
-fn a_log_that_nobody_reads_stops_no_change_and_no_restart() -> Result<()> {
+fn a_blocked_log_pipe_stops_neither_updates_nor_restarts() -> Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let shop = Shop::copy()?;
     // Every line that there is fills the pipe soon.
     let options = Options { replicas: 1, log: Some("trace".to_owned()), ..Options::default() };
     let up = shop.up(&options)?;
-    let unread = up.unread();
+    let blocked = up.block_logs();
     for turn in 0..40 {
         let (service, port) = if turn % 2 == 0 { ("web", 80) } else { ("assets", 8080) };
         shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", service, port))?;
@@ -138,20 +138,20 @@ fn a_log_that_nobody_reads_stops_no_change_and_no_restart() -> Result<()> {
     for program in ["scalwsd", "scalws-agent", "scalws-controller"] {
         let killed = up.find(program, "")?.pid;
         send(killed, Signal::KILL)?;
-        until(SOON, "it is started again", || Ok(up.find(program, "").is_ok_and(|now| now.pid != killed)))?;
+        until(TIMEOUT, "it is started again", || Ok(up.find(program, "").is_ok_and(|now| now.pid != killed)))?;
     }
     let waited = up.wait_output("30s")?;
     ensure!(waited.status.success(), "after the deaths: {}", stderr(&waited));
     let answer = runtime.block_on(get(up.file().http, "new.example.com", "/"))?;
     assert_eq!(answer.echo("service"), "shop/assets");
-    drop(unread);
+    drop(blocked);
     // It was full, and it says how much is missing.
-    until(SOON, "the reader is told of lines that are left out", || Ok(up.said().contains("are left out")))?;
+    until(TIMEOUT, "the reader is told of lines that are left out", || Ok(up.logs().contains("are left out")))?;
     up.stop()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_open_connection_does_not_hold_up_the_end() -> Result<()> {
+async fn an_open_connection_does_not_delay_shutdown() -> Result<()> {
     let shop = Shop::copy()?;
     let up = shop.up(&Options::default())?;
     let mut idle = Connection::open(up.file().http).await?;
@@ -159,10 +159,10 @@ async fn an_open_connection_does_not_hold_up_the_end() -> Result<()> {
     let children = up.children();
     assert_eq!(children.len(), 5, "{children:?}");
     up.signal(Signal::INT)?;
-    let (status, said) = up.ended(STOP)?;
-    assert!(status.success(), "{status} {said}");
-    assert!(!said.contains("is killed"), "{said}");
-    assert!(!children.iter().any(lives), "{children:?}");
+    let (status, message) = up.ended(STOP)?;
+    assert!(status.success(), "{status} {message}");
+    assert!(!message.contains("is killed"), "{message}");
+    assert!(!children.iter().any(is_running), "{children:?}");
     let wait = scalwsctl(["status", "--state", &shop.state().display().to_string()])?;
     assert_eq!(wait.status.code(), Some(1));
     Ok(())
@@ -176,7 +176,7 @@ fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Res
     let runtime = up.file().runtime_dir.clone();
     up.signal(Signal::KILL)?;
     up.ended(STOP)?;
-    until(SOON, "all children have ended", || Ok(!children.iter().any(lives)))?;
+    until(TIMEOUT, "all children have ended", || Ok(!children.iter().any(is_running)))?;
 
     // Its up.json is still there, and nobody answers.
     let state = shop.state().display().to_string();
@@ -196,7 +196,7 @@ fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Res
 }
 
 #[test]
-fn what_cannot_start_says_why() -> Result<()> {
+fn startup_failures_report_their_cause() -> Result<()> {
     let shop = Shop::copy()?;
     let state = shop.state().display().to_string();
     let up = |folder: &str, http: &str| scalwsctl(["up", folder, "--state", &state, "--http", http, "--https", "0"]);
@@ -216,15 +216,15 @@ fn what_cannot_start_says_why() -> Result<()> {
     let first = shop.up(&Options::default())?;
     let second = up(&manifests, "0")?;
     assert_eq!(second.status.code(), Some(1));
-    let said = stderr(&second);
-    assert!(said.contains("another `scalwsctl up`") && said.contains(&first.file().pid.to_string()), "{said}");
+    let message = stderr(&second);
+    assert!(message.contains("another `scalwsctl up`") && message.contains(&first.file().pid.to_string()), "{message}");
     // The first one is not disturbed.
     first.wait()?;
     first.stop()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_world_that_vanishes_is_held_until_it_is_confirmed() -> Result<()> {
+async fn a_mass_deletion_is_paused_until_confirmed() -> Result<()> {
     let shop = Shop::copy()?;
     let up = shop.up(&Options::default())?;
     let http = up.file().http;
@@ -262,10 +262,10 @@ fn no_key_or_token_is_in_arguments_state_or_log() -> Result<()> {
     let canary = key.lines().next().context("no key")?.trim().to_owned();
     let arguments: Vec<String> = up.children().into_iter().flat_map(|c| c.command).collect();
     let state = shop.state();
-    let said = up.said();
+    let message = up.logs();
     let status = up.status()?.to_string();
     up.stop()?;
-    let mut texts = vec![arguments.join(" "), said, status];
+    let mut texts = vec![arguments.join(" "), message, status];
     texts.extend(files(&state)?.iter().map(|(_, bytes)| String::from_utf8_lossy(bytes).into_owned()));
     assert!(texts.len() > 4, "the state directory is empty");
     for text in texts {

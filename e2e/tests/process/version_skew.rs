@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
 use e2e::machine::programs::Programs;
-use e2e::process::{Options, SOON, Up, stderr};
+use e2e::process::{Options, TIMEOUT, Up, stderr};
 use e2e::shop::{Shop, ingress};
-use e2e::traffic::scene::Scene;
+use e2e::traffic::fixture::ShopFixture;
 use http::StatusCode;
 use tempfile::TempDir;
 use testkit::{scaled, until};
@@ -31,9 +31,9 @@ impl Releases {
         Ok(Releases { folder, programs })
     }
 
-    fn start(&self) -> Result<Scene> {
+    fn start(&self) -> Result<ShopFixture> {
         let options = Options { programs: self.programs.folder(), ..Options::default() };
-        Scene::start(Shop::copy()?, &options, |_, _| Vec::new())
+        ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())
     }
 
     fn file(&self, which: &str) -> PathBuf {
@@ -71,82 +71,84 @@ fn refused(up: &Up) -> Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_controller_is_served_by_old_agents_and_proxies_but_for_what_only_it_knows() -> Result<()> {
+async fn only_unknown_resources_of_a_newer_controller_fail_closed() -> Result<()> {
     let releases = Releases::new()?;
-    let scene = releases.start()?;
+    let fixture = releases.start()?;
     for name in ["newer-field", "newer-kind", "same"] {
-        scene
+        fixture
             .shop
             .write(&format!("shop/{name}.yaml"), &ingress("shop", name, &format!("{name}.example.com"), "web", 80))?;
     }
-    scene.up.wait()?;
+    fixture.up.wait()?;
     for turn in 0..scaled(1, 20) {
-        scene.traffic.doing(&format!("a newer controller, {turn}"));
+        fixture.traffic.set_phase(&format!("a newer controller, {turn}"));
         releases.set("controller", "newer")?;
-        scene.up.restart("scalws-controller", "")?;
-        scene.up.wait()?;
-        let known = refused(&scene.up)?;
+        fixture.up.restart("scalws-controller", "")?;
+        fixture.up.wait()?;
+        let known = refused(&fixture.up)?;
         ensure!(
             known.len() == 2 && known.iter().all(|entry| entry.contains("newer-") && entry.ends_with(": unsupported")),
             "not live: {known:?}"
         );
-        let (field, kind) =
-            (answers(&scene.up, "newer-field.example.com").await?, answers(&scene.up, "newer-kind.example.com").await?);
+        let (field, kind) = (
+            answers(&fixture.up, "newer-field.example.com").await?,
+            answers(&fixture.up, "newer-kind.example.com").await?,
+        );
         ensure!(field == StatusCode::SERVICE_UNAVAILABLE, "a body with an unknown field answers {field}");
         ensure!(kind == StatusCode::OK, "an unknown resource takes its neighbour with it: {kind}");
         // The owner is told, and what is not concerned goes on and changes.
-        let events = scene.up.events("Ingress/shop/newer-field")?;
+        let events = fixture.up.events("Ingress/shop/newer-field")?;
         ensure!(events.iter().any(|event| event.contains("newer than 1")), "the owner is not told: {events:?}");
         let (name, host) = (format!("later-{turn}"), format!("later-{turn}.example.com"));
-        scene.shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "web", 80))?;
-        scene.up.wait()?;
-        ensure!(answers(&scene.up, &host).await? == StatusCode::OK, "{host} is live");
+        fixture.shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "web", 80))?;
+        fixture.up.wait()?;
+        ensure!(answers(&fixture.up, &host).await? == StatusCode::OK, "{host} is live");
 
         // Back to the older release: everything is live, on the same streams of the same agents.
-        scene.traffic.doing(&format!("the controller as before, {turn}"));
+        fixture.traffic.set_phase(&format!("the controller as before, {turn}"));
         releases.set("controller", "")?;
-        scene.up.restart("scalws-controller", "")?;
-        scene.up.wait()?;
-        ensure!(refused(&scene.up)?.is_empty(), "left over: {:?}", refused(&scene.up)?);
-        ensure!(answers(&scene.up, "newer-field.example.com").await? == StatusCode::OK, "it is live again");
+        fixture.up.restart("scalws-controller", "")?;
+        fixture.up.wait()?;
+        ensure!(refused(&fixture.up)?.is_empty(), "left over: {:?}", refused(&fixture.up)?);
+        ensure!(answers(&fixture.up, "newer-field.example.com").await? == StatusCode::OK, "it is live again");
     }
-    let broken = scene.up.said().lines().filter(|line| line.contains("closed the stream")).count();
-    ensure!(broken == 0, "agents closed {broken} streams\n{}", scene.up.said());
-    scene.end()?.ensure_undisturbed()
+    let broken = fixture.up.logs().lines().filter(|line| line.contains("closed the stream")).count();
+    ensure!(broken == 0, "agents closed {broken} streams\n{}", fixture.up.logs());
+    fixture.end()?.ensure_undisturbed()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_agent_works_and_one_that_shares_no_protocol_is_told_so_and_its_proxy_goes_on() -> Result<()> {
+async fn a_newer_agent_works_and_an_incompatible_one_is_rejected() -> Result<()> {
     let releases = Releases::new()?;
-    let scene = releases.start()?;
-    scene.traffic.doing("a newer agent");
+    let fixture = releases.start()?;
+    fixture.traffic.set_phase("a newer agent");
     releases.set("agent-0", "newer")?;
-    scene.up.restart("scalws-agent", "replica-0")?;
-    scene.shop.write("shop/first.yaml", &ingress("shop", "first", "first.example.com", "web", 80))?;
-    scene.up.wait()?;
-    ensure!(answers(&scene.up, "first.example.com").await? == StatusCode::OK, "it is live on both");
+    fixture.up.restart("scalws-agent", "replica-0")?;
+    fixture.shop.write("shop/first.yaml", &ingress("shop", "first", "first.example.com", "web", 80))?;
+    fixture.up.wait()?;
+    ensure!(answers(&fixture.up, "first.example.com").await? == StatusCode::OK, "it is live on both");
 
-    scene.traffic.doing("an agent that shares no protocol");
+    fixture.traffic.set_phase("an agent that shares no protocol");
     releases.set("agent-0", "incompatible")?;
-    scene.up.restart("scalws-agent", "replica-0")?;
+    fixture.up.restart("scalws-agent", "replica-0")?;
     let told = "Unsupported { what: \"protocol\" }";
-    until(SOON, "the agent is told that its protocol is not supported", || Ok(scene.up.said().contains(told)))
-        .with_context(|| scene.up.said())?;
-    scene.shop.write("shop/second.yaml", &ingress("shop", "second", "second.example.com", "web", 80))?;
-    let waited = scene.up.wait_output("2s")?;
+    until(TIMEOUT, "the agent is told that its protocol is not supported", || Ok(fixture.up.logs().contains(told)))
+        .with_context(|| fixture.up.logs())?;
+    fixture.shop.write("shop/second.yaml", &ingress("shop", "second", "second.example.com", "web", 80))?;
+    let waited = fixture.up.wait_output("2s")?;
     ensure!(waited.status.code() == Some(1) && stderr(&waited).contains("replica-0"), "{}", stderr(&waited));
     // The other one has it, and this one serves what it had.
     let mut seen = Vec::new();
     for _ in 0..24 {
-        seen.push(get(scene.up.file().http, "second.example.com", "/").await?.status);
+        seen.push(get(fixture.up.file().http, "second.example.com", "/").await?.status);
     }
     ensure!(seen.contains(&StatusCode::OK), "the other agent waits for the one that cannot: {seen:?}");
-    ensure!(answers(&scene.up, "first.example.com").await? == StatusCode::OK, "what was live stays live on both");
+    ensure!(answers(&fixture.up, "first.example.com").await? == StatusCode::OK, "what was live stays live on both");
 
-    scene.traffic.doing("an agent as before");
+    fixture.traffic.set_phase("an agent as before");
     releases.set("agent-0", "")?;
-    scene.up.restart("scalws-agent", "replica-0")?;
-    scene.up.wait()?;
-    ensure!(answers(&scene.up, "second.example.com").await? == StatusCode::OK, "it catches up");
-    scene.end()?.ensure_undisturbed()
+    fixture.up.restart("scalws-agent", "replica-0")?;
+    fixture.up.wait()?;
+    ensure!(answers(&fixture.up, "second.example.com").await? == StatusCode::OK, "it catches up");
+    fixture.end()?.ensure_undisturbed()
 }

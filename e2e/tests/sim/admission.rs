@@ -33,11 +33,11 @@ fn hello() -> Hello {
 fn answers(session: &mut ServerSession, hello: Hello, fleet: &mut Fleet, now: u64) -> Vec<ToAgent> {
     let message = AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() };
     session.step(now, Input::Received(message), fleet);
-    let mut said = Vec::new();
+    let mut text = Vec::new();
     while let Some(message) = session.poll(now, fleet) {
-        said.extend(message.message);
+        text.extend(message.message);
     }
-    said
+    text
 }
 
 fn session(number: u64, now: u64) -> ServerSession {
@@ -101,11 +101,11 @@ fn an_unsupported_protocol_is_rejected_explicitly() -> Result<(), String> {
             let mut fleet = fleet();
             let mut session = session(1, 1_000);
             let hello = Hello { protocol_min: min, protocol_max: max, ..hello() };
-            let said = answers(&mut session, hello, &mut fleet, 1_000);
+            let text = answers(&mut session, hello, &mut fleet, 1_000);
             let overlaps = min <= high && max >= low;
-            match said.first() {
+            match text.first() {
                 Some(ToAgent::Welcome(welcome)) if overlaps && (min..=max).contains(&welcome.protocol) => {}
-                Some(ToAgent::Unsupported(_)) if !overlaps && said.len() == 1 && session.closed().is_some() => {}
+                Some(ToAgent::Unsupported(_)) if !overlaps && text.len() == 1 && session.closed().is_some() => {}
                 other => return Err(format!("an agent that speaks protocols {min} to {max} is told {other:?}")),
             }
         }

@@ -50,7 +50,7 @@ const METHODS: [&str; 7] = [
 ];
 
 /// A certificate chain and its key.
-type Own = (Vec<CertificateDer<'static>>, Zeroizing<Vec<u8>>);
+type ClientIdentity = (Vec<CertificateDer<'static>>, Zeroizing<Vec<u8>>);
 
 struct Fleets {
     fleets: Vec<(FleetId, SharedFleet)>,
@@ -90,25 +90,25 @@ fn mint() -> Result<Ca> {
     Ok(Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?)
 }
 
-fn signed(authority: &Ca, agent: &AgentIdentity, now: SystemTime) -> Result<Own> {
+fn signed(ca: &Ca, agent: &AgentIdentity, now: SystemTime) -> Result<ClientIdentity> {
     let (key, request) = key_and_request()?;
-    Ok((authority.sign(&request, agent, now)?.chain, key))
+    Ok((ca.sign(&request, agent, now)?.chain, key))
 }
 
 /// A controller with two fleets and both listeners.
 struct Controller {
-    authority: Arc<ArcSwap<Ca>>,
+    ca: Arc<ArcSwap<Ca>>,
     push: SocketAddr,
     enroll: SocketAddr,
 }
 
 impl Controller {
     async fn start() -> Result<Controller> {
-        let authority = mint()?;
-        let own = authority.server_identity(CONTROLLER_NAME, SystemTime::now(), DAY)?;
-        let push_tls = tls::slot(tls::push_server(&own, authority.bundle())?);
+        let ca = mint()?;
+        let own = ca.server_identity(CONTROLLER_NAME, SystemTime::now(), DAY)?;
+        let push_tls = tls::slot(tls::push_server(&own, ca.bundle())?);
         let enroll_tls = tls::slot(tls::enrollment_server(&own)?);
-        let authority = Arc::new(ArcSwap::from_pointee(authority));
+        let ca = Arc::new(ArcSwap::from_pointee(ca));
         let fleets = FLEETS.map(|name| {
             let fleet = SharedFleet::new(Fleet::new(1));
             let body = Bytes::from(format!("\"bytes of fleet {name}\""));
@@ -121,22 +121,22 @@ impl Controller {
         let (push_at, enroll_at) = (push.local_addr()?, enroll.local_addr()?);
         tokio::spawn(server::serve(push, push_tls, Limits::default(), hub, std::future::pending()));
         let (limits, rate) = (Limits::default(), enroll::Rate::default());
-        let signs = Arc::clone(&authority);
+        let signs = Arc::clone(&ca);
         tokio::spawn(enroll::serve(enroll, enroll_tls, limits, rate, signs, OneToken, std::future::pending()));
-        Ok(Controller { authority, push: push_at, enroll: enroll_at })
+        Ok(Controller { ca, push: push_at, enroll: enroll_at })
     }
 
     fn trust(&self) -> Vec<CertificateDer<'static>> {
-        self.authority.load().bundle().to_vec()
+        self.ca.load().bundle().to_vec()
     }
 
-    async fn channel(&self, at: SocketAddr, own: Option<&Own>) -> Result<Channel> {
+    async fn channel(&self, at: SocketAddr, own: Option<&ClientIdentity>) -> Result<Channel> {
         let own = own.map(|(chain, key)| (&**chain, key));
         Ok(client::channel(&at.to_string(), tls::client(&self.trust(), own)?).await?)
     }
 
     /// Says Hello as an agent would, and gives all bytes of configuration that come; nothing when it is refused.
-    async fn listen(&self, own: Option<&Own>) -> Result<Option<String>> {
+    async fn listen(&self, own: Option<&ClientIdentity>) -> Result<Option<String>> {
         // In TLS 1.3 a client may be done before the server has looked at its certificate.
         let Ok(channel) = self.channel(self.push, own).await else { return Ok(None) };
         let member_root = Bytes::copy_from_slice(&MemberTree::default().root().0);
@@ -147,27 +147,27 @@ impl Controller {
             Ok(response) => response.into_inner(),
             Err(status) => return refused(&status).map(|()| None),
         };
-        let mut heard = Vec::new();
+        let mut received = Vec::new();
         loop {
             match inbound.message().await.map(|message| message.and_then(|message| message.message)) {
                 Ok(Some(ToAgent::Begin(begin))) => {
-                    heard.extend_from_slice(begin.whole.as_deref().unwrap_or_default());
+                    received.extend_from_slice(begin.whole.as_deref().unwrap_or_default());
                     if begin.whole.is_some() {
                         break;
                     }
                 }
-                Ok(Some(ToAgent::Chunk(chunk))) => heard.extend_from_slice(&chunk.data),
+                Ok(Some(ToAgent::Chunk(chunk))) => received.extend_from_slice(&chunk.data),
                 Ok(Some(ToAgent::Commit(_)) | None) => break,
                 Ok(Some(_)) => {}
                 Err(status) => return refused(&status).map(|()| None),
             }
         }
-        let heard = String::from_utf8_lossy(&heard);
-        Ok(Some(heard.chars().filter(|c| c.is_ascii_alphanumeric() || *c == ' ').collect()))
+        let received = String::from_utf8_lossy(&received);
+        Ok(Some(received.chars().filter(|c| c.is_ascii_alphanumeric() || *c == ' ').collect()))
     }
 
     /// Calls a method without a message; what the refusal says, or that it is none.
-    async fn call(&self, at: SocketAddr, own: Option<&Own>, method: &str) -> Result<String> {
+    async fn call(&self, at: SocketAddr, own: Option<&ClientIdentity>, method: &str) -> Result<String> {
         let Ok(mut channel) = self.channel(at, own).await else { return Ok(FIXED[0].to_owned()) };
         let request = http::Request::post(format!("https://{CONTROLLER_NAME}{method}"))
             .header("content-type", "application/grpc")
@@ -194,7 +194,7 @@ fn refused(status: &tonic::Status) -> Result<()> {
 }
 
 /// Runs on this thread alone, so that a planted bug is on for all of it.
-fn alone<T>(what: impl Future<Output = Result<T>>) -> Result<T> {
+fn block_on<T>(what: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async { tokio::time::timeout(LIMIT, what).await.context("no answer")? })
 }
@@ -202,31 +202,31 @@ fn alone<T>(what: impl Future<Output = Result<T>>) -> Result<T> {
 /// Without a live certificate of a declared fleet nobody gets a byte; with one, the bytes of that fleet and no others.
 #[test]
 fn an_agent_receives_only_its_own_fleet() -> Result<()> {
-    alone(async {
+    block_on(async {
         let controller = Controller::start().await?;
-        let authority = controller.authority.load_full();
+        let ca = controller.ca.load_full();
         let now = SystemTime::now();
-        let server = authority.server_identity(CONTROLLER_NAME, now, DAY)?;
-        let attacks: Vec<(&str, Option<Own>)> = vec![
+        let server = ca.server_identity(CONTROLLER_NAME, now, DAY)?;
+        let attacks: Vec<(&str, Option<ClientIdentity>)> = vec![
             ("no certificate", None),
             ("another authority's certificate", Some(signed(&mint()?, &identity(FLEETS[0])?, now)?)),
-            ("an ended certificate", Some(signed(&authority, &identity(FLEETS[0])?, now - 3 * DAY)?)),
-            ("a certificate of the future", Some(signed(&authority, &identity(FLEETS[0])?, now + 3 * DAY)?)),
+            ("an ended certificate", Some(signed(&ca, &identity(FLEETS[0])?, now - 3 * DAY)?)),
+            ("a certificate of the future", Some(signed(&ca, &identity(FLEETS[0])?, now + 3 * DAY)?)),
             ("the controller's own certificate", Some((server.chain.clone(), server.key.clone()))),
-            ("a certificate of no declared fleet", Some(signed(&authority, &identity("third")?, now)?)),
+            ("a certificate of no declared fleet", Some(signed(&ca, &identity("third")?, now)?)),
         ];
         for (what, own) in &attacks {
-            if let Some(heard) = controller.listen(own.as_ref()).await.context(*what)? {
-                bail!("with {what} somebody is served and hears {heard:?}");
+            if let Some(received) = controller.listen(own.as_ref()).await.context(*what)? {
+                bail!("with {what} somebody is served and hears {received:?}");
             }
         }
         for fleet in FLEETS {
-            let own = signed(&authority, &identity(fleet)?, now)?;
-            let heard = controller.listen(Some(&own)).await?.ok_or_else(|| anyhow!("{fleet} is not served"))?;
-            ensure!(heard.contains(&format!("bytes of fleet {fleet}")), "an agent of {fleet} hears {heard:?}");
+            let own = signed(&ca, &identity(fleet)?, now)?;
+            let received = controller.listen(Some(&own)).await?.ok_or_else(|| anyhow!("{fleet} is not served"))?;
+            ensure!(received.contains(&format!("bytes of fleet {fleet}")), "an agent of {fleet} hears {received:?}");
             let others = FLEETS.iter().filter(|other| **other != fleet);
             for other in others {
-                ensure!(!heard.contains(&format!("bytes of fleet {other}")), "{fleet} hears bytes of {other}");
+                ensure!(!received.contains(&format!("bytes of fleet {other}")), "{fleet} hears bytes of {other}");
             }
         }
         Ok(())
@@ -236,19 +236,19 @@ fn an_agent_receives_only_its_own_fleet() -> Result<()> {
 /// Every method of every listener is closed to whoever may not call it, by the layer in front and not by chance.
 #[test]
 fn each_listener_allows_only_its_own_method() -> Result<()> {
-    alone(async {
+    block_on(async {
         let controller = Controller::start().await?;
-        let own = signed(&controller.authority.load_full(), &identity(FLEETS[0])?, SystemTime::now())?;
+        let own = signed(&controller.ca.load_full(), &identity(FLEETS[0])?, SystemTime::now())?;
         for method in METHODS {
-            let stranger = controller.call(controller.push, None, method).await?;
-            ensure!(FIXED.contains(&&*stranger), "{method} without a certificate: {stranger}");
+            let anonymous = controller.call(controller.push, None, method).await?;
+            ensure!(FIXED.contains(&&*anonymous), "{method} without a certificate: {anonymous}");
             if method != METHODS[0] {
                 let agent = controller.call(controller.push, Some(&own), method).await?;
                 ensure!(agent == FIXED[1], "{method} with a certificate: {agent}");
             }
             if method != METHODS[1] {
-                let stranger = controller.call(controller.enroll, None, method).await?;
-                ensure!(stranger == FIXED[1], "{method} where agents enroll: {stranger}");
+                let anonymous = controller.call(controller.enroll, None, method).await?;
+                ensure!(anonymous == FIXED[1], "{method} where agents enroll: {anonymous}");
             }
         }
         Ok(())
@@ -258,7 +258,7 @@ fn each_listener_allows_only_its_own_method() -> Result<()> {
 /// Whatever a signing request asks for, the certificate names whom the token proved, and opens that fleet only.
 #[test]
 fn a_csr_cannot_choose_its_fleet() -> Result<()> {
-    alone(async {
+    block_on(async {
         let controller = Controller::start().await?;
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::default();
@@ -267,11 +267,11 @@ fn a_csr_cannot_choose_its_fleet() -> Result<()> {
         let mut client = EnrollmentClient::new(controller.channel(controller.enroll, None).await?);
         let answer = client.enroll(EnrollRequest { csr, token: "token".to_owned() }).await?.into_inner();
         let chain = answer.chain.iter().map(|der| CertificateDer::from(der.to_vec())).collect();
-        let own: Own = (chain, Zeroizing::new(key.serialize_der()));
-        let heard = controller.listen(Some(&own)).await?.ok_or_else(|| anyhow!("the agent is not served"))?;
+        let own: ClientIdentity = (chain, Zeroizing::new(key.serialize_der()));
+        let received = controller.listen(Some(&own)).await?.ok_or_else(|| anyhow!("the agent is not served"))?;
         ensure!(
-            heard.contains(&format!("bytes of fleet {}", FLEETS[1])) && !heard.contains(FLEETS[0]),
-            "an agent of {} asked for a certificate of {} and hears {heard:?}",
+            received.contains(&format!("bytes of fleet {}", FLEETS[1])) && !received.contains(FLEETS[0]),
+            "an agent of {} asked for a certificate of {} and hears {received:?}",
             FLEETS[1],
             FLEETS[0]
         );

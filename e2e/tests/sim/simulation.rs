@@ -51,7 +51,7 @@ fn run_all(seeds: std::ops::Range<u64>) -> (Tally, Vec<String>) {
 }
 
 #[test]
-fn whatever_goes_wrong_every_agent_comes_to_hold_what_is_desired_and_never_goes_back() {
+fn agents_converge_and_never_roll_back_under_random_faults() {
     let seeds = match number("SIM_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..number("SIM_SEEDS").unwrap_or(scaled(30, 1_000)),
@@ -86,13 +86,13 @@ fn an_agent_that_does_not_answer_never_holds_back_another() {
 }
 
 #[test]
-fn what_an_agent_refused_for_good_is_not_sent_to_it_again() {
+fn a_permanently_rejected_configuration_is_not_resent() {
     scenario(Simulation::refused_bytes_stay_refused);
 }
 
 #[test]
-fn what_a_full_volume_kept_from_being_applied_is_tried_again() {
-    scenario(Simulation::what_failed_in_passing_is_repeated);
+fn a_transiently_rejected_configuration_is_retried() {
+    scenario(Simulation::transient_failures_are_retried);
 }
 
 #[test]
@@ -117,11 +117,11 @@ fn a_new_leader_serves_nothing_before_it_has_seen_what_the_agents_have() {
 
 #[test]
 fn a_deposed_leader_never_takes_an_agent_back() {
-    scenario(Simulation::a_deposed_leader_changes_nobody);
+    scenario(Simulation::a_deposed_leader_is_fenced);
 }
 
 #[test]
-fn a_seed_decides_everything() {
+fn the_simulation_is_deterministic() {
     let carried = || Simulation::new(7).run(TURNS, AGREE_MS).map(|done| done.tally()).unwrap();
     assert_eq!(carried(), carried());
 }

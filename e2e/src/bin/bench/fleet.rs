@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use e2e::http_client::Connection;
 use e2e::process;
 use e2e::swarm::controller::Supervisor;
-use e2e::swarm::world::World;
+use e2e::swarm::manifest_set::ManifestSet;
 use e2e::swarm::{Swarm, usage};
 use rustix::process::Signal;
 
@@ -37,7 +37,7 @@ pub(crate) struct Options {
     agents: Vec<usize>,
     /// Routes of the world in the storm
     #[arg(long, default_value_t = 100)]
-    world: usize,
+    workload: usize,
     /// Numbers of Ingresses of a cold start
     #[arg(long, value_delimiter = ',', default_value = "1000,10000,50000")]
     cold: Vec<usize>,
@@ -60,7 +60,7 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: &mut Options) -> Result<()> {
     if options.short {
-        (options.agents, options.world, options.cold, options.replay) = (vec![20], 20, vec![50], vec![50]);
+        (options.agents, options.workload, options.cold, options.replay) = (vec![20], 20, vec![50], vec![50]);
         options.rounds = 1;
     }
     usage::raise_descriptors();
@@ -91,7 +91,7 @@ struct Storm {
 fn storm(options: &Options) -> Result<()> {
     let mut systems = Vec::new();
     for agents in &options.agents {
-        let system = System::start(options.world, false, *agents, false)?;
+        let system = System::start(options.workload, false, *agents, false)?;
         let storm = Storm { agents: *agents, ..Storm::default() };
         systems.push((Some(system), storm, 1));
         println!("{agents} agents are connected (load {})", usage::load());
@@ -99,26 +99,26 @@ fn storm(options: &Options) -> Result<()> {
     let floor = handshake::floor(&Supervisor::new(Path::new("/dev/null"))?.enrollment.ca, 300)?;
     for round in 0..options.rounds {
         for (slot, storm, epoch) in &mut systems {
-            let Some(System { world, swarm, controller, supervisor, serial, folder }) = slot.take() else {
+            let Some(System { workload, swarm, controller, supervisor, serial, folder }) = slot.take() else {
                 bail!("a system is lost")
             };
             *epoch += 1;
-            let alone = alone(&world)?;
-            let before = swarm.board().counts();
+            let alone = alone(&workload)?;
+            let before = swarm.progress().counts();
             controller.kill();
-            let controller = supervisor.start(world.folder(), &folder.path().join("state"), None)?;
+            let controller = supervisor.start(workload.folder(), &folder.path().join("state"), None)?;
             let listening = controller.began().elapsed();
-            swarm.settled(*epoch, world.routes(), LIMIT)?;
+            swarm.settled(*epoch, workload.routes(), LIMIT)?;
             let cpu = controller.cpu().total().saturating_sub(alone);
-            let all = swarm.board().reached_at().context("nobody came back")?;
+            let all = swarm.progress().reached_at().context("nobody came back")?;
             storm.listening.add(listening);
             storm.all.add(all.saturating_duration_since(controller.began()));
             storm.cpu.add(per(cpu, storm.agents));
-            let after = swarm.board().counts();
+            let after = swarm.progress().counts();
             storm.payload += after.payload - before.payload;
             storm.messages += after.members - before.members;
             storm.transfers += after.transfers - before.transfers;
-            *slot = Some(System { world, swarm, controller, supervisor, serial, folder });
+            *slot = Some(System { workload, swarm, controller, supervisor, serial, folder });
         }
         println!("round {} of {} done (load {})", round + 1, options.rounds, usage::load());
     }
@@ -155,10 +155,10 @@ fn storm(options: &Options) -> Result<()> {
 }
 
 /// The CPU time of a controller that starts on this world and that nobody connects to.
-fn alone(world: &World) -> Result<Duration> {
+fn alone(workload: &ManifestSet) -> Result<Duration> {
     let folder = tempfile::tempdir()?;
     let supervisor = Supervisor::new(&folder.path().join("log"))?;
-    let controller = supervisor.start(world.folder(), &folder.path().join("state"), None)?;
+    let controller = supervisor.start(workload.folder(), &folder.path().join("state"), None)?;
     let mut seen = controller.cpu().total();
     loop {
         // sleep: a start has ended when nothing is done any more.
@@ -173,20 +173,20 @@ fn alone(world: &World) -> Result<Duration> {
 
 fn cold(options: &Options) -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let mut worlds = Vec::new();
+    let mut workloads = Vec::new();
     for size in &options.cold {
-        let world = World::write(&folder.path().join(size.to_string()), *size, false)?;
-        worlds.push((world, Samples::default(), Samples::default(), Vec::new()));
+        let workload = ManifestSet::write(&folder.path().join(size.to_string()), *size, false)?;
+        workloads.push((workload, Samples::default(), Samples::default(), Vec::new()));
     }
     for round in 0..options.rounds {
-        for (world, took, cpu, peak) in &mut worlds {
+        for (workload, took, cpu, peak) in &mut workloads {
             let state = tempfile::tempdir()?;
             let supervisor = Supervisor::new(&state.path().join("log"))?;
-            let controller = supervisor.start(world.folder(), &state.path().join("state"), None)?;
+            let controller = supervisor.start(workload.folder(), &state.path().join("state"), None)?;
             let mut swarm = Swarm::new(None)?;
             swarm.grow(&supervisor, options.cold_agents)?;
-            swarm.settled(1, world.routes(), LIMIT)?;
-            let all = swarm.board().reached_at().context("nobody came")?;
+            swarm.settled(1, workload.routes(), LIMIT)?;
+            let all = swarm.progress().reached_at().context("nobody came")?;
             took.add(all.saturating_duration_since(controller.began()));
             cpu.add(controller.cpu().total());
             peak.push(controller.memory()?.peak);
@@ -197,12 +197,12 @@ fn cold(options: &Options) -> Result<()> {
         "\n| Ingresses | agents | every agent current after s | controller CPU s | controller peak MiB |\n| --- | --- | --- | --- | --- |"
     );
     let mut points = Vec::new();
-    for (world, took, cpu, peak) in &worlds {
+    for (workload, took, cpu, peak) in &workloads {
         let all = took.median();
-        points.push(point(world.routes(), all.as_secs_f64()));
+        points.push(point(workload.routes(), all.as_secs_f64()));
         println!(
             "| {} | {} | {:.2} | {:.2} | {} |",
-            world.routes(),
+            workload.routes(),
             options.cold_agents,
             all.as_secs_f64(),
             cpu.median().as_secs_f64(),
@@ -226,10 +226,10 @@ const SERVED: &str = "a controller serves this agent";
 
 /// Starts the shipped programs over a world with a probe in it, with one proxy, and waits until all is live.
 pub(crate) fn up(folder: &Path, routes: usize) -> Result<process::Up> {
-    let world = World::write(&folder.join("manifests"), routes, false)?;
-    std::fs::write(world.folder().join("probe.yaml"), PROBE)?;
+    let workload = ManifestSet::write(&folder.join("manifests"), routes, false)?;
+    std::fs::write(workload.folder().join("probe.yaml"), PROBE)?;
     let options = process::Options { replicas: 1, more: Vec::new(), ..process::Options::default() };
-    let up = process::Up::start(world.folder(), &folder.join("state"), &options)?;
+    let up = process::Up::start(workload.folder(), &folder.join("state"), &options)?;
     let output = up.wait_output("180s")?;
     if !output.status.success() {
         bail!("{}", process::stderr(&output));
@@ -246,7 +246,7 @@ fn replay(options: &Options) -> Result<()> {
         let (mut answers, mut agents) = (Samples::default(), Samples::default());
         let right = runtime.block_on(answer(&up))?;
         for _ in 0..options.rounds {
-            let served = up.said().matches(SERVED).count();
+            let served = up.logs().matches(SERVED).count();
             let began = Instant::now();
             for program in ["scalwsd", "scalws-agent"] {
                 process::send(up.find(program, "")?.pid, Signal::KILL)?;
@@ -256,7 +256,7 @@ fn replay(options: &Options) -> Result<()> {
                 Ok(runtime.block_on(answer(&up)).is_ok_and(|now| now == right))
             })?;
             answers.add(began.elapsed());
-            testkit::until(LIMIT, "the agent is served again", || Ok(up.said().matches(SERVED).count() > served))?;
+            testkit::until(LIMIT, "the agent is served again", || Ok(up.logs().matches(SERVED).count() > served))?;
             agents.add(began.elapsed());
             // sleep: a child that lives for a second is started at once the next time.
             std::thread::sleep(Duration::from_secs(2));

@@ -156,7 +156,7 @@ async fn since(
         if fits(&reply) {
             return Ok(start.elapsed());
         }
-        if start.elapsed() > process::SOON {
+        if start.elapsed() > process::TIMEOUT {
             bail!("{host}: still {} {}", reply.status, String::from_utf8_lossy(&reply.body));
         }
     }

@@ -53,7 +53,7 @@ pub(crate) struct Options {
 }
 
 /// A world and the point changes that are applied to it.
-struct World {
+struct Workload {
     name: String,
     engine: Engine,
     size: usize,
@@ -67,26 +67,26 @@ struct World {
 const KINDS: [&str; 2] = ["Ingress path", "endpoint"];
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let mut worlds = Vec::new();
+    let mut workloads = Vec::new();
     for size in &options.sizes {
-        worlds.push(World::new(format!("{size} Ingresses"), *size, false, options.annotated)?);
+        workloads.push(Workload::new(format!("{size} Ingresses"), *size, false, options.annotated)?);
     }
-    worlds.push(World::new("1,000 Ingresses on one host".to_owned(), 1_000, true, options.annotated)?);
+    workloads.push(Workload::new("1,000 Ingresses on one host".to_owned(), 1_000, true, options.annotated)?);
     for round in 0..options.rounds {
-        for world in &mut worlds {
-            world.round(options.changes)?;
+        for workload in &mut workloads {
+            workload.round(options.changes)?;
         }
         println!("round {} of {} done", round + 1, options.rounds);
     }
     println!("\n| world | change | wall median us | CPU median us |\n| --- | --- | --- | --- |");
-    for world in &worlds {
-        for (kind, (wall, cpu)) in KINDS.iter().zip(&world.results) {
-            println!("| {} | {kind} | {} | {} |", world.name, micros(wall.median()), micros(cpu.median()));
+    for workload in &workloads {
+        for (kind, (wall, cpu)) in KINDS.iter().zip(&workload.results) {
+            println!("| {} | {kind} | {} | {} |", workload.name, micros(wall.median()), micros(cpu.median()));
         }
     }
-    let (first, last) = (&worlds[0], &worlds[options.sizes.len() - 1]);
+    let (first, last) = (&workloads[0], &workloads[options.sizes.len() - 1]);
     for (index, kind) in KINDS.iter().enumerate() {
-        let cpu = |world: &World| world.results[index].1.median().as_secs_f64();
+        let cpu = |workload: &Workload| workload.results[index].1.median().as_secs_f64();
         let growth = cpu(last) / cpu(first);
         println!("{kind}: {} costs {growth:.2} x what {} cost (limit {GROWTH})", last.name, first.name);
         if growth > GROWTH {
@@ -96,8 +96,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-impl World {
-    fn new(name: String, size: usize, one_host: bool, annotated: bool) -> Result<World> {
+impl Workload {
+    fn new(name: String, size: usize, one_host: bool, annotated: bool) -> Result<Workload> {
         let mut engine = Engine::new(Settings::local(80, 443));
         let start = Instant::now();
         let mut changes = Vec::with_capacity(3 * size);
@@ -114,7 +114,7 @@ impl World {
             bail!("{name}: an Ingress is not served: {:?}", draft.findings);
         }
         println!("{name}: translated in {:.2} s", start.elapsed().as_secs_f64());
-        Ok(World { name, engine, size, one_host, annotated, serial: 0, results: Default::default() })
+        Ok(Workload { name, engine, size, one_host, annotated, serial: 0, results: Default::default() })
     }
 
     /// Applies point changes to objects spread over the world and keeps the medians.

@@ -129,7 +129,7 @@ impl Node {
             self.agent.core.is_settled(),
             self.answers.len(),
             self.waiting.is_some(),
-            self.proxy.deaths,
+            self.proxy.crashes,
             self.connect_at
         )
     }

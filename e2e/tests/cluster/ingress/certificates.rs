@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use e2e::process::{SOON, scalwsctl};
+use e2e::process::{TIMEOUT, scalwsctl};
 use scalwsctl::client::{Controller, Target};
 use serde_json::{Value, json};
 
-use crate::ingress::scene::Scene;
-use crate::ingress::scene::client::Request;
-use crate::ingress::scene::objects::{ingress, rule, service, split, tls_secret};
+use crate::ingress::fixture::IngressFixture;
+use crate::ingress::fixture::client::Request;
+use crate::ingress::fixture::objects::{ingress, rule, service, split, tls_secret};
 
 /// An Ingress with TLS from the Secret of its own name.
 fn secured(name: &str, created: usize, host: &str) -> Value {
@@ -19,14 +19,14 @@ fn secured(name: &str, created: usize, host: &str) -> Value {
 }
 
 /// The name of the certificate that a host shows.
-fn shown(scene: &Scene, host: &str) -> Result<String> {
-    scene.ask(&Request::get(&format!("https://{host}/")))?.fields.get("@certificate").context("no TLS")
+fn shown(fixture: &IngressFixture, host: &str) -> Result<String> {
+    fixture.send(&Request::get(&format!("https://{host}/")))?.fields.get("@certificate").context("no TLS")
 }
 
 #[test]
-fn each_name_gets_the_most_specific_certificate_that_covers_it_and_the_status_tells_of_the_rest() -> Result<()> {
-    let Some(scene) = Scene::start("the choice of certificates")? else { return Ok(()) };
-    let mut objects = service(&scene.pods, "web", &["web"]).to_vec();
+fn each_host_gets_the_most_specific_certificate() -> Result<()> {
+    let Some(fixture) = IngressFixture::start("the choice of certificates")? else { return Ok(()) };
+    let mut objects = service(&fixture.pods, "web", &["web"]).to_vec();
     for (name, host, covered) in [
         ("wide", "*.w.test", "*.w.test"),
         ("exact", "a.w.test", "a.w.test"),
@@ -36,10 +36,10 @@ fn each_name_gets_the_most_specific_certificate_that_covers_it_and_the_status_te
     ] {
         objects.extend([
             secured(name, 0, host),
-            tls_secret(name, &*scene.certificates.issue(name, &[covered], Some("ca"))?),
+            tls_secret(name, &*fixture.certificates.issue(name, &[covered], Some("ca"))?),
         ]);
     }
-    let mut reversed = tls_secret("reversed", &*scene.certificates.issue("reversed", &["r.test"], Some("twig"))?);
+    let mut reversed = tls_secret("reversed", &*fixture.certificates.issue("reversed", &["r.test"], Some("twig"))?);
     let blocks =
         reversed["stringData"]["tls.crt"].as_str().context("no chain")?.split_inclusive("END CERTIFICATE-----\n");
     reversed["stringData"]["tls.crt"] = blocks.fold(String::new(), |rest, block| block.to_owned() + &rest).into();
@@ -50,7 +50,7 @@ fn each_name_gets_the_most_specific_certificate_that_covers_it_and_the_status_te
         secured("blog/late", 1, "new.test"),
         secured("spare", 1, "a.w.test"),
     ]);
-    scene.serve(&objects)?;
+    fixture.serve(&objects)?;
 
     for (host, wanted) in [
         ("a.w.test", "exact"),
@@ -63,15 +63,15 @@ fn each_name_gets_the_most_specific_certificate_that_covers_it_and_the_status_te
         ("r.test", "reversed"),
         ("new.test", "default"),
     ] {
-        let seen = shown(&scene, host)?;
+        let seen = shown(&fixture, host)?;
         ensure!(seen == wanted, "{host} shows the certificate {seen}, not {wanted}");
     }
-    let findings = scene.findings()?;
+    let findings = fixture.findings()?;
     for wanted in ["shallow Warning CertificateMismatch", "expired Warning CertificateExpired"] {
         ensure!(findings.iter().any(|finding| finding.contains(wanted)), "no {wanted} among {findings:#?}");
     }
     let status =
-        String::from_utf8(scalwsctl(["status", "--state", &scene.path("state").display().to_string()])?.stdout)?;
+        String::from_utf8(scalwsctl(["status", "--state", &fixture.path("state").display().to_string()])?.stdout)?;
     let words = status.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(
         words.contains("ENDS STATE shop/expired 2020-01-01T00:00:00Z expired"),
@@ -81,7 +81,7 @@ fn each_name_gets_the_most_specific_certificate_that_covers_it_and_the_status_te
         words.ends_with("ISSUANCE MISSING SECRET new.test shop/new"),
         "new.test is not the one candidate:\n{status}"
     );
-    let metrics = scene.runtime.block_on(Controller::at(Target::Up(scene.path("state"))).get("/metrics"))?;
+    let metrics = fixture.runtime.block_on(Controller::at(Target::Up(fixture.path("state"))).get("/metrics"))?;
     for line in ["tls_certificates{state=\"expired\"} 1\n", "secret=\"shop/expired\"} 1577836800\n"] {
         ensure!(metrics.text().contains(line), "the metrics lack {line}");
     }
@@ -90,24 +90,24 @@ fn each_name_gets_the_most_specific_certificate_that_covers_it_and_the_status_te
 
 #[test]
 fn every_handshake_during_a_rotation_gets_the_old_certificate_or_the_new() -> Result<()> {
-    let Some(scene) = Scene::start("the rotation of a certificate")? else { return Ok(()) };
+    let Some(fixture) = IngressFixture::start("the rotation of a certificate")? else { return Ok(()) };
     let world = |round: usize| -> Result<Vec<Value>> {
-        let secret = tls_secret("web", &*scene.certificates.issue(&round.to_string(), &["a.test"], Some("ca"))?);
-        Ok([service(&scene.pods, "web", &["web"]), [secured("web", 0, "a.test"), secret]].concat())
+        let secret = tls_secret("web", &*fixture.certificates.issue(&round.to_string(), &["a.test"], Some("ca"))?);
+        Ok([service(&fixture.pods, "web", &["web"]), [secured("web", 0, "a.test"), secret]].concat())
     };
-    scene.serve(&world(0)?)?;
+    fixture.serve(&world(0)?)?;
     let (mut times, mut handshakes) = (Vec::new(), 0);
     for round in 1..=20 {
-        scene.write(&world(round)?)?;
+        fixture.write(&world(round)?)?;
         let written = Instant::now();
         loop {
-            let seen = shown(&scene, "a.test").with_context(|| format!("a request failed in rotation {round}"))?;
+            let seen = shown(&fixture, "a.test").with_context(|| format!("a request failed in rotation {round}"))?;
             handshakes += 1;
             if seen == round.to_string() {
                 break;
             }
             ensure!(seen == (round - 1).to_string(), "in rotation {round} the certificate {seen} was shown");
-            ensure!(written.elapsed() < SOON, "rotation {round} does not go live");
+            ensure!(written.elapsed() < TIMEOUT, "rotation {round} does not go live");
         }
         times.push(written.elapsed());
     }

@@ -2,6 +2,6 @@
 
 mod certificates;
 mod explain;
+mod fixture;
 mod nginx;
-mod scene;
 mod story;

@@ -15,7 +15,7 @@ use e2e::operator::Operator;
 use e2e::process::send;
 use e2e::replicas::relay::Relay;
 use e2e::shop::tls_secret;
-use e2e::traffic::{Plan, Protocol, Report, Target, Traffic, Trusted};
+use e2e::traffic::{AllowedCertificates, Plan, Protocol, Report, Target, Traffic};
 use rustix::process::Signal;
 use testkit::{scaled, until};
 use tokio::runtime::Runtime;
@@ -23,7 +23,7 @@ use tokio::runtime::Runtime;
 /// Where the release is.
 const NAMESPACE: &[&str] = &["--namespace", "scalws-system"];
 /// Within this a part is up, on a slow machine.
-const SOON: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// Within this an authority has a successor, with the lifetimes below: it is announced at half of its life, signs a certificate's lifetime
 /// later, and is alone after another.
 const REPLACED: Duration = Duration::from_secs(300);
@@ -119,7 +119,7 @@ impl Release {
 
     fn is_rolled_out(&self) -> Result<()> {
         for workload in ["deployment/scalws-controller", "deployment/scalws-default"] {
-            self.kubectl(&["rollout", "status", workload, "--timeout=180s"]).with_context(|| self.said())?;
+            self.kubectl(&["rollout", "status", workload, "--timeout=180s"]).with_context(|| self.logs())?;
         }
         Ok(())
     }
@@ -128,10 +128,10 @@ impl Release {
     fn is_current(&self, not_live: u8) -> Result<()> {
         let columns =
             "--output=jsonpath={.items[0].status.agents} {.items[0].status.current} {.items[0].status.notLive}";
-        until(SOON, &format!("the fleet's status says that all is live but {not_live}"), || {
+        until(TIMEOUT, &format!("the fleet's status says that all is live but {not_live}"), || {
             Ok(self.kubectl(&["get", "proxyfleets", columns])? == format!("3 3 {not_live}"))
         })
-        .with_context(|| self.said())
+        .with_context(|| self.logs())
     }
 
     /// The addresses of the proxies, with their nodes.
@@ -153,7 +153,7 @@ impl Release {
     }
 
     /// Everything that says why something is not up.
-    fn said(&self) -> String {
+    fn logs(&self) -> String {
         let look = |arguments: &[&str]| self.kubectl(arguments).unwrap_or_else(|error| format!("{error:#}"));
         let logs = |part: &str| {
             let selector = format!("--selector=app.kubernetes.io/component={part}");
@@ -165,7 +165,7 @@ impl Release {
     }
 
     /// The API server signs the tokens of service accounts with a new key; it takes those of the old one until that is dropped.
-    fn sign_tokens_anew(&self) -> Result<()> {
+    fn rotate_token_key(&self) -> Result<()> {
         let key = rcgen::KeyPair::generate()?;
         let public = self.plane.keys().join("sa.pub");
         let old = fs::read_to_string(&public)?;
@@ -200,7 +200,7 @@ fn scrape(release: &Release, runtime: &Runtime) -> Result<()> {
             SocketAddr::from(([127, 0, 0, 1], port)),
             SocketAddr::new(proxy.ip(), 9446),
         )?;
-        until(SOON, &format!("agent and scalwsd on {node} are scraped"), || {
+        until(TIMEOUT, &format!("agent and scalwsd on {node} are scraped"), || {
             let reply = runtime.block_on(get(port, "localhost", "/metrics"))?;
             let text = String::from_utf8_lossy(&reply.body);
             Ok(text.contains("scalws_agent_connected") && text.contains("scalwsd_requests_total"))
@@ -210,36 +210,36 @@ fn scrape(release: &Release, runtime: &Runtime) -> Result<()> {
 }
 
 /// Everything that is planned, done to a release that serves.
-fn live(release: &Release, traffic: &Traffic) -> Result<()> {
+fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     let bundle = release.trust()?;
     let end = "-----END CERTIFICATE-----";
     let first = bundle.split_inclusive(end).next().context("no certificate is trusted")?;
     let began = Instant::now();
-    let doing = |what: &str| {
-        eprintln!("{:>6.1} s, {:>5} answered: {what}", began.elapsed().as_secs_f64(), traffic.answered());
-        traffic.doing(what);
+    let phase = |what: &str| {
+        eprintln!("{:>6.1} s, {:>5} answered: {what}", began.elapsed().as_secs_f64(), traffic.responses());
+        traffic.set_phase(what);
     };
-    doing("tokens are signed with another key");
-    release.sign_tokens_anew()?;
-    doing("upgrade of the controllers, while the proxies are of the release before");
+    phase("tokens are signed with another key");
+    release.rotate_token_key()?;
+    phase("upgrade of the controllers, while the proxies are of the release before");
     release.upgrade("controller.imageTag=0.2.0")?;
     release.is_current(1)?;
-    doing("upgrade of the proxies");
+    phase("upgrade of the proxies");
     release.upgrade("image.tag=0.2.0")?;
-    doing("the old key of tokens is dropped");
+    phase("the old key of tokens is dropped");
     release.plane.kubectl(&["rollout", "restart", "deployment/coredns", "--namespace=kube-system"])?;
     release.plane.kubectl(&["rollout", "status", "deployment/coredns", "--namespace=kube-system", "--timeout=90s"])?;
     release.drop_old_tokens()?;
-    doing("rollback of everything at once");
+    phase("rollback of everything at once");
     release.plane.helm(&[&["rollback", "scalws", "1"], NAMESPACE].concat())?;
     release.is_rolled_out()?;
     release.is_current(0)?;
-    doing("upgrade of the proxies, while the controllers are of the release before");
+    phase("upgrade of the proxies, while the controllers are of the release before");
     release.upgrade("fleet.imageTag=0.2.0")?;
     release.is_current(0)?;
-    doing("the proxies are of the release before again");
+    phase("the proxies are of the release before again");
     release.upgrade("")?;
-    doing("a node is drained");
+    phase("a node is drained");
     let node = release.proxies()?.into_iter().map(|(_, node)| node).find(|node| node != "node-1");
     let node = node.context("all proxies are on one node")?;
     release.plane.kubectl(&["drain", &node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=180s"])?;
@@ -247,14 +247,14 @@ fn live(release: &Release, traffic: &Traffic) -> Result<()> {
     release.plane.kubectl(&["uncordon", &node])?;
     // The `enrollment` tests rotate the CA in every run.
     if testkit::nightly() {
-        doing("the authority has been replaced");
+        phase("the authority has been replaced");
         until(REPLACED, "no certificate of the first authority is trusted", || {
             let now = release.trust()?;
             Ok(!now.is_empty() && !now.contains(first))
         })?;
     }
     release.is_current(0)?;
-    doing("the end");
+    phase("the end");
     Ok(())
 }
 
@@ -288,22 +288,22 @@ fn lose_the_controllers(release: &Release, admin: &Operator, runtime: &Runtime) 
     };
     let ready = "{.status.conditions[?(@.type==\"Ready\")].status}";
     release.kubectl(&["scale", "deployment/scalws-controller", "--replicas=0"])?;
-    until(SOON, "no controller is left", || Ok(pods("controller", "{.metadata.name}")?.is_empty()))?;
+    until(TIMEOUT, "no controller is left", || Ok(pods("controller", "{.metadata.name}")?.is_empty()))?;
 
     let before = pods("proxy", "{.metadata.name} {.metadata.uid}")?;
     let mut before = before.lines().filter_map(|line| line.split_once(' '));
     let (crashed, uid) = before.next().context("no proxy")?;
     ensure!(crash(uid)? == 2, "{crashed} has two programs");
     let restarts = format!("{{.metadata.name}} {{.status.containerStatuses[*].restartCount}} {ready}");
-    until(SOON, "a proxy that crashed serves from its volume", || {
+    until(TIMEOUT, "a proxy that crashed serves from its volume", || {
         Ok(pods("proxy", &restarts)?.contains(&format!("{crashed} 1 1 True")))
     })
-    .with_context(|| release.said())?;
+    .with_context(|| release.logs())?;
 
     let (replaced, _) = before.next().context("one proxy")?;
     release.kubectl(&["delete", "pod", replaced])?;
     let started = format!("{{.status.containerStatuses[*].started}} {ready}");
-    until(SOON, "a new proxy runs and is not ready", || Ok(pods("proxy", &started)?.contains("true true False")))?;
+    until(TIMEOUT, "a new proxy runs and is not ready", || Ok(pods("proxy", &started)?.contains("true true False")))?;
     for _ in 0..200 {
         ensure!(runtime.block_on(get(HTTP, PLAIN, "/"))?.status == 200, "the others serve");
     }
@@ -332,26 +332,28 @@ fn lose_a_node(release: &Release, runtime: &Runtime) -> Result<()> {
     let began = Instant::now();
     release.plane.plug(&lost, false)?;
     let ready = "--output=jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";
-    until(SOON, "the node is taken for gone", || Ok(release.plane.kubectl(&["get", "node", &lost, ready])? != "True"))?;
-    until(SOON, "the Service leads to the other proxies only", || {
+    until(TIMEOUT, "the node is taken for gone", || {
+        Ok(release.plane.kubectl(&["get", "node", &lost, ready])? != "True")
+    })?;
+    until(TIMEOUT, "the Service leads to the other proxies only", || {
         Ok((0..20).all(|_| runtime.block_on(get(HTTP, PLAIN, "/")).is_ok_and(|reply| reply.status == 200)))
     })?;
     eprintln!("{:.1} s after the loss of {lost} the Service leads to the others only", began.elapsed().as_secs_f64());
     release.plane.plug(&lost, true)?;
-    until(SOON, "the node is back", || Ok(release.plane.kubectl(&["get", "node", &lost, ready])? == "True"))?;
+    until(TIMEOUT, "the node is back", || Ok(release.plane.kubectl(&["get", "node", &lost, ready])? == "True"))?;
     release.is_rolled_out()?;
     release.is_current(0)?;
     for (node, traffic, _relay) in asked {
         let report = traffic.stop()?;
         eprintln!("proxy on {node}: {report}");
-        ensure!(node == lost || report.failed.is_empty(), "{:#?}\n{}", report.failed, release.said());
+        ensure!(node == lost || report.failed.is_empty(), "{:#?}\n{}", report.failed, release.logs());
     }
     Ok(())
 }
 
 fn targets(certificate: &str) -> Result<Vec<Target>> {
     let plain = Target::http(HTTP, PLAIN, &["team/web"]);
-    let secure = Target::https(HTTPS, SECURE, &["team/web"], &Trusted::only(certificate)?);
+    let secure = Target::https(HTTPS, SECURE, &["team/web"], &AllowedCertificates::only(certificate)?);
     Ok(vec![
         Target { protocol: Protocol::WebSocket, ..plain.clone() },
         Target { protocol: Protocol::Http2, ..secure.clone() },
@@ -361,7 +363,7 @@ fn targets(certificate: &str) -> Result<Vec<Target>> {
 }
 
 #[test]
-fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
+fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     let what = "the charts on a real cluster of three nodes: install, upgrade, rotate, drain, lose a node, uninstall";
     let Some(plane) = ControlPlane::start(what, &Settings { nodes: 3, ..Settings::default() })? else { return Ok(()) };
     let runtime = plane.enter()?;
@@ -392,28 +394,28 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
         let to = SocketAddr::new(address.parse()?, of_service);
         relays.push(Relay::start(runtime.handle(), SocketAddr::from(([127, 0, 0, 1], port)), to)?);
     }
-    until(SOON, "a request is served", || {
+    until(TIMEOUT, "a request is served", || {
         Ok(runtime.block_on(get(HTTP, PLAIN, "/")).is_ok_and(|reply| reply.status == 200))
     })
-    .with_context(|| release.said())?;
+    .with_context(|| release.logs())?;
     eprintln!("installed and serving after {:.1} s", began.elapsed().as_secs_f64());
     release.is_current(0)?;
 
     scrape(&release, &runtime)?;
     let traffic = Traffic::start(Plan { per_second: 50, ..Plan::of(targets(&certificate)?) })?;
-    let lived = live(&release, &traffic);
+    let lived = run_maintenance(&release, &traffic);
     let report: Report = traffic.stop()?;
     eprintln!("{report}");
     lived?;
-    ensure!(report.failed.is_empty(), "{:#?}\n{}", report.failed, release.said());
+    ensure!(report.failed.is_empty(), "{:#?}\n{}", report.failed, release.logs());
     lose_the_controllers(&release, &admin, &runtime)?;
     lose_a_node(&release, &runtime)?;
 
     release.plane.helm(&[&["uninstall", "scalws", "--wait"], NAMESPACE].concat())?;
-    until(SOON, "nothing runs any more", || {
+    until(TIMEOUT, "nothing runs any more", || {
         Ok(release.kubectl(&["get", "pods,leases,ingressclasses", "--output=name"])?.is_empty())
     })
-    .with_context(|| release.said())?;
+    .with_context(|| release.logs())?;
     let left = release.kubectl(&["get", "secrets,configmaps", "--output=name"])?;
     ensure!(left.contains("secret/scalws-ca"), "the authority is kept for the next install: {left}");
 
@@ -422,5 +424,5 @@ fn an_installation_on_three_nodes_loses_no_request_in_its_life() -> Result<()> {
     release.plane.helm(&[&["install", "scalws", &charts("scalws"), "--set=fleet.replicas=3"], NAMESPACE].concat())?;
     release.is_rolled_out()?;
     release.plane.kubectl(&["rollout", "status", "deployment/web", "--namespace=team", "--timeout=90s"])?;
-    troubleshooting::follow_the_guide(&release, &admin).with_context(|| release.said())
+    troubleshooting::follow_the_guide(&release, &admin).with_context(|| release.logs())
 }

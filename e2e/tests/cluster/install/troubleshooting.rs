@@ -13,7 +13,7 @@ use e2e::secrets::Secrets;
 use serde_json::{Value, json};
 use testkit::until;
 
-use super::{Release, SOON, programs_of};
+use super::{Release, TIMEOUT, programs_of};
 
 const GUIDE: &str = include_str!("../../../../docs/guides/troubleshooting.md");
 const HOST: &str = "shop.example.com";
@@ -34,22 +34,22 @@ fn kubectl(release: &Release, line: &str) -> Result<String> {
 }
 
 pub(super) fn before_the_charts(admin: &Operator) -> Result<()> {
-    admin.types("check", 1, &["ProxyFleet is not defined", "scalws-crds", "no controllers are found"]).map(drop)
+    admin.run("check", 1, &["ProxyFleet is not defined", "scalws-crds", "no controllers are found"]).map(drop)
 }
 
 pub(super) fn without_controllers(admin: &Operator) -> Result<()> {
-    admin.types("check", 1, &["scale deployment scalws-controller", "FAILED   leader", "is not ready"])?;
-    admin.dumps("dump", &[("missing.txt", "status.json"), ("agent.log", "{"), ("agent.previous.log", "{")]).map(drop)
+    admin.run("check", 1, &["scale deployment scalws-controller", "FAILED   leader", "is not ready"])?;
+    admin.dump("dump", &[("missing.txt", "status.json"), ("agent.log", "{"), ("agent.previous.log", "{")]).map(drop)
 }
 
 pub(super) fn follow_the_guide(release: &Release, admin: &Operator) -> Result<()> {
     let began = Instant::now();
-    admin.types(
+    admin.run(
         "wait -A --strict --replicas 3 --timeout 90s",
         0,
         &["# cluster ", "leader scalws-controller-", "live: "],
     )?;
-    admin.types(step("check"), 0, &["ok       rbac", "ok       crds", "ok       certificates", "ok       versions"])?;
+    admin.run(step("check"), 0, &["ok       rbac", "ok       crds", "ok       certificates", "ok       versions"])?;
     let on_call = with_the_role_only(release, admin)?;
     one_ingress_is_not_served_on_one_node(release, &on_call)?;
     a_right_is_taken(release, admin)?;
@@ -72,16 +72,16 @@ fn with_the_role_only(release: &Release, admin: &Operator) -> Result<Operator> {
     // To find the leader is not enough.
     kubectl(release, "-n scalws-system create role look --verb=get,list --resource=deployments,leases,pods")?;
     kubectl(release, "-n scalws-system create rolebinding look --role=look --user=alex")?;
-    until(SOON, "only the forwarding of a port is refused", || {
+    until(TIMEOUT, "only the forwarding of a port is refused", || {
         Ok(stderr(&on_call.command("wait")?.output()?).contains("pods/portforward"))
     })?;
-    admin.types("status --kubeconfig alex --context prod", 1, &["pods/portforward", "scalws-operator"])?;
+    admin.run("status --kubeconfig alex --context prod", 1, &["pods/portforward", "scalws-operator"])?;
     kubectl(release, "-n scalws-system delete rolebinding look")?;
     kubectl(release, step("-n scalws-system create rolebinding on-call --role=scalws-operator --group=on-call"))?;
-    until(SOON, "the Role is enough", || Ok(on_call.command("agents")?.output()?.status.success()))?;
-    on_call.types("why ingress/secure", 0, &["Ingress/team/secure", "live on 3 of 3"])?;
-    on_call.types("check --controller-namespace scalws-system", 4, &["unknown  rbac", "ok       authority"])?;
-    on_call.types("confirm", 0, &["confirmed"])?;
+    until(TIMEOUT, "the Role is enough", || Ok(on_call.command("agents")?.output()?.status.success()))?;
+    on_call.run("why ingress/secure", 0, &["Ingress/team/secure", "live on 3 of 3"])?;
+    on_call.run("check --controller-namespace scalws-system", 4, &["unknown  rbac", "ok       authority"])?;
+    on_call.run("confirm", 0, &["confirmed"])?;
     Ok(on_call)
 }
 
@@ -111,43 +111,43 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
         ensure!(output.status.success(), "nft: {}", stderr(&output));
         Ok(())
     };
-    let top = on_call.opens(step("top"))?;
+    let top = on_call.open_terminal(step("top"))?;
     nft(FIREWALL)?;
     kubectl(release, &format!("-n team create ingress shop --class=scalws --rule={HOST}/*=web:80"))?;
-    until(SOON, "all proxies but one serve it", || Ok(not_serving(release)? == [address]))?;
-    until(SOON, "the leader misses that one", || {
+    until(TIMEOUT, "all proxies but one serve it", || Ok(not_serving(release)? == [address]))?;
+    until(TIMEOUT, "the leader misses that one", || {
         Ok(String::from_utf8(on_call.command("agents")?.output()?.stdout)?.contains("1 absent, 2 current"))
     })?;
 
-    let why = on_call.types(step("why ingress/shop -n team"), 1, &["NOT LIVE on 1 of 3 proxies"])?;
+    let why = on_call.run(step("why ingress/shop -n team"), 1, &["NOT LIVE on 1 of 3 proxies"])?;
     ensure!(why.lines().any(|line| line.split_whitespace().take(4).eq([pod, &node, "absent", "no"])), "{why}");
-    on_call.types(&step("agents --node node-3").replace("node-3", &node), 0, &[pod, "1 absent"])?;
-    on_call.types("agents --node node-9", 1, &["no proxy"])?;
-    on_call.types("status", 0, &["Ingress/team/shop", "2/3"])?;
+    on_call.run(&step("agents --node node-3").replace("node-3", &node), 0, &[pod, "1 absent"])?;
+    on_call.run("agents --node node-9", 1, &["no proxy"])?;
+    on_call.run("status", 0, &["Ingress/team/shop", "2/3"])?;
     let logs = step("-n scalws-system logs POD -c agent").replace("POD", pod);
-    on_call.types("check", 1, &[&format!("{pod} on {node} is absent"), &logs, "ok       pods"])?;
-    on_call.types("wait -n team --timeout 3s", 1, &[pod])?;
+    on_call.run("check", 1, &[&format!("{pod} on {node} is absent"), &logs, "ok       pods"])?;
+    on_call.run("wait -n team --timeout 3s", 1, &[pod])?;
     top.iter().try_for_each(|top| top.shows(&[&format!("> {pod}"), "1 absent"]))?;
     eprintln!("{}", kubectl(release, &format!("{logs} --as=alex --as-group=on-call --tail=5"))?);
 
     // The leader goes while it is being asked, and the next one has never heard of that proxy.
     let mut wait = on_call.command(step("wait -n team --strict --timeout 2m"))?.stderr(Stdio::piped()).spawn()?;
-    let mut said = BufReader::new(wait.stderr.take().context("no pipe")?);
+    let mut text = BufReader::new(wait.stderr.take().context("no pipe")?);
     let mut next_leader = || {
         let mut line = String::new();
-        said.read_line(&mut line)?;
+        text.read_line(&mut line)?;
         anyhow::Ok(line.split_once(", leader ").with_context(|| format!("wait says {line:?}"))?.1.trim().to_owned())
     };
     release.kubectl(&["delete", "pod", &next_leader()?])?;
     let leader = next_leader()?;
     top.iter().try_for_each(|top| top.shows(&[&leader, &format!("> {pod}"), "1 absent, 2 current"]))?;
-    on_call.types("why Ingress/team/shop", 1, &[&leader, pod])?;
+    on_call.run("why Ingress/team/shop", 1, &[&leader, pod])?;
     ensure!(wait.try_wait()?.is_none(), "wait has ended while {pod} does not serve");
     nft("delete table inet cut")?;
-    let rest = read_to_string(said)?;
+    let rest = read_to_string(text)?;
     ensure!(wait.wait()?.success(), "{rest}");
     ensure!(not_serving(release)?.is_empty(), "wait says that it is live, and it is not");
-    on_call.types("why ingress/shop -n team", 0, &["live on 3 of 3"])?;
+    on_call.run("why ingress/shop -n team", 0, &["live on 3 of 3"])?;
     top.into_iter().try_for_each(|top| top.quit())?;
     release.is_rolled_out()
 }
@@ -156,7 +156,7 @@ fn a_right_is_taken(release: &Release, admin: &Operator) -> Result<()> {
     let role = "clusterrole/scalws-system-scalws-controller";
     let patch = json!([{ "op": "replace", "path": "/rules/0/verbs", "value": ["watch"] }]);
     kubectl(release, &format!("patch {role} --type=json --patch={patch}"))?;
-    admin.types("check", 1, &["FAILED   rbac", "may not list secrets"]).map(drop)
+    admin.run("check", 1, &["FAILED   rbac", "may not list secrets"]).map(drop)
 }
 
 fn no_secret_is_in_a_dump(release: &Release, admin: &Operator) -> Result<()> {
@@ -177,7 +177,7 @@ fn no_secret_is_in_a_dump(release: &Release, admin: &Operator) -> Result<()> {
         ("controller.log", "{"),
         ("scalwsd.log", "{"),
     ];
-    let seen = admin.dumps(step("dump"), &wanted)?;
+    let seen = admin.dump(step("dump"), &wanted)?;
     eprintln!("no secret in {} bytes of {} files", secrets.search()?.none_in(&seen)?, seen.len());
     Ok(())
 }

@@ -1,10 +1,10 @@
 //! What people watch: dashboard and alerts in a real Prometheus, the status page in a real browser, and the log.
 
 mod browser;
+mod fixture;
 mod page;
 mod prometheus;
 mod queries;
-mod scene;
 
 use std::process::Command;
 

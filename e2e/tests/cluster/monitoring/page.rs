@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::monitoring::browser::Browser;
+use crate::monitoring::fixture::{MonitoringFixture, STATUS};
 use crate::monitoring::has;
-use crate::monitoring::scene::{STATUS, Scene};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
 /// The lowest contrast of any text to what is behind it (WCAG 2.2, "contrast ratio").
@@ -48,7 +48,7 @@ fn is_usable(browser: &mut Browser, name: &str, nodes: &[&str]) -> Result<()> {
 }
 
 #[test]
-fn it_names_a_stopped_proxy_leads_from_object_to_reason_and_says_when_it_is_stale() -> Result<()> {
+fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     if !has("chromium", "the status page") {
         return Ok(());
     }
@@ -124,13 +124,13 @@ fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Resul
 }
 
 #[test]
-fn it_is_off_unless_asked_for_and_a_follower_claims_nothing_until_it_leads() -> Result<()> {
+fn the_page_is_opt_in_and_a_follower_shows_no_fleets() -> Result<()> {
     let what = "the status page of a follower";
     if !has("chromium", what) {
         return Ok(());
     }
-    let Some(mut scene) = Scene::start(what)? else { return Ok(()) };
-    let without = scene.runtime.block_on(get(STATUS[0], "localhost", "/"))?;
+    let Some(mut fixture) = MonitoringFixture::start(what)? else { return Ok(()) };
+    let without = fixture.runtime.block_on(get(STATUS[0], "localhost", "/"))?;
     ensure!(without.status == 404, "without --status-page: {without:?}");
     let mut browser = Browser::open(&format!("http://127.0.0.1:{}/#/Ingress/team/still", STATUS[1]))?;
     browser.shows("#verdict", "This controller is a follower")?;
@@ -138,6 +138,6 @@ fn it_is_off_unless_asked_for_and_a_follower_claims_nothing_until_it_leads() -> 
     browser.press("Enter")?;
     browser.shows("#verdict", "Only the leader knows")?;
     ensure!(browser.value("document.querySelector('#view').innerText")? == "", "a follower shows fleets");
-    drop(scene.controllers.remove(0));
+    drop(fixture.controllers.remove(0));
     browser.shows("tbody tr", "on node-7").map(drop)
 }

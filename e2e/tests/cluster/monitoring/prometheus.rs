@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use testkit::until;
 use tokio::runtime::Handle;
 
-use crate::monitoring::scene::{LIMIT, METRICS, Scene};
+use crate::monitoring::fixture::{LIMIT, METRICS, MonitoringFixture};
 
 const PORT: u16 = 9090;
 
@@ -23,7 +23,7 @@ pub(crate) struct Prometheus {
 }
 
 impl Prometheus {
-    pub(crate) fn start(scene: &Scene, rules: &str) -> Result<Prometheus> {
+    pub(crate) fn start(fixture: &MonitoringFixture, rules: &str) -> Result<Prometheus> {
         let folder = tempfile::tempdir()?;
         // With the labels that the chart's monitors lead to.
         let controllers = METRICS.map(|port| {
@@ -35,7 +35,7 @@ impl Prometheus {
             "rule_files": [rules],
             "scrape_configs": [
                 { "job_name": "controllers", "static_configs": controllers },
-                { "job_name": "proxies", "static_configs": [{ "targets": [scene.proxy.metrics_address()?], "labels": labels }] },
+                { "job_name": "proxies", "static_configs": [{ "targets": [fixture.proxy.metrics_address()?], "labels": labels }] },
             ],
         });
         fs::write(folder.path().join("configuration"), configuration.to_string())?;
@@ -45,7 +45,7 @@ impl Prometheus {
         let child =
             command.arg(format!("--web.listen-address=127.0.0.1:{PORT}")).stderr(fs::File::create(&log)?).spawn()?;
         let prometheus =
-            Prometheus { _child: ChildGuard(child), runtime: scene.runtime.handle().clone(), _folder: folder };
+            Prometheus { _child: ChildGuard(child), runtime: fixture.runtime.handle().clone(), _folder: folder };
         until(LIMIT, "all are scraped", || Ok(prometheus.query("up == 1").is_ok_and(|up| up.len() == 3)))
             .with_context(|| format!("{:?}\n{:?}", prometheus.ask("targets"), fs::read_to_string(log)))?;
         Ok(prometheus)

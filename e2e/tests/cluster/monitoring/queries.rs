@@ -7,15 +7,15 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail, ensure};
 use e2e::http_client::get;
 use e2e::process::send;
-use e2e::replicas::world::STILL;
+use e2e::replicas::workload::STILL;
 use e2e::shop::ingress;
 use rustix::process::Signal;
 use serde_json::Value;
 use testkit::until;
 
+use crate::monitoring::fixture::{HTTP, LIMIT, MonitoringFixture};
 use crate::monitoring::has;
 use crate::monitoring::prometheus::Prometheus;
-use crate::monitoring::scene::{HTTP, LIMIT, Scene};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/scalws/monitoring");
 const STUCK: &str = "ScalwsProxyStuck";
@@ -142,14 +142,14 @@ fn queries() -> Result<Vec<(String, String)>> {
 }
 
 /// Changes in both lanes, an object with a finding, and requests that succeed and fail.
-fn work(scene: &Scene, prometheus: &Prometheus) -> Result<()> {
+fn work(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
     let broken = ingress("team", "broken", "broken.example.com", "missing", 80);
-    scene.plane.apply(&broken)?;
-    scene.runtime.block_on(scene.world.change_path(0, 1))?;
-    scene.runtime.block_on(scene.world.move_endpoint(1, 1))?;
+    fixture.plane.apply(&broken)?;
+    fixture.runtime.block_on(fixture.workload.change_path(0, 1))?;
+    fixture.runtime.block_on(fixture.workload.move_endpoint(1, 1))?;
     for _ in 0..300 {
         for host in [STILL, "broken.example.com"] {
-            scene.runtime.block_on(get(HTTP, host, "/"))?;
+            fixture.runtime.block_on(get(HTTP, host, "/"))?;
         }
     }
     until(LIMIT, "the agent's port tells of the failed requests of scalwsd", || {
@@ -182,30 +182,30 @@ fn every_query_has_data_and_the_alert_names_a_stopped_proxy() -> Result<()> {
     if !has("prometheus", what) {
         return Ok(());
     }
-    let Some(scene) = Scene::start(what)? else { return Ok(()) };
-    let prometheus = Prometheus::start(&scene, &format!("{FOLDER}/alerts.yaml"))?;
-    work(&scene, &prometheus)?;
+    let Some(fixture) = MonitoringFixture::start(what)? else { return Ok(()) };
+    let prometheus = Prometheus::start(&fixture, &format!("{FOLDER}/alerts.yaml"))?;
+    work(&fixture, &prometheus)?;
     let is_clear = || Ok(prometheus.alerts(STUCK)?.is_empty());
     until(LIMIT, "no proxy is stuck", is_clear)?;
     // What names a stuck proxy has data only while there is one.
     let (of_stuck, of_all): (Vec<_>, Vec<_>) = queries.iter().partition(|(query, _)| query.contains("agent_stuck"));
     get_data(&prometheus, &of_all)?;
 
-    let agent = scene.proxy.process("scalws-agent")?.pid;
+    let agent = fixture.proxy.process("scalws-agent")?.pid;
     send(agent, Signal::STOP)?;
     let stopped = Instant::now();
-    scene.runtime.block_on(scene.world.change_path(0, 2))?;
+    fixture.runtime.block_on(fixture.workload.change_path(0, 2))?;
     for state in ["pending", "firing"] {
         until(LIMIT, state, || Ok(prometheus.alerts(STUCK)?.iter().any(|alert| alert["state"] == state)))?;
         eprintln!("{STUCK} is {state} {:.1?} after the proxy was stopped", stopped.elapsed());
     }
     let alerts = prometheus.alerts(STUCK)?;
-    let said: Vec<&str> = alerts.iter().map(|alert| text(&alert["annotations"]["summary"])).collect();
-    ensure!(said == ["Proxy edge-1 on node node-7 of fleet scalws/edge is not current."], "{alerts:#?}");
+    let message: Vec<&str> = alerts.iter().map(|alert| text(&alert["annotations"]["summary"])).collect();
+    ensure!(message == ["Proxy edge-1 on node node-7 of fleet scalws/edge is not current."], "{alerts:#?}");
     get_data(&prometheus, &of_stuck)?;
     eprintln!("{} queries have data", queries.len());
 
     send(agent, Signal::CONT)?;
     until(LIMIT, "the alert clears", is_clear)?;
-    scene.controllers.iter().try_for_each(|controller| is_documented(&controller.log()))
+    fixture.controllers.iter().try_for_each(|controller| is_documented(&controller.log()))
 }

@@ -10,10 +10,10 @@ use e2e::machine::link::{Conditions, Link};
 use e2e::machine::programs::Programs;
 use e2e::process::{Options, send};
 use e2e::shop::{Shop, ingress_tls, tls_secret};
-use e2e::traffic::deaths::Deaths;
-use e2e::traffic::plane::resident;
-use e2e::traffic::scene::{Scene, at_rate};
-use e2e::traffic::{Plan, Target, Traffic, Trusted};
+use e2e::traffic::controller::resident;
+use e2e::traffic::crashes::CrashWatcher;
+use e2e::traffic::fixture::{ShopFixture, at_rate};
+use e2e::traffic::{AllowedCertificates, Plan, Target, Traffic};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::Signal;
@@ -25,7 +25,7 @@ const SECONDS: &str = "SCALWS_SOAK_SECONDS";
 const SETTLED: u64 = 300;
 const SEED: u64 = 44;
 /// The host whose certificate is rotated.
-const HANDS: &str = "hands.example.com";
+const ROTATED_HOST: &str = "hands.example.com";
 /// How many events there are, some of them twice, so that they come more often.
 const EVENTS: u32 = 10;
 const ROLLING: &str = "rolling endpoints";
@@ -36,17 +36,17 @@ const DESCRIPTORS: &str = "no descriptors";
 type Series = BTreeMap<(String, &'static str), Vec<(f64, f64)>>;
 
 /// What a process, or a volume, uses now.
-fn sample(scene: &Scene, at: f64, series: &mut Series) -> Result<()> {
+fn sample(fixture: &ShopFixture, at: f64, series: &mut Series) -> Result<()> {
     let mut note = |who: &str, what, value: u64| {
         let value = value as f64;
         series.entry((who.to_owned(), what)).or_default().push((at, value));
     };
-    let mut processes = vec![("up", scene.up.file().pid)];
+    let mut processes = vec![("up", fixture.up.file().pid)];
     // Those of the other replica are killed.
     for (name, program, argument) in
         [("controller", "scalws-controller", ""), ("agent", "scalws-agent", "replica-1"), ("scalwsd", "scalwsd", "/r1")]
     {
-        processes.push((name, u32::try_from(scene.up.find(program, argument)?.pid)?));
+        processes.push((name, u32::try_from(fixture.up.find(program, argument)?.pid)?));
     }
     for (name, pid) in processes {
         note(name, "bytes of memory", resident(pid)?);
@@ -55,10 +55,10 @@ fn sample(scene: &Scene, at: f64, series: &mut Series) -> Result<()> {
     }
     for replica in ["r0", "r1"] {
         for file in ["config.jsonl", "members.jsonl"] {
-            let length = fs::metadata(scene.up.file().runtime_dir.join(replica).join(file))?.len();
+            let length = fs::metadata(fixture.up.file().runtime_dir.join(replica).join(file))?.len();
             note(&format!("{replica}/{file}"), "bytes of journal", length);
         }
-        note(replica, "keys", fs::read_dir(scene.up.file().runtime_dir.join(replica).join("keys"))?.count() as u64);
+        note(replica, "keys", fs::read_dir(fixture.up.file().runtime_dir.join(replica).join("keys"))?.count() as u64);
     }
     Ok(())
 }
@@ -84,12 +84,12 @@ fn slack(what: &str, level: f64) -> f64 {
 }
 
 /// A route with a certificate of its own comes, or changes.
-fn edit(scene: &Scene, slot: u32, rng: &mut StdRng) -> Result<()> {
+fn edit(fixture: &ShopFixture, slot: u32, rng: &mut StdRng) -> Result<()> {
     let (object, host) = (format!("soak-{slot}"), format!("soak-{slot}.example.com"));
     let (_, secret) = tls_secret("shop", &object, &host)?;
     let (service, port) = [("web", 80), ("assets", 8080)][rng.random_range(0..2)];
     let route = ingress_tls("shop", &object, &host, service, port, &object);
-    scene.shop.write(&format!("shop/{object}.yaml"), &format!("{secret}---\n{route}"))
+    fixture.shop.write(&format!("shop/{object}.yaml"), &format!("{secret}---\n{route}"))
 }
 
 #[test]
@@ -106,18 +106,20 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
         None => None,
     };
     options.programs = programs.as_ref().and_then(Programs::folder);
-    let scene = Scene::start(Shop::copy()?, &options, |_, _| Vec::new())?;
-    let deaths = Deaths::watch(scene.up.file().pid, "scalwsd", scene.traffic.began());
+    let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
+    let crashes = CrashWatcher::watch(fixture.up.file().pid, "scalwsd", fixture.traffic.began());
     // Handshakes with a certificate that is rotated: never another one than it may be.
-    let (certificate, text) = tls_secret("shop", "hands", HANDS)?;
-    let trusted = Trusted::only(&certificate)?;
-    scene.shop.write("shop/hands.yaml", &text)?;
-    scene.shop.write("shop/hands-ingress.yaml", &ingress_tls("shop", "hands", HANDS, "assets", 8080, "hands"))?;
-    scene.up.wait()?;
-    let target = Target::https(scene.up.file().https, HANDS, &["shop/assets"], &trusted);
-    let hands = Traffic::start(Plan { per_second: 20, kept: 0, ..Plan::of(vec![target]) })?;
-    let hand_deaths = Deaths::watch(scene.up.file().pid, "scalwsd", hands.began());
-    let web = scene.shop.read("shop/web.yaml")?;
+    let (certificate, text) = tls_secret("shop", "hands", ROTATED_HOST)?;
+    let trusted = AllowedCertificates::only(&certificate)?;
+    fixture.shop.write("shop/hands.yaml", &text)?;
+    fixture
+        .shop
+        .write("shop/hands-ingress.yaml", &ingress_tls("shop", "hands", ROTATED_HOST, "assets", 8080, "hands"))?;
+    fixture.up.wait()?;
+    let target = Target::https(fixture.up.file().https, ROTATED_HOST, &["shop/assets"], &trusted);
+    let handshakes = Traffic::start(Plan { per_second: 20, kept: 0, ..Plan::of(vec![target]) })?;
+    let handshake_crashes = CrashWatcher::watch(fixture.up.file().pid, "scalwsd", handshakes.began());
+    let web = fixture.shop.read("shop/web.yaml")?;
     let (began, length) = (Instant::now(), Duration::from_secs(seconds));
     let mut rng = StdRng::seed_from_u64(SEED);
     let (mut series, mut events) = (Series::new(), BTreeMap::<&str, usize>::new());
@@ -140,17 +142,17 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
             7 | 8 => (DESCRIPTORS, None),
             _ => ("kill -9 of scalwsd", Some(("scalwsd", "/r0"))),
         };
-        scene.traffic.doing(name);
-        hands.doing(name);
+        fixture.traffic.set_phase(name);
+        handshakes.set_phase(name);
         *events.entry(name).or_default() += 1;
         match (name, victim) {
             (_, Some((program, argument))) => {
-                scene.up.restart(program, argument)?;
+                fixture.up.restart(program, argument)?;
             }
             ("SIGSTOP of the controller", _) => {
-                let controller = scene.up.find("scalws-controller", "")?;
+                let controller = fixture.up.find("scalws-controller", "")?;
                 send(controller.pid, Signal::STOP)?;
-                scene.answered(100)?;
+                fixture.wait_responses(100)?;
                 send(controller.pid, Signal::CONT)?;
             }
             (ROLLING, _) => {
@@ -162,49 +164,49 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
                     let (first, second) = ((turn / 3) % 2 == 0, gone[turn as usize % 3]);
                     let (one, other) = if first { (second, gone[0]) } else { (gone[0], second) };
                     let text = [next(), one, next(), other, next()].concat();
-                    scene.shop.write("shop/web.yaml", &text)
+                    fixture.shop.write("shop/web.yaml", &text)
                 })?;
-                scene.shop.write("shop/web.yaml", &web)?;
+                fixture.shop.write("shop/web.yaml", &web)?;
             }
             (CUT, _) => {
                 let Some(link) = &link else { continue };
                 link.cut(true);
-                edit(&scene, rng.random_range(0..20), &mut rng)?;
+                edit(&fixture, rng.random_range(0..20), &mut rng)?;
                 // From less than the agent notices to more.
-                scene.answered(if round < EVENTS { 200 } else { rng.random_range(100..4_000) })?;
+                fixture.wait_responses(if round < EVENTS { 200 } else { rng.random_range(100..4_000) })?;
                 link.cut(false);
             }
             (DESCRIPTORS, _) => {
                 let (program, argument) =
                     [("scalws-controller", ""), ("scalws-agent", "replica-1")][rng.random_range(0..2)];
-                let process = scene.up.find(program, argument)?;
+                let process = fixture.up.find(program, argument)?;
                 allow_more(&process, Some(0))?;
-                edit(&scene, rng.random_range(0..20), &mut rng)?;
-                scene.answered(100)?;
+                edit(&fixture, rng.random_range(0..20), &mut rng)?;
+                fixture.wait_responses(100)?;
                 allow_more(&process, None)?;
             }
             ("rotations", _) => {
                 at_rate(50, 25, |_| {
-                    let (certificate, text) = tls_secret("shop", "hands", HANDS)?;
+                    let (certificate, text) = tls_secret("shop", "hands", ROTATED_HOST)?;
                     trusted.also(&certificate)?;
-                    scene.shop.write("shop/hands.yaml", &text)
+                    fixture.shop.write("shop/hands.yaml", &text)
                 })?;
-                scene.up.wait()?;
+                fixture.up.wait()?;
                 trusted.newest_only();
             }
             _ => {
-                at_rate(50, 25, |_| edit(&scene, rng.random_range(0..20), &mut rng))?;
+                at_rate(50, 25, |_| edit(&fixture, rng.random_range(0..20), &mut rng))?;
             }
         }
-        scene.up.wait().with_context(|| format!("after {name}"))?;
-        scene.answered(30)?;
-        sample(&scene, began.elapsed().as_secs_f64(), &mut series)?;
+        fixture.up.wait().with_context(|| format!("after {name}"))?;
+        fixture.wait_responses(30)?;
+        sample(&fixture, began.elapsed().as_secs_f64(), &mut series)?;
     }
-    let (deaths, hand_deaths, hands) = (deaths.stop()?, hand_deaths.stop()?, hands.stop()?);
-    let report = scene.end()?;
-    eprintln!("{events:?}\n{report}\nhandshakes: {hands}\n{} deaths of scalwsd", deaths.len());
-    for (report, deaths) in [(&report, &deaths), (&hands, &hand_deaths)] {
-        let rest = report.unexplained(|failed| deaths.iter().any(|death| death.explains(failed)));
+    let (crashes, handshake_crashes, handshakes) = (crashes.stop()?, handshake_crashes.stop()?, handshakes.stop()?);
+    let report = fixture.end()?;
+    eprintln!("{events:?}\n{report}\nhandshakes: {handshakes}\n{} deaths of scalwsd", crashes.len());
+    for (report, crashes) in [(&report, &crashes), (&handshakes, &handshake_crashes)] {
+        let rest = report.unexplained(|failed| crashes.iter().any(|crash| crash.explains(failed)));
         assert!(rest.is_empty(), "failed, and was not under way at a death of scalwsd: {rest:#?}");
     }
     let mut grown = Vec::new();

@@ -6,24 +6,29 @@ use anyhow::{Context, Result, ensure};
 use status::{Document, Served, WaitAnswer, Why};
 use testkit::{Rng, scaled, until};
 
-use crate::status_accuracy::scene::{FAULTS, Fault, PROXIES, SOON, Scene};
-use crate::status_accuracy::world::{self, APPS, App, HOSTS, NAMESPACES, PATHS};
+use crate::status_accuracy::apps::{self, APPS, App, HOSTS, NAMESPACES, PATHS};
+use crate::status_accuracy::fixture::{FAULTS, Fault, FleetFixture, PROXIES, TIMEOUT};
 
 /// Who says of which app that it is live on which proxy.
 type Claim<'a> = (&'static str, &'a App, String);
 
 /// Everything that is said to be live.
-fn claims<'a>(scene: &Scene, apps: &'a [App], namespace: Option<&str>, timeout: &str) -> Result<Vec<Claim<'a>>> {
+fn claims<'a>(
+    fixture: &FleetFixture,
+    apps: &'a [App],
+    namespace: Option<&str>,
+    timeout: &str,
+) -> Result<Vec<Claim<'a>>> {
     let scope = namespace.map_or("--all-namespaces".to_owned(), |namespace| format!("--namespace={namespace}"));
     let mut waited = WaitAnswer::default();
     // `status` and `why` speak of what the controller has seen; `wait` makes it look.
-    until(SOON, "the controller has read the edits", || {
-        waited = scene.ask(&["wait", &scope, "--timeout", timeout])?;
+    until(TIMEOUT, "the controller has read the edits", || {
+        waited = fixture.scalwsctl_json(&["wait", &scope, "--timeout", timeout])?;
         Ok(!waited.generations.is_empty())
     })?;
-    let document: Document = scene.ask(&["status"])?;
+    let document: Document = fixture.scalwsctl_json(&["status"])?;
     let all_but = |others: &[String]| -> Vec<String> {
-        scene.proxies.iter().map(|proxy| proxy.name.clone()).filter(|name| !others.contains(name)).collect()
+        fixture.proxies.iter().map(|proxy| proxy.name.clone()).filter(|name| !others.contains(name)).collect()
     };
     let mut claims = Vec::new();
     for app in apps.iter().filter(|app| app.exists) {
@@ -40,7 +45,7 @@ fn claims<'a>(scene: &Scene, apps: &'a [App], namespace: Option<&str>, timeout: 
         if let (Some(Served::Full), Some(liveness)) = (object.served, &object.liveness) {
             says("status", all_but(&liveness.lagging));
         }
-        let why: Why = scene.ask(&["why", &app.reference()])?;
+        let why: Why = fixture.scalwsctl_json(&["why", &app.reference()])?;
         if why.live {
             says("why", all_but(&[]));
         } else if why.object.served == Some(Served::Full) {
@@ -67,17 +72,17 @@ struct Counts {
 }
 
 fn compare(
-    scene: &Scene,
+    fixture: &FleetFixture,
     apps: &[App],
     claims: &[Claim<'_>],
     faults: &BTreeMap<usize, Fault>,
     counts: &mut Counts,
 ) -> Result<()> {
     let targets: Vec<_> = HOSTS.iter().flat_map(|host| PATHS.map(|path| (*host, path))).collect();
-    for (number, proxy) in scene.proxies.iter().enumerate() {
+    for (number, proxy) in fixture.proxies.iter().enumerate() {
         let answers = match faults.get(&number) {
             Some(Fault::ProxyStopped) => vec![String::new(); targets.len()],
-            _ => scene.requests(proxy, &targets)?,
+            _ => fixture.requests(proxy, &targets)?,
         };
         for (who, app, name) in claims.iter().filter(|(.., name)| *name == proxy.name) {
             ensure!(
@@ -93,7 +98,7 @@ fn compare(
     Ok(())
 }
 
-pub(crate) fn are_true(scene: &mut Scene) -> Result<()> {
+pub(crate) fn are_true(fixture: &mut FleetFixture) -> Result<()> {
     let seed = std::env::var("SEED").map_or(Ok(1), |text| text.parse()).context("SEED")?;
     let (mut rng, rounds) = (Rng::new(seed), scaled(24, 240));
     let mut apps: Vec<App> = (0..APPS).map(App::new).collect();
@@ -103,15 +108,15 @@ pub(crate) fn are_true(scene: &mut Scene) -> Result<()> {
         if round % 6 == 5 {
             std::mem::take(&mut faults)
                 .into_iter()
-                .try_for_each(|(number, fault)| scene.proxies[number].suffer(fault, false))?;
+                .try_for_each(|(number, fault)| fixture.proxies[number].set_fault(fault, false))?;
         } else if let std::collections::btree_map::Entry::Vacant(free) = faults.entry(number) {
-            let proxy = &scene.proxies[number];
-            proxy.suffer(*free.insert(fault), true)?;
+            let proxy = &fixture.proxies[number];
+            proxy.set_fault(*free.insert(fault), true)?;
             match fault {
-                Fault::Refusing => world::rotate(&scene.plane)?,
+                Fault::Refusing => apps::rotate(&fixture.plane)?,
                 // The one fault that takes away what was live: until the agent's next probe nobody can know.
-                Fault::ProxyStopped => until(SOON, "a proxy that hangs is noticed", || {
-                    let why: Why = scene.ask(&["why", world::SECURE])?;
+                Fault::ProxyStopped => until(TIMEOUT, "a proxy that hangs is noticed", || {
+                    let why: Why = fixture.scalwsctl_json(&["why", apps::SECURE])?;
                     Ok(why.agents.iter().any(|at| at.agent == proxy.name && at.why.contains("scalwsd")))
                 })?,
                 Fault::Blackholed | Fault::AgentStopped => {}
@@ -120,14 +125,14 @@ pub(crate) fn are_true(scene: &mut Scene) -> Result<()> {
         for _ in 0..=rng.below(2) {
             let app = &mut apps[rng.index(APPS)];
             app.change(&mut rng);
-            app.write(&scene.plane)?;
+            app.write(&fixture.plane)?;
         }
         if round % 12 == 8 {
-            scene.fail_over()?;
+            fixture.fail_over()?;
         }
         let namespace = rng.one_in(3).then(|| *rng.pick(&NAMESPACES));
-        let claims = claims(scene, &apps, namespace, if faults.is_empty() { "120s" } else { "300ms" })?;
-        compare(scene, &apps, &claims, &faults, &mut counts)
+        let claims = claims(fixture, &apps, namespace, if faults.is_empty() { "120s" } else { "300ms" })?;
+        compare(fixture, &apps, &claims, &faults, &mut counts)
             .with_context(|| format!("SEED={seed}, round {round}, {faults:?}"))?;
     }
     eprintln!("{rounds} rounds, no false claim: {counts:?}");

@@ -4,12 +4,12 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use e2e::process::{scalwsctl, stderr};
-use e2e::replicas::crowd::Crowd;
-use e2e::traffic::scene::at_rate;
+use e2e::replicas::agents::AgentGroup;
+use e2e::traffic::fixture::at_rate;
 use serde_json::{Value, json};
 
-use crate::status_writes::scene::{
-    ADDRESS, AGENTS, BALANCER, CONTROLLERS, FLEET, STATUS, Scene, ingress, ingresses, reached_at,
+use crate::status_writes::fixture::{
+    ADDRESS, AGENTS, AuditFixture, BALANCER, CONTROLLERS, FLEET, STATUS, ingress, ingresses, reached_at,
 };
 
 const IP: &str = "/status/loadBalancer/ingress/0/ip";
@@ -29,38 +29,45 @@ fn foreign_condition() -> Value {
 }
 
 /// The load balancer moves: Ingresses of ours follow, and that is no change to anybody.
-fn addresses_follow(scene: &mut Scene) -> Result<()> {
-    let figures = |scene: &mut Scene| anyhow::Ok((scene.metric("changes_total")?, scene.crowd.board().generation()));
-    let (changes, generation) = figures(scene)?;
+fn addresses_follow(fixture: &mut AuditFixture) -> Result<()> {
+    let figures = |fixture: &mut AuditFixture| {
+        anyhow::Ok((fixture.metric("changes_total")?, fixture.agent_group.progress().generation()))
+    };
+    let (changes, generation) = figures(fixture)?;
     for address in ["203.0.113.2", ADDRESS] {
-        scene.patch(BALANCER, &reached_at(address))?;
-        scene.until_field(&path("still"), IP, address)?;
-        scene.until_idle()?;
+        fixture.patch(BALANCER, &reached_at(address))?;
+        fixture.until_field(&path("still"), IP, address)?;
+        fixture.until_idle()?;
     }
-    let after = figures(scene)?;
+    let after = figures(fixture)?;
     ensure!(after == (changes + 2.0, generation), "changes and generation were {changes}, {generation}; now {after:?}");
     Ok(())
 }
 
 /// Agents come and go, `app-0` changes its class, the Service of `app-1` its port, and another controller fights for `app-2`.
-fn everything_flaps(scene: &mut Scene) -> Result<()> {
+fn everything_flaps(fixture: &mut AuditFixture) -> Result<()> {
     const FLAPS: u32 = 40;
-    let (began, before, mut visitors) = (Instant::now(), scene.asked("")?.count(), None);
+    let (began, before, mut visitors) = (Instant::now(), fixture.asked("")?.count(), None);
     at_rate(5, FLAPS, |flap| {
         let (class, port) = if flap.is_multiple_of(2) { ("another", 81) } else { ("nginx", 80) };
-        scene.patch(&path("app-0"), &json!({ "spec": { "ingressClassName": class } }))?;
+        fixture.patch(&path("app-0"), &json!({ "spec": { "ingressClassName": class } }))?;
         let ports = json!({ "spec": { "ports": [{ "name": "http", "port": port, "targetPort": 8080 }] } });
-        scene.patch("/api/v1/namespaces/team/services/app-1", &ports)?;
-        scene.patch(&format!("{}/status", path("app-2")), &reached_at(FOREIGN))?;
+        fixture.patch("/api/v1/namespaces/team/services/app-1", &ports)?;
+        fixture.patch(&format!("{}/status", path("app-2")), &reached_at(FOREIGN))?;
         if visitors.take().is_none() {
-            let ground = &scene.ground;
-            let crowd = Crowd::start(ground.runtime.handle(), CONTROLLERS, &ground.trust, &ground.tokens[AGENTS..])?;
-            scene.until("an agent has come", |_| Ok(crowd.board().served(1) > 0))?;
-            visitors = Some(crowd);
+            let environment = &fixture.environment;
+            let agent_group = AgentGroup::start(
+                environment.runtime.handle(),
+                CONTROLLERS,
+                &environment.trust,
+                &environment.tokens[AGENTS..],
+            )?;
+            fixture.until("an agent has come", |_| Ok(agent_group.progress().served(1) > 0))?;
+            visitors = Some(agent_group);
         }
         Ok(())
     })?;
-    let asked: Vec<_> = scene.asked("")?.skip(before).collect();
+    let asked: Vec<_> = fixture.asked("")?.skip(before).collect();
     let seconds = usize::try_from(began.elapsed().as_secs())?;
     // The limits of docs/reference/events.md.
     let each = 5 + seconds / 10;
@@ -70,42 +77,42 @@ fn everything_flaps(scene: &mut Scene) -> Result<()> {
         eprintln!("{FLAPS} flaps in {seconds} s: {} writes about {name}", writes.len());
         ensure!(limit.contains(&writes.len()), "not {limit:?}: {writes:#?}");
     }
-    ["app-0", "app-2"].into_iter().try_for_each(|name| scene.until_field(&path(name), IP, ADDRESS))
+    ["app-0", "app-2"].into_iter().try_for_each(|name| fixture.until_field(&path(name), IP, ADDRESS))
 }
 
 /// Our conditions come and go beside those of another controller.
-fn gateways_are_shared(scene: &mut Scene) -> Result<()> {
+fn gateways_are_shared(fixture: &mut AuditFixture) -> Result<()> {
     let object = |kind: &str, name: &str, spec: Value| json!({ "apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": { "name": name }, "spec": spec });
     let [gateways, routes] = ["gateways", "httproutes"].map(|kind| format!("{GATEWAY_API}/namespaces/team/{kind}"));
     let (gateway, route) = (format!("{gateways}/ours"), format!("{routes}/shared"));
     for name in ["ours", "foreign"] {
         let listeners = json!([{ "name": "http", "port": 80, "protocol": "HTTP" }]);
         let spec = json!({ "gatewayClassName": name, "listeners": listeners });
-        scene.create(&gateways, &object("Gateway", name, spec))?;
+        fixture.create(&gateways, &object("Gateway", name, spec))?;
     }
     let parents = json!({ "parentRefs": [{ "name": "foreign" }, { "name": "ours" }] });
-    scene.create(&routes, &object("HTTPRoute", "shared", parents))?;
+    fixture.create(&routes, &object("HTTPRoute", "shared", parents))?;
     let conditions = [foreign_condition()];
     let entry =
         json!({ "parentRef": { "name": "foreign" }, "controllerName": "example.com/x", "conditions": conditions });
-    scene.patch(&format!("{route}/status"), &json!({ "status": { "parents": [entry] } }))?;
-    scene.patch(&format!("{gateway}/status"), &json!({ "status": { "conditions": conditions } }))?;
+    fixture.patch(&format!("{route}/status"), &json!({ "status": { "parents": [entry] } }))?;
+    fixture.patch(&format!("{gateway}/status"), &json!({ "status": { "conditions": conditions } }))?;
     for (name, controller) in [("foreign", "example.com/x"), ("ours", "scalws.io/gateway-controller")] {
         let class = object("GatewayClass", name, json!({ "controllerName": controller }));
-        scene.create(&format!("{GATEWAY_API}/gatewayclasses"), &class)?;
+        fixture.create(&format!("{GATEWAY_API}/gatewayclasses"), &class)?;
     }
-    scene.until_field(&gateway, "/status/conditions/1/reason", "NotSupportedYet")?;
-    scene.until_field(&gateway, "/status/conditions/0", foreign_condition())?;
-    scene.until_field(&route, "/status/parents/1/parentRef/name", "ours")?;
-    scene.until_field(&route, "/status/parents/1/conditions/0/reason", "NotSupportedYet")?;
-    scene.patch(&route, &json!({ "spec": { "parentRefs": [{ "name": "foreign" }] } }))?;
-    scene.until_field(&route, "/status/parents", [entry])
+    fixture.until_field(&gateway, "/status/conditions/1/reason", "NotSupportedYet")?;
+    fixture.until_field(&gateway, "/status/conditions/0", foreign_condition())?;
+    fixture.until_field(&route, "/status/parents/1/parentRef/name", "ours")?;
+    fixture.until_field(&route, "/status/parents/1/conditions/0/reason", "NotSupportedYet")?;
+    fixture.patch(&route, &json!({ "spec": { "parentRefs": [{ "name": "foreign" }] } }))?;
+    fixture.until_field(&route, "/status/parents", [entry])
 }
 
 /// Of the two Gateways and the route that has left ours, only our Gateway counts as not served.
-fn wait_judges_only_ours(scene: &mut Scene) -> Result<()> {
-    let leader = scene.leader()?;
-    let socket = scene.replicas[leader].socket().display().to_string();
+fn wait_judges_only_ours(fixture: &mut AuditFixture) -> Result<()> {
+    let leader = fixture.leader()?;
+    let socket = fixture.replicas[leader].socket().display().to_string();
     let output = scalwsctl(["wait", "gateway", "httproute", "--socket", &socket, "-o", "json"])?;
     let answer: status::WaitAnswer = serde_json::from_slice(&output.stdout).with_context(|| stderr(&output))?;
     let named: Vec<_> = answer.troubles.iter().map(|object| &object.reference).collect();
@@ -115,33 +122,33 @@ fn wait_judges_only_ours(scene: &mut Scene) -> Result<()> {
 
 #[test]
 fn flapping_causes_bounded_writes_and_foreign_fields_survive() -> Result<()> {
-    let Some(mut scene) = Scene::start("statuses of what flaps", 50)? else { return Ok(()) };
-    addresses_follow(&mut scene)?;
+    let Some(mut fixture) = AuditFixture::start("statuses of what flaps", 50)? else { return Ok(()) };
+    addresses_follow(&mut fixture)?;
     // Behind the same load balancer: the address does not tell who wrote it.
-    scene.create(&ingresses("team"), &ingress("foreign", "another", "still"))?;
-    scene.patch(&format!("{}/status", path("foreign")), &reached_at(ADDRESS))?;
-    scene.patch(&format!("{FLEET}/status"), &json!({ "status": { "conditions": [foreign_condition()] } }))?;
+    fixture.create(&ingresses("team"), &ingress("foreign", "another", "still"))?;
+    fixture.patch(&format!("{}/status", path("foreign")), &reached_at(ADDRESS))?;
+    fixture.patch(&format!("{FLEET}/status"), &json!({ "status": { "conditions": [foreign_condition()] } }))?;
 
-    scene.create(&ingresses("team"), &ingress("leaves", "nginx", "still"))?;
-    scene.until_field(&path("leaves"), IP, ADDRESS)?;
-    scene.patch(&path("leaves"), &ingress("leaves", "another", "still"))?;
-    scene.until_field(&path("leaves"), IP, Value::Null)?;
-    scene.patch(&format!("{}/status", path("leaves")), &reached_at(FOREIGN))?;
+    fixture.create(&ingresses("team"), &ingress("leaves", "nginx", "still"))?;
+    fixture.until_field(&path("leaves"), IP, ADDRESS)?;
+    fixture.patch(&path("leaves"), &ingress("leaves", "another", "still"))?;
+    fixture.until_field(&path("leaves"), IP, Value::Null)?;
+    fixture.patch(&format!("{}/status", path("leaves")), &reached_at(FOREIGN))?;
 
-    gateways_are_shared(&mut scene)?;
-    wait_judges_only_ours(&mut scene)?;
-    everything_flaps(&mut scene)?;
+    gateways_are_shared(&mut fixture)?;
+    wait_judges_only_ours(&mut fixture)?;
+    everything_flaps(&mut fixture)?;
 
-    scene.until_field(FLEET, "/status/conditions/1/type", "Accepted")?;
-    scene.until_field(FLEET, "/status/conditions/0", foreign_condition())?;
-    ensure!(scene.asked("foreign")?.count() == 0, "an object of another controller was written to");
+    fixture.until_field(FLEET, "/status/conditions/1/type", "Accepted")?;
+    fixture.until_field(FLEET, "/status/conditions/0", foreign_condition())?;
+    ensure!(fixture.asked("foreign")?.count() == 0, "an object of another controller was written to");
     for (name, what, expected) in
         [("leaves", STATUS, 2), ("ours", "gateways/status", 1), ("shared", "httproutes/status", 2)]
     {
-        let writes = scene.asked(name)?.filter(|entry| entry.what == what && entry.code < 300).count();
+        let writes = fixture.asked(name)?.filter(|entry| entry.what == what && entry.code < 300).count();
         ensure!(writes == expected, "{writes} times {what} of {name} instead of {expected}");
     }
-    let refused: Vec<_> = scene.asked("")?.filter(|entry| entry.code >= 300 && entry.code != 409).collect();
+    let refused: Vec<_> = fixture.asked("")?.filter(|entry| entry.code >= 300 && entry.code != 409).collect();
     ensure!(refused.is_empty(), "{refused:#?}");
     Ok(())
 }

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use e2e::swarm::board::Mark;
+use e2e::swarm::progress::Mark;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 use testkit::scaled;
 
-use crate::status_writes::scene::{ADDRESS, AGENTS, FLEET, LIMIT, MERGE, STATUS, Scene, ingress, ingresses};
+use crate::status_writes::fixture::{ADDRESS, AGENTS, AuditFixture, FLEET, LIMIT, MERGE, STATUS, ingress, ingresses};
 
 const NAMESPACES: usize = 4;
 /// How the names of the storm's objects begin.
@@ -24,26 +24,32 @@ fn changed(number: usize, name: &str) -> Value {
 }
 
 /// Sends a request about each object. At so many even distances the leader is killed meanwhile.
-fn wave(scene: &mut Scene, count: usize, kills: usize, method: &Method, body: fn(usize, &str) -> Value) -> Result<()> {
+fn wave(
+    fixture: &mut AuditFixture,
+    count: usize,
+    kills: usize,
+    method: &Method,
+    body: fn(usize, &str) -> Value,
+) -> Result<()> {
     let began = Instant::now();
     for part in 0..=kills {
-        let leader = scene.leader()?;
-        let (world, method) = (scene.world.clone(), method.clone());
+        let leader = fixture.leader()?;
+        let (workload, method) = (fixture.workload.clone(), method.clone());
         let requests = stream::iter(count * part / (kills + 1)..count * (part + 1) / (kills + 1)).map(move |number| {
-            let (world, method, name) = (world.clone(), method.clone(), format!("{STORM}{number}"));
+            let (workload, method, name) = (workload.clone(), method.clone(), format!("{STORM}{number}"));
             let all = ingresses(&format!("{STORM}{}", number % NAMESPACES));
             let path = if method == Method::POST { all } else { format!("{all}/{name}") };
             let form = if method == Method::PATCH { MERGE } else { "application/json" };
-            async move { world.send(method, &path, form, &body(number, &name)).await }
+            async move { workload.send(method, &path, form, &body(number, &name)).await }
         });
-        let sending = scene.ground.runtime.spawn(requests.buffer_unordered(16).try_collect::<()>());
+        let sending = fixture.environment.runtime.spawn(requests.buffer_unordered(16).try_collect::<()>());
         if part > 0 {
-            let epoch = scene.crowd.board().epoch();
-            scene.replicas[leader].kill()?;
-            scene.replicas[leader].start_again()?;
-            scene.until("another leads", |scene| Ok(scene.crowd.board().served(epoch + 1) == AGENTS))?;
+            let epoch = fixture.agent_group.progress().epoch();
+            fixture.replicas[leader].kill()?;
+            fixture.replicas[leader].start_again()?;
+            fixture.until("another leads", |fixture| Ok(fixture.agent_group.progress().served(epoch + 1) == AGENTS))?;
         }
-        scene.ground.runtime.block_on(sending)??;
+        fixture.environment.runtime.block_on(sending)??;
     }
     eprintln!("{method} of {count} Ingresses, the leader killed {kills} times: {:.1?}", began.elapsed());
     Ok(())
@@ -56,34 +62,34 @@ fn spread(mut times: Vec<Duration>) -> String {
 }
 
 /// From the creation of each object to this write about it, by the API server's clock.
-fn status_lag(scene: &mut Scene, what: &str) -> Result<String> {
-    let entries = scene.audit.entries()?;
+fn status_lag(fixture: &mut AuditFixture, what: &str) -> Result<String> {
+    let entries = fixture.audit.entries()?;
     let done = |what| entries.iter().filter(move |it| it.what == what && it.code < 300 && it.name.starts_with(STORM));
     let made: HashMap<_, _> = done("ingresses").map(|entry| (&entry.name, entry.at)).collect();
     Ok(spread(done(what).filter_map(|it| Some(it.at.duration_since(*made.get(&it.name)?).unsigned_abs())).collect()))
 }
 
 /// From sending an edit to its last acknowledgement, of one edit after the other.
-fn push_lag(scene: &Scene, serials: std::ops::Range<u64>) -> Result<String> {
-    let board = scene.crowd.board();
+fn push_lag(fixture: &AuditFixture, serials: std::ops::Range<u64>) -> Result<String> {
+    let progress = fixture.agent_group.progress();
     let times = serials.map(|serial| {
-        board.expect(Mark::Above(board.generation()));
+        progress.expect(Mark::Above(progress.generation()));
         let began = Instant::now();
-        scene.ground.runtime.block_on(scene.world.change_path(0, serial))?;
-        Ok(board.wait_passed(AGENTS, LIMIT).context("an edit was not acknowledged")? - began)
+        fixture.environment.runtime.block_on(fixture.workload.change_path(0, serial))?;
+        Ok(progress.wait_passed(AGENTS, LIMIT).context("an edit was not acknowledged")? - began)
     });
     Ok(spread(times.collect::<Result<_>>()?))
 }
 
 /// Waits until so many objects have an address, and an Event with this reason.
-fn until_stored(scene: &mut Scene, count: usize, reason: &str) -> Result<()> {
-    scene.until_written(STORM, reason, count)?;
+fn until_stored(fixture: &mut AuditFixture, count: usize, reason: &str) -> Result<()> {
+    fixture.until_written(STORM, reason, count)?;
     let ingresses = ("/apis/networking.k8s.io/v1/ingresses".to_owned(), "/status/loadBalancer/ingress/0/ip", ADDRESS);
     for (path, field, value) in
         [ingresses, (format!("/api/v1/events?fieldSelector=reason={reason}"), "/reason", reason)]
     {
-        scene.until(&format!("{count} objects have {value}"), |scene| {
-            let items = scene.field(&path, "/items")?;
+        fixture.until(&format!("{count} objects have {value}"), |fixture| {
+            let items = fixture.field(&path, "/items")?;
             let having =
                 items.as_array().into_iter().flatten().filter(|it| it.pointer(field).is_some_and(|at| at == value));
             let names = having.filter_map(|it| it["metadata"]["name"].as_str());
@@ -94,9 +100,9 @@ fn until_stored(scene: &mut Scene, count: usize, reason: &str) -> Result<()> {
 }
 
 /// No object got more than its transitions ask for.
-fn count_writes(scene: &mut Scene, count: usize, kills: usize) -> Result<()> {
+fn count_writes(fixture: &mut AuditFixture, count: usize, kills: usize) -> Result<()> {
     let mut written: BTreeMap<(&str, &str), usize> = BTreeMap::new();
-    let (done, others): (Vec<_>, Vec<_>) = scene.asked(STORM)?.partition(|entry| entry.code < 300);
+    let (done, others): (Vec<_>, Vec<_>) = fixture.asked(STORM)?.partition(|entry| entry.code < 300);
     done.iter().for_each(|entry| *written.entry((&entry.name, &entry.what)).or_default() += 1);
     for ((name, what), writes) in written {
         let stays_ours = name[STORM.len()..].parse::<usize>()?.is_multiple_of(2);
@@ -114,34 +120,34 @@ fn count_writes(scene: &mut Scene, count: usize, kills: usize) -> Result<()> {
 }
 
 /// Both controllers begin anew, with one write a second. They write nothing again.
-fn restart_throttled(scene: &mut Scene) -> Result<()> {
-    let (leader, before) = (scene.leader()?, scene.asked(STORM)?.count());
+fn restart_throttled(fixture: &mut AuditFixture) -> Result<()> {
+    let (leader, before) = (fixture.leader()?, fixture.asked(STORM)?.count());
     for at in [1 - leader, leader] {
-        scene.replicas[at].end()?;
+        fixture.replicas[at].end()?;
     }
-    for replica in &mut scene.replicas {
-        replica.set_more(vec!["--status-rate=1".to_owned()]);
+    for replica in &mut fixture.replicas {
+        replica.set_args(vec!["--status-rate=1".to_owned()]);
         replica.start_again()?;
     }
     // A new leader looks at Ingresses in the order of their namespaces and names, and this is the last.
-    scene.create(&ingresses("team"), &ingress("ultimate", "nginx", "still"))?;
-    scene.until_written("ultimate", "Live", 1)?;
-    scene.until_idle()?;
-    let again: Vec<_> = scene.asked(STORM)?.skip(before).collect();
+    fixture.create(&ingresses("team"), &ingress("ultimate", "nginx", "still"))?;
+    fixture.until_written("ultimate", "Live", 1)?;
+    fixture.until_idle()?;
+    let again: Vec<_> = fixture.asked(STORM)?.skip(before).collect();
     ensure!(again.is_empty(), "a restart repeated {again:#?}");
     Ok(())
 }
 
 /// A new address for everybody at one write a second holds up neither pushes, nor the fleet's status, nor a small namespace.
-fn pass_a_backlog(scene: &mut Scene) -> Result<()> {
-    eprintln!("push lag without a backlog: {}", push_lag(scene, 1..51)?);
-    let (began, before) = (Instant::now(), scene.asked(STORM)?.count());
-    scene.patch(FLEET, &json!({ "spec": { "addresses": ["edge.example.com"] } }))?;
-    scene.until_field(FLEET, "/status/observedGeneration", 2)?;
+fn pass_a_backlog(fixture: &mut AuditFixture) -> Result<()> {
+    eprintln!("push lag without a backlog: {}", push_lag(fixture, 1..51)?);
+    let (began, before) = (Instant::now(), fixture.asked(STORM)?.count());
+    fixture.patch(FLEET, &json!({ "spec": { "addresses": ["edge.example.com"] } }))?;
+    fixture.until_field(FLEET, "/status/observedGeneration", 2)?;
     eprintln!("the status of the fleet came after {:.1?}", began.elapsed());
-    scene.until_written("app-0", STATUS, 2)?;
-    let lag = push_lag(scene, 51..101)?;
-    let (waiting, written) = (scene.metric("status_queue_depth")?, scene.asked(STORM)?.count() - before);
+    fixture.until_written("app-0", STATUS, 2)?;
+    let lag = push_lag(fixture, 51..101)?;
+    let (waiting, written) = (fixture.metric("status_queue_depth")?, fixture.asked(STORM)?.count() - before);
     eprintln!("push lag with {waiting} writes waiting at one a second: {lag}");
     ensure!(waiting >= 20.0, "something waited for the backlog: only {waiting} writes are left");
     ensure!(written as u64 <= began.elapsed().as_secs() + 1, "{written} writes in {:?}", began.elapsed());
@@ -149,36 +155,36 @@ fn pass_a_backlog(scene: &mut Scene) -> Result<()> {
 }
 
 #[test]
-fn each_transition_is_written_once_whoever_leads() -> Result<()> {
-    let Some(mut scene) = Scene::start("a storm of statuses", scaled(100, 1_000))? else { return Ok(()) };
+fn each_transition_is_written_once_across_failovers() -> Result<()> {
+    let Some(mut fixture) = AuditFixture::start("a storm of statuses", scaled(100, 1_000))? else { return Ok(()) };
     let count = 2 * scaled(100, 5_000);
     let kills = [scaled(1, 2), scaled(0, 2), scaled(0, 1)];
     for number in 0..NAMESPACES {
-        scene.create("/api/v1/namespaces", &json!({ "metadata": { "name": format!("{STORM}{number}") } }))?;
+        fixture.create("/api/v1/namespaces", &json!({ "metadata": { "name": format!("{STORM}{number}") } }))?;
         let service = json!({ "metadata": { "name": "web" }, "spec": { "ports": [{ "port": 80 }] } });
-        scene.create(&format!("/api/v1/namespaces/{STORM}{number}/services"), &service)?;
+        fixture.create(&format!("/api/v1/namespaces/{STORM}{number}/services"), &service)?;
     }
     // Services come in their order, so the leader knows them all when this is live.
-    scene.create(&ingresses(&format!("{STORM}{}", NAMESPACES - 1)), &ingress("first", "nginx", "web"))?;
-    scene.until_written("first", "Live", 1)?;
+    fixture.create(&ingresses(&format!("{STORM}{}", NAMESPACES - 1)), &ingress("first", "nginx", "web"))?;
+    fixture.until_written("first", "Live", 1)?;
 
-    wave(&mut scene, count, kills[0], &Method::POST, |_, name| ingress(name, "nginx", "web"))?;
-    scene.until_written(STORM, STATUS, count)?;
-    until_stored(&mut scene, count, "Live")?;
+    wave(&mut fixture, count, kills[0], &Method::POST, |_, name| ingress(name, "nginx", "web"))?;
+    fixture.until_written(STORM, STATUS, count)?;
+    until_stored(&mut fixture, count, "Live")?;
     for what in [STATUS, "Live"] {
-        eprintln!("from creation to {what}, failovers included: {}", status_lag(&mut scene, what)?);
+        eprintln!("from creation to {what}, failovers included: {}", status_lag(&mut fixture, what)?);
     }
-    wave(&mut scene, count, kills[1], &Method::PATCH, changed)?;
-    scene.until_written(STORM, STATUS, count + count / 2)?;
-    until_stored(&mut scene, count / 2, "ServiceNotFound")?;
-    restart_throttled(&mut scene)?;
-    count_writes(&mut scene, count, kills[0] + kills[1])?;
-    pass_a_backlog(&mut scene)?;
+    wave(&mut fixture, count, kills[1], &Method::PATCH, changed)?;
+    fixture.until_written(STORM, STATUS, count + count / 2)?;
+    until_stored(&mut fixture, count / 2, "ServiceNotFound")?;
+    restart_throttled(&mut fixture)?;
+    count_writes(&mut fixture, count, kills[0] + kills[1])?;
+    pass_a_backlog(&mut fixture)?;
 
-    wave(&mut scene, count, kills[2], &Method::DELETE, |_, _| json!({}))?;
-    let before = scene.asked(STORM)?.count();
-    scene.until("the backlog goes with its objects", |scene| Ok(scene.metric("status_queue_depth")? < 10.0))?;
-    let late = scene.asked(STORM)?.count() - before;
+    wave(&mut fixture, count, kills[2], &Method::DELETE, |_, _| json!({}))?;
+    let before = fixture.asked(STORM)?.count();
+    fixture.until("the backlog goes with its objects", |fixture| Ok(fixture.metric("status_queue_depth")? < 10.0))?;
+    let late = fixture.asked(STORM)?.count() - before;
     ensure!(late <= UNDER_WAY, "{late} writes about objects that are gone");
     Ok(())
 }

@@ -10,8 +10,8 @@ use testkit::until;
 use tokio::sync::Mutex;
 
 use crate::telemetry::collector::attribute;
-use crate::telemetry::played;
-use crate::telemetry::scene::{LIMIT, Scene};
+use crate::telemetry::fake_agent;
+use crate::telemetry::fixture::{LIMIT, TelemetryFixture};
 
 /// `agent-1` is played, and tells no times, like one of a release before traces.
 const OF_A_ROUTE: &str = "\
@@ -71,26 +71,26 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn one_edit_is_one_trace_and_a_collector_that_hangs_holds_nothing_up() -> Result<()> {
-    let Some(scene) = Scene::start("the trace of an edit")? else { return Ok(()) };
+fn one_edit_is_one_trace_and_a_hung_collector_blocks_nothing() -> Result<()> {
+    let Some(fixture) = TelemetryFixture::start("the trace of an edit")? else { return Ok(()) };
     let contexts = Arc::new(Mutex::new(Vec::new()));
-    let link = scene.run(played::greet(&scene.ground, 1, Hello::default()))?;
-    scene.ground.runtime.spawn(played::acknowledge(link, Arc::clone(&contexts)));
-    scene.settled(2)?;
+    let link = fixture.run(fake_agent::connect_agent(&fixture.environment, 1, Hello::default()))?;
+    fixture.environment.runtime.spawn(fake_agent::acknowledge(link, Arc::clone(&contexts)));
+    fixture.settled(2)?;
 
     for (turn, lane, expected) in [(1, "configuration", OF_A_ROUTE), (2, "members", OF_AN_ENDPOINT)] {
         let slow = contexts.blocking_lock();
         match lane {
-            "members" => scene.run(scene.world.move_endpoint(0, 1))?,
-            _ => scene.run(scene.world.change_path(0, 1))?,
+            "members" => fixture.run(fixture.workload.move_endpoint(0, 1))?,
+            _ => fixture.run(fixture.workload.change_path(0, 1))?,
         }
-        scene.is(&format!("scalws_controller_push_lag_seconds_count lane={lane}"), 1)?;
-        scene.becomes("scalws_controller_oldest_unacknowledged_seconds", |age| age > Some(0.6))?;
-        ensure!(scene.collector.0.blocking_lock().is_empty(), "a trace ended before its slowest agent answered");
+        fixture.is(&format!("scalws_controller_push_lag_seconds_count lane={lane}"), 1)?;
+        fixture.becomes("scalws_controller_oldest_unacknowledged_seconds", |age| age > Some(0.6))?;
+        ensure!(fixture.collector.0.blocking_lock().is_empty(), "a trace ended before its slowest agent answered");
         drop(slow);
-        scene.is("scalws_controller_traces_total result=exported", turn)?;
+        fixture.is("scalws_controller_traces_total result=exported", turn)?;
 
-        let spans = std::mem::take(&mut *scene.collector.0.blocking_lock());
+        let spans = std::mem::take(&mut *fixture.collector.0.blocking_lock());
         let got = outline(&spans, None, "")?;
         ensure!(got == expected && spans.len() == expected.lines().count(), "{} spans:\n{got}", spans.len());
         let last = |name: &str| {
@@ -102,25 +102,25 @@ fn one_edit_is_one_trace_and_a_collector_that_hangs_holds_nothing_up() -> Result
         let (id, sent) = (hex(&root.trace_id), std::mem::take(&mut *contexts.blocking_lock()));
         ensure!(sent == [format!("00-{id}-{}-01", hex(&slowest.span_id))], "on the wire {sent:?} for {slowest:?}");
         if lane == "configuration" {
-            until(LIMIT, "the agent logs the trace id", || Ok(scene.proxy.said().contains(&id)))?;
+            until(LIMIT, "the agent logs the trace id", || Ok(fixture.proxy.logs().contains(&id)))?;
         }
     }
 
     let edits = |serials: std::ops::Range<u32>| {
         let began = Instant::now();
         for serial in serials {
-            scene.run(scene.world.move_endpoint(0, serial.into()))?;
-            scene.is("scalws_controller_push_lag_seconds_count lane=members", 2 * serial)?;
+            fixture.run(fixture.workload.move_endpoint(0, serial.into()))?;
+            fixture.is("scalws_controller_push_lag_seconds_count lane=members", 2 * serial)?;
         }
         anyhow::Ok(began.elapsed())
     };
     let answering = edits(2..32)?;
-    scene.is("scalws_controller_traces_total result=exported", 32)?;
-    let hangs = scene.collector.0.blocking_lock();
+    fixture.is("scalws_controller_traces_total result=exported", 32)?;
+    let hangs = fixture.collector.0.blocking_lock();
     eprintln!("30 edits in turn: {answering:?} while the collector answers, {:?} while it hangs", edits(32..62)?);
-    scene.rises("scalws_controller_traces_total result=failed")?;
+    fixture.rises("scalws_controller_traces_total result=failed")?;
     drop(hangs);
     edits(62..63)?;
-    scene.is("scalws_controller_traces_total", 63)?;
-    scene.becomes("scalws_controller_traces_total result=exported", |traces| traces > Some(32.0))
+    fixture.is("scalws_controller_traces_total", 63)?;
+    fixture.becomes("scalws_controller_traces_total result=exported", |traces| traces > Some(32.0))
 }

@@ -4,10 +4,10 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use e2e::process::{Options, SOON};
+use e2e::process::{Options, TIMEOUT};
 use e2e::shop::{Shop, ingress_tls, tls_secret};
-use e2e::traffic::scene::Scene;
-use e2e::traffic::{Target, Trusted};
+use e2e::traffic::fixture::ShopFixture;
+use e2e::traffic::{AllowedCertificates, Target};
 use testkit::{scaled, until};
 
 /// The host that is changed.
@@ -32,14 +32,14 @@ fn world(secret: &str, turn: u32, address: &str) -> String {
 }
 
 #[test]
-fn an_agent_that_dies_before_any_effect_of_an_update_has_it_whole_when_it_is_back() -> Result<()> {
+fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
     let shop = Shop::copy()?;
     let web = shop.read("shop/web.yaml")?;
     let address = web.split(['[', ']']).find(|part| part.starts_with("127.")).context("no address")?.to_owned();
     let orders = tempfile::tempdir()?;
     let order = orders.path().join("order");
     let (certificate, text) = tls_secret("shop", "moving", HOST)?;
-    let trusted = Trusted::only(&certificate)?;
+    let trusted = AllowedCertificates::only(&certificate)?;
     shop.write("shop/moving.yaml", &world(&text, 0, &address))?;
     let options = Options {
         replicas: 1,
@@ -47,53 +47,53 @@ fn an_agent_that_dies_before_any_effect_of_an_update_has_it_whole_when_it_is_bac
         ..Options::default()
     };
     let moving = trusted.clone();
-    let scene = Scene::start(shop, &options, |_, https| {
+    let fixture = ShopFixture::start(shop, &options, |_, https| {
         vec![Target::https(https, HOST, &["shop/web", "shop/moving"], &moving)]
     })?;
-    let keys = scene.keys(0)?.len();
-    let (mut deaths, mut slowest) = (0, Duration::ZERO);
+    let keys = fixture.keys(0)?.len();
+    let (mut crashes, mut slowest) = (0, Duration::ZERO);
     // Every second effect in the short form.
     let step = scaled(2, 1);
     for (turn, effect) in (1..=MANY).step_by(step).enumerate() {
         let turn = u32::try_from(turn)? + 1;
-        let agent = scene.up.find("scalws-agent", "replica-0")?;
-        scene.traffic.doing(&format!("the agent dies before effect {effect}"));
+        let agent = fixture.up.find("scalws-agent", "replica-0")?;
+        fixture.traffic.set_phase(&format!("the agent dies before effect {effect}"));
         fs::write(&order, effect.to_string())?;
         let (certificate, text) = tls_secret("shop", "moving", HOST)?;
         trusted.also(&certificate)?;
-        scene.shop.write("shop/moving.yaml", &world(&text, turn, &address))?;
+        fixture.shop.write("shop/moving.yaml", &world(&text, turn, &address))?;
         // Either it dies, or the update is done without reaching that effect.
         let mut died = false;
-        until(SOON, "the agent dies or is done", || {
+        until(TIMEOUT, "the agent dies or is done", || {
             died = !order.exists();
-            Ok(died || scene.up.wait_output("200ms")?.status.success())
+            Ok(died || fixture.up.wait_output("200ms")?.status.success())
         })
-        .with_context(|| scene.up.said())?;
+        .with_context(|| fixture.up.logs())?;
         // What follows the verdict, as taking old keys away, has effects too.
         died = died || fs::remove_file(&order).is_err();
         if died {
-            deaths += 1;
-            scene.up.wait_restarted(&agent, "replica-0")?;
+            crashes += 1;
+            fixture.up.wait_restarted(&agent, "replica-0")?;
             let back = Instant::now();
-            scene.up.wait()?;
+            fixture.up.wait()?;
             slowest = slowest.max(back.elapsed());
             ensure!(
                 back.elapsed() < CONVERGED,
                 "{:?} after a death before effect {effect}\n{}",
                 back.elapsed(),
-                scene.up.said()
+                fixture.up.logs()
             );
         }
         trusted.newest_only();
-        scene.answered(8)?;
-        let left = scene.keys(0)?;
+        fixture.wait_responses(8)?;
+        let left = fixture.keys(0)?;
         ensure!(left.len() == keys, "after a death before effect {effect}: keys {left:?}, where {keys} are used");
         if !died {
-            let report = scene.end()?;
+            let report = fixture.end()?;
             eprintln!(
-                "{deaths} deaths in one update of {effect} effects at most; the slowest was current {slowest:?} after its return"
+                "{crashes} deaths in one update of {effect} effects at most; the slowest was current {slowest:?} after its return"
             );
-            ensure!(deaths >= 4, "only {deaths} deaths: the order is not obeyed (is the agent built with `faults`?)");
+            ensure!(crashes >= 4, "only {crashes} deaths: the order is not obeyed (is the agent built with `faults`?)");
             return report.ensure_undisturbed();
         }
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use e2e::process::Options;
 use e2e::shop::{Shop, ingress};
 use e2e::traffic::Target;
-use e2e::traffic::scene::{Scene, at_rate};
+use e2e::traffic::fixture::{ShopFixture, at_rate};
 use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -102,7 +102,7 @@ fn acknowledge(absences: &Mutex<Vec<Absence>>, removed: usize, now: Instant) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
+async fn a_removed_endpoint_receives_no_requests() -> Result<()> {
     let shop = Shop::copy()?;
     let web = shop.read("shop/web.yaml")?;
     let first = web.split(['[', ']']).find(|part| part.starts_with("127.")).context("no address")?;
@@ -118,15 +118,15 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
         (0..PODS).map(|n| [Phase::Ready, Phase::Terminating, Phase::Gone][n as usize % 3]).collect();
     shop.write("shop/rolling.yaml", &slice(&addresses, &phases))?;
     shop.write("shop/rolling-ingress.yaml", &ingress("shop", "rolling", HOST, "rolling", 80))?;
-    let scene =
-        Scene::start(shop, &Options::default(), |http, _| vec![Target::http(http, HOST, &["shop/rolling"]); 3])?;
+    let fixture =
+        ShopFixture::start(shop, &Options::default(), |http, _| vec![Target::http(http, HOST, &["shop/rolling"]); 3])?;
 
     let absences: Arc<Mutex<Vec<Absence>>> = Arc::default();
     let over = Arc::new(std::sync::atomic::AtomicBool::new(false));
     // Acknowledges what was removed before it asked, again and again.
     let acknowledging = {
         let (absences, over) = (Arc::clone(&absences), Arc::clone(&over));
-        let mut controller = scalwsctl::client::Controller::at(scalwsctl::client::Target::Up(scene.shop.state()));
+        let mut controller = scalwsctl::client::Controller::at(scalwsctl::client::Target::Up(fixture.shop.state()));
         tokio::spawn(async move {
             let mut asked = 0_u32;
             while !over.load(std::sync::atomic::Ordering::SeqCst) {
@@ -144,7 +144,7 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
         })
     };
 
-    scene.traffic.doing("rolling");
+    fixture.traffic.set_phase("rolling");
     let changes = scaled(500, 10_000);
     let late = tokio::task::block_in_place(|| {
         at_rate(RATE, changes, |number| {
@@ -158,7 +158,7 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
                 }
             }
             drop(all);
-            scene.shop.write("shop/rolling.yaml", &slice(&addresses, &phases))?;
+            fixture.shop.write("shop/rolling.yaml", &slice(&addresses, &phases))?;
             if phases[pod] == Phase::Terminating {
                 let absence = Absence { pod, acknowledged: None, back: None };
                 absences.lock().push(absence);
@@ -166,11 +166,11 @@ async fn pods_come_and_go_and_a_removed_one_gets_no_request() -> Result<()> {
             Ok(())
         })
     })?;
-    scene.up.wait()?;
-    scene.answered(100)?;
+    fixture.up.wait()?;
+    fixture.wait_responses(100)?;
     over.store(true, std::sync::atomic::Ordering::SeqCst);
     let asked = acknowledging.await??;
-    let report = scene.end()?;
+    let report = fixture.end()?;
 
     let absences = absences.lock();
     let (mut looked_at, mut requests, mut wrong) = (0, 0, Vec::new());

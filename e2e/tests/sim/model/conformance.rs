@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use e2e::swarm::held::Held;
+use e2e::swarm::volume::MemoryVolume;
+use proxy_api::Key;
 use proxy_api::digest::leaf;
-use proxy_api::{Digest, Key, MemberTree, Tree};
-use push::agent_session::{self, AgentSession, Close, Effect, HelloFacts, LocalState, Transfer};
+use push::agent_session::{self, AgentSession, Close, Effect, HelloFacts, Transfer};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Event, Role, ServerSession};
 use push::{Version, limits};
@@ -22,27 +22,9 @@ fn item(object: usize, version: u8) -> Item {
 /// A volume that holds what an agent of the model runs.
 #[derive(Default)]
 struct Volume {
-    held: Held,
+    stored: MemoryVolume,
     applied: Option<Version>,
     seen: u64,
-}
-
-impl LocalState for Volume {
-    fn tree(&self) -> &Tree {
-        &self.tree
-    }
-
-    fn members(&self) -> &MemberTree {
-        &self.members
-    }
-
-    fn has_secret(&self, _: &Digest) -> bool {
-        true
-    }
-
-    fn body(&self, key: &Key) -> Option<Bytes> {
-        self.held.bodies.get(key).cloned()
-    }
 }
 
 impl Volume {
@@ -52,8 +34,8 @@ impl Volume {
             volume.applied = Some(Version::new(push.epoch.into(), push.generation.into()));
             for (object, version) in push.content.iter().enumerate() {
                 let Item { key, body, .. } = item(object, *version);
-                volume.held.tree.insert(key.clone(), leaf(&key, &body));
-                volume.held.bodies.insert(key, body);
+                volume.stored.tree.insert(key.clone(), leaf(&key, &body));
+                volume.stored.bodies.insert(key, body);
             }
         }
         volume
@@ -62,8 +44,8 @@ impl Volume {
     fn apply(&mut self, transfer: Transfer) {
         let root = transfer.root;
         assert!(transfer.puts.iter().all(|put| put.leaf == leaf(&put.key, &put.body)));
-        self.held.apply(transfer);
-        assert_eq!(self.held.tree.root(), root, "what is held is what was promised");
+        self.stored.apply(transfer);
+        assert_eq!(self.stored.tree.root(), root, "what is held is what was promised");
     }
 
     fn facts(&self) -> HelloFacts {
@@ -75,7 +57,7 @@ impl Volume {
     fn holds(&self) -> Agent {
         let small = |number: u64| u8::try_from(number).unwrap();
         let version = |object: usize| {
-            let body = &self.held.bodies[&Key::new("fragment", &object.to_string())];
+            let body = &self.stored.bodies[&Key::new("fragment", &object.to_string())];
             (0..9).find(|version| item(object, *version).body == *body).unwrap()
         };
         let applied = self.applied.map(|applied| Push {
@@ -113,21 +95,21 @@ struct Outcome {
 
 /// Both sessions talk until neither has anything to say. The controller hears `hello` instead of what the agent says,
 /// when there is one: a Hello that was said before the agent moved on.
-fn talk(volume: &mut Volume, fleet: &mut Fleet, hello: Option<&Volume>) -> Outcome {
+fn exchange(volume: &mut Volume, fleet: &mut Fleet, hello: Option<&Volume>) -> Outcome {
     let mut outcome = Outcome::default();
     let mut agent = AgentSession::new(limits::STAGING);
     let who = server_session::Agent { uid: "uid".into(), name: "agent".to_owned() };
     let mut server = ServerSession::new(who, Role::Leading, 0);
     let mut work: VecDeque<Effect> =
-        agent.step(0, agent_session::Input::Connected(volume.facts()), &volume.held).into();
+        agent.step(0, agent_session::Input::Connected(volume.facts()), &volume.stored).into();
     if let Some(before) = hello {
         let mut old = AgentSession::new(limits::STAGING);
-        work = old.step(0, agent_session::Input::Connected(before.facts()), &before.held).into();
+        work = old.step(0, agent_session::Input::Connected(before.facts()), &before.stored).into();
     }
     loop {
         let Some(effect) = work.pop_front() else {
             let Some(message) = server.poll(0, fleet) else { return outcome };
-            work.extend(agent.step(0, agent_session::Input::Received(message), &volume.held));
+            work.extend(agent.step(0, agent_session::Input::Received(message), &volume.stored));
             continue;
         };
         let (version, root) = match effect {
@@ -162,7 +144,7 @@ fn talk(volume: &mut Volume, fleet: &mut Fleet, hello: Option<&Volume>) -> Outco
         volume.applied = Some(version);
         let timings = agent_session::Timings::default();
         let done = agent_session::Input::Applied { version, root, timings, not_live: Vec::new() };
-        work.extend(agent.step(0, done, &volume.held));
+        work.extend(agent.step(0, done, &volume.stored));
     }
 }
 
@@ -192,7 +174,7 @@ fn a_shipped_leader_serves_or_reports_as_the_model_does() {
     for agent in agents() {
         for push in pushes() {
             let mut volume = Volume::of(agent);
-            let outcome = talk(&mut volume, &mut fleet(push), None);
+            let outcome = exchange(&mut volume, &mut fleet(push), None);
             let case = format!("{agent:?} comes to the leader of {push:?}: {outcome:?}");
             assert_eq!(outcome.reported, agent.reports(push).map(u64::from), "{case}");
             assert_eq!(outcome.welcomed, agent.reports(push).is_none(), "{case}");
@@ -218,7 +200,7 @@ fn a_shipped_agent_takes_or_refuses_what_is_late_as_the_model_does() {
         for push in pushes() {
             let mut volume = Volume::of(agent);
             let before = Volume::default();
-            let outcome = talk(&mut volume, &mut fleet(push), Some(&before));
+            let outcome = exchange(&mut volume, &mut fleet(push), Some(&before));
             let case = format!("{push:?} arrives at {agent:?}: {outcome:?}");
             let mut expected = agent;
             let taken = expected.take(push, true);
@@ -237,7 +219,7 @@ fn a_shipped_agent_takes_or_refuses_what_is_late_as_the_model_does() {
 
 /// What the model calls hearing: the stream breaks after Welcome.
 #[test]
-fn a_shipped_agent_that_hears_only_the_beginning_notes_the_epoch_as_the_model_does() {
+fn an_agent_records_the_epoch_of_an_aborted_push_as_the_model_does() {
     for agent in agents() {
         for push in pushes() {
             let mut volume = Volume::of(agent);
@@ -248,7 +230,7 @@ fn a_shipped_agent_that_hears_only_the_beginning_notes_the_epoch_as_the_model_do
             let hello = AgentSession::new(limits::STAGING).step(
                 0,
                 agent_session::Input::Connected(before.facts()),
-                &before.held,
+                &before.stored,
             );
             for effect in hello {
                 if let Effect::Send(message) = effect {
@@ -256,15 +238,15 @@ fn a_shipped_agent_that_hears_only_the_beginning_notes_the_epoch_as_the_model_do
                 }
             }
             let mut session = AgentSession::new(limits::STAGING);
-            session.step(0, agent_session::Input::Connected(volume.facts()), &volume.held);
+            session.step(0, agent_session::Input::Connected(volume.facts()), &volume.stored);
             let welcome = server.poll(0, &mut fleet).expect("a Welcome");
-            for effect in session.step(0, agent_session::Input::Received(welcome), &volume.held) {
+            for effect in session.step(0, agent_session::Input::Received(welcome), &volume.stored) {
                 if let Effect::RecordEpoch(epoch) = effect {
                     volume.seen = epoch;
                 }
             }
             let mut expected = agent;
-            expected.hear(push, true);
+            expected.record_epoch(push, true);
             assert_eq!(volume.holds(), expected, "{push:?} begins to arrive at {agent:?}");
         }
     }

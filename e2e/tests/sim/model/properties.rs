@@ -6,7 +6,7 @@ use controller::leader::election::Standing;
 use stateright::{Model, Property};
 
 use super::settle::settles;
-use super::world::{Action, Bounds, Broken, Controller, Planted, Request, State};
+use super::state::{Action, Bounds, Controller, Mutation, Request, State, Violation};
 
 /// The promises.
 pub const NEVER: [&str; 5] = [
@@ -24,7 +24,7 @@ pub static REFUSED: AtomicU64 = AtomicU64::new(0);
 #[derive(Clone, Debug)]
 pub struct Leaders {
     pub bounds: Bounds,
-    pub planted: Planted,
+    pub mutation: Mutation,
     /// Whether each last state is followed on without faults.
     pub settles: bool,
 }
@@ -34,16 +34,16 @@ impl Model for Leaders {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        vec![State::new(self.bounds.agents, self.planted)]
+        vec![State::new(self.bounds.agents, self.mutation)]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        state.actions(&self.bounds, self.planted, actions);
+        state.actions(&self.bounds, self.mutation, actions);
     }
 
     fn next_state(&self, last: &State, action: Action) -> Option<State> {
         let mut next = last.clone();
-        let done = next.happen(action, self.planted);
+        let done = next.apply(action, self.mutation);
         REFUSED.fetch_add(u64::from(next.refused), Relaxed);
         next.refused = 0;
         done.then_some(next)
@@ -53,16 +53,16 @@ impl Model for Leaders {
         let always = Property::<Leaders>::always;
         let sometimes = Property::<Leaders>::sometimes;
         vec![
-            always(NEVER[0], |_, state| state.broken != Some(Broken::TwoInOneEpoch)),
-            always(NEVER[1], |_, state| state.broken != Some(Broken::VersionWentBack)),
-            always(NEVER[2], |_, state| state.broken != Some(Broken::ObjectWentBack)),
+            always(NEVER[0], |_, state| state.violation != Some(Violation::TwoInOneEpoch)),
+            always(NEVER[1], |_, state| state.violation != Some(Violation::VersionWentBack)),
+            always(NEVER[2], |_, state| state.violation != Some(Violation::ObjectWentBack)),
             always(NEVER[3], |_, state| {
                 // Who does not lead now leads no sooner by a look at its clock.
                 let one = |one: &&Controller| is_leading(one) && one.leads(state.now);
                 state.controllers.iter().filter(one).count() <= 1
             }),
             always(NEVER[4], |model, state| {
-                !model.settles || state.now < model.bounds.ticks || settles(state, model.planted)
+                !model.settles || state.now < model.bounds.ticks || settles(state, model.mutation)
             }),
             sometimes("a failover", |_, state| has_followed(state)),
             sometimes("one is overtaken and does not know", |_, state| state.controllers.iter().all(is_leading)),
@@ -76,11 +76,11 @@ impl Model for Leaders {
                 state.controllers.iter().any(|one| one.late.is_some())
             }),
             sometimes("a barrier waits", |_, state| {
-                state.controllers.iter().any(|one| one.office.is_some_and(|office| office.needs.is_some()))
+                state.controllers.iter().any(|one| one.term.is_some_and(|term| term.needs.is_some()))
             }),
             sometimes("a push of the past is under way", |_, state| {
                 let serves = state.controllers.iter().filter(|one| one.leads(state.now)).find_map(Controller::newest);
-                state.under_way.iter().any(|(_, push)| serves.is_some_and(|newest| push.epoch < newest.epoch))
+                state.in_flight.iter().any(|(_, push)| serves.is_some_and(|newest| push.epoch < newest.epoch))
             }),
             sometimes("all have the newest of a second leader", |_, state| {
                 let newest = |epoch: u8| epoch > 1 && state.led[usize::from(epoch)] != state.led[1];

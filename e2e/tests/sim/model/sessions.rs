@@ -58,7 +58,7 @@ impl Agent {
     }
 
     /// Only its beginning arrives: the epoch is noted.
-    pub fn hear(&mut self, push: Push, fence: bool) {
+    pub fn record_epoch(&mut self, push: Push, fence: bool) {
         if !fence || push.epoch >= self.seen {
             self.seen = self.seen.max(push.epoch);
         }

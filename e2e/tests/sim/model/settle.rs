@@ -1,27 +1,27 @@
 //! What becomes of a state when nothing goes wrong any more.
 
-use super::world::{Action, CONTROLLERS, Planted, State};
+use super::state::{Action, CONTROLLERS, Mutation, State};
 
 /// Longer than a Lease, and a round more for each thing that may still be in the way.
 const TICKS: u8 = 10;
 
 /// Whether in the end one leads, and all agents have the newest of every object.
-pub fn settles(state: &State, planted: Planted) -> bool {
+pub fn settles(state: &State, mutation: Mutation) -> bool {
     let mut state = state.clone();
     for _ in 0..TICKS {
         for who in 0..CONTROLLERS {
             if state.controllers[who].late.is_some() {
-                state.happen(Action::ServeLate(who), planted);
+                state.apply(Action::ServeLate(who), mutation);
             }
             while state.controllers[who].is_busy(state.now) {
-                state.happen(Action::Round(who), planted);
+                state.apply(Action::Round(who), mutation);
             }
         }
-        while !state.under_way.is_empty() {
-            state.happen(Action::Arrive(0), planted);
+        while !state.in_flight.is_empty() {
+            state.apply(Action::Arrive(0), mutation);
         }
-        (0..CONTROLLERS).for_each(|who| serve(&mut state, who, planted));
-        state.happen(Action::Pass, planted);
+        (0..CONTROLLERS).for_each(|who| serve(&mut state, who, mutation));
+        state.apply(Action::Pass, mutation);
     }
     state.now -= 1;
     let leaders = state.controllers.iter().filter(|one| one.leads(state.now)).count();
@@ -29,21 +29,21 @@ pub fn settles(state: &State, planted: Planted) -> bool {
     leaders == 1 && state.agents.iter().all(|agent| agent.applied.is_some_and(|push| newest(push.content)))
 }
 
-fn serve(state: &mut State, who: usize, planted: Planted) {
-    if state.controllers[who].office.is_none() {
+fn serve(state: &mut State, who: usize, mutation: Mutation) {
+    if state.controllers[who].term.is_none() {
         return;
     }
     for object in 0..state.objects.len() {
         while state.controllers[who].view[object] < state.objects[object] {
-            state.happen(Action::Watch(who, object), planted);
+            state.apply(Action::Watch(who, object), mutation);
         }
     }
     for agent in 0..state.agents.len() {
         let Some(push) = state.controllers[who].newest() else { return };
         if state.agents[agent].reports(push).is_some() {
-            state.happen(Action::Report(who, agent), planted);
+            state.apply(Action::Report(who, agent), mutation);
         } else if state.agents[agent].applied != Some(push) {
-            state.happen(Action::Push(who, agent), planted);
+            state.apply(Action::Push(who, agent), mutation);
         }
     }
 }

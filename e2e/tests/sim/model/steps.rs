@@ -5,11 +5,11 @@ use std::sync::Arc;
 use controller::leader::election::{Effect, Failed, Input, Observed, Standing, WriteFailed};
 
 use super::sessions::{OBJECTS, Push, Taken};
-use super::world::{Action, Broken, Controller, Office, Planted, Request, State, Where, Write, controller};
+use super::state::{Action, Controller, Mutation, Request, State, Term, Violation, Where, Write, controller};
 
 impl State {
     /// It happens. `false`: it is nothing at this moment.
-    pub fn happen(&mut self, action: Action, planted: Planted) -> bool {
+    pub fn apply(&mut self, action: Action, mutation: Mutation) -> bool {
         let done = match action {
             Action::Round(who)
             | Action::Stall(who, _)
@@ -17,33 +17,33 @@ impl State {
             | Action::LoseAnswer(who)
             | Action::GiveUp(who) => {
                 self.begun = true;
-                self.elect(who, action, planted)
+                self.elect(who, action, mutation)
             }
             Action::Watch(who, object) => {
                 self.watch(who, object);
                 true
             }
             Action::Push(who, agent) | Action::Break(who, agent) | Action::Send(who, agent) => {
-                self.push(who, agent, action, planted)
+                self.push(who, agent, action, mutation)
             }
             _ => {
-                self.trouble(action, planted);
+                self.trouble(action, mutation);
                 true
             }
         };
-        self.forget(planted);
+        self.forget(mutation);
         self.sort();
         done
     }
 
-    fn elect(&mut self, who: usize, action: Action, planted: Planted) -> bool {
+    fn elect(&mut self, who: usize, action: Action, mutation: Mutation) -> bool {
         self.controllers[who].stalled = matches!(action, Action::Stall(..));
         if action == Action::Stall(who, Where::Before) {
             self.faults += 1;
             return self.controllers[who].request.is_none();
         }
         if self.controllers[who].request.is_none() {
-            self.step(who, Input::Tick, planted);
+            self.step(who, Input::Tick, mutation);
         }
         let fresh = matches!(self.controllers[who].request, Some(Request::Read | Request::Write(_)));
         let write = match &self.controllers[who].request {
@@ -52,39 +52,39 @@ impl State {
         };
         match action {
             Action::Round(_) => {
-                self.serve(who, planted);
-                self.answer(who, planted);
+                self.serve(who, mutation);
+                self.answer(who, mutation);
                 return true;
             }
             Action::Stall(_, at) => {
                 if at == Where::Served {
-                    self.serve(who, planted);
+                    self.serve(who, mutation);
                 }
                 self.faults += 1;
                 return fresh;
             }
             // A read that is lost is lost, wherever that is.
-            Action::LoseAnswer(_) if write.is_some() => self.serve(who, planted),
+            Action::LoseAnswer(_) if write.is_some() => self.serve(who, mutation),
             Action::LoseAnswer(_) => return false,
             Action::GiveUp(_) if write.is_none() || self.controllers[who].late.is_some() => return false,
             Action::GiveUp(_) => self.controllers[who].late = write,
             _ => {}
         }
         let asked = self.controllers[who].request.is_some();
-        self.fail(who, planted);
+        self.fail(who, mutation);
         asked
     }
 
-    fn serve(&mut self, who: usize, planted: Planted) {
+    fn serve(&mut self, who: usize, mutation: Mutation) {
         let request = match self.controllers[who].request.take() {
             Some(Request::Read) => Some(Request::ReadIs(self.lease.clone())),
-            Some(Request::Write(write)) => Some(self.write(write, planted)),
+            Some(Request::Write(write)) => Some(self.write(write, mutation)),
             other => other,
         };
         self.controllers[who].request = request;
     }
 
-    fn answer(&mut self, who: usize, planted: Planted) {
+    fn answer(&mut self, who: usize, mutation: Mutation) {
         let input = match self.controllers[who].request.take() {
             Some(Request::ReadIs(lease)) => Input::Read(Ok(lease.map(|lease| (*lease).clone()))),
             Some(Request::Written(lease)) => Input::Written(Ok((*lease).clone())),
@@ -94,26 +94,26 @@ impl State {
                 return;
             }
         };
-        self.step(who, input, planted);
+        self.step(who, input, mutation);
     }
 
-    fn fail(&mut self, who: usize, planted: Planted) {
+    fn fail(&mut self, who: usize, mutation: Mutation) {
         self.faults += 1;
         let input = match self.controllers[who].request.take() {
             Some(Request::Read | Request::ReadIs(_)) => Input::Read(Err(Failed)),
             _ => Input::Written(Err(WriteFailed::Unknown)),
         };
-        self.step(who, input, planted);
+        self.step(who, input, mutation);
     }
 
-    fn trouble(&mut self, action: Action, planted: Planted) {
+    fn trouble(&mut self, action: Action, mutation: Mutation) {
         match action {
             Action::Pass => (self.now, self.written) = (self.now + 1, 0),
             Action::Edit(object) => self.objects[object] += 1,
             Action::Delete => (self.lease, self.deleted) = (None, true),
             Action::ServeLate(who) => {
                 if let Some(write) = self.controllers[who].late.take() {
-                    self.write(write, planted);
+                    self.write(write, mutation);
                 }
             }
             Action::Crash(who) => {
@@ -121,44 +121,44 @@ impl State {
                 if let Some(Request::Write(write)) = self.controllers[who].request.take() {
                     self.controllers[who].late = Some(write);
                 }
-                self.begin_anew(who, planted);
+                self.restart(who, mutation);
             }
             Action::Release(who) => {
                 self.faults += 1;
-                self.step(who, Input::Release, planted);
+                self.step(who, Input::Release, mutation);
             }
             Action::StepDown(who) => {
                 self.faults += 1;
-                self.step(who, Input::StepDown, planted);
+                self.step(who, Input::StepDown, mutation);
             }
             Action::Arrive(which) => {
-                let (agent, push) = self.under_way.remove(which);
-                self.arrive(agent, push, planted);
+                let (agent, push) = self.in_flight.remove(which);
+                self.arrive(agent, push, mutation);
             }
             Action::Report(who, agent) => {
                 let reported = self.controllers[who].newest().and_then(|push| self.agents[agent].reports(push));
                 if let Some(epoch) = reported {
-                    self.step(who, Input::EpochReported(epoch.into()), planted);
+                    self.step(who, Input::EpochReported(epoch.into()), mutation);
                 }
             }
             _ => {}
         }
     }
 
-    fn push(&mut self, who: usize, agent: usize, action: Action, planted: Planted) -> bool {
+    fn push(&mut self, who: usize, agent: usize, action: Action, mutation: Mutation) -> bool {
         let Some(push) = self.controllers[who].newest() else { return false };
         match action {
-            Action::Push(..) => self.arrive(agent, push, planted),
-            Action::Break(..) => self.agents[agent].hear(push, planted != Planted::NoFence),
-            _ if self.under_way.contains(&(agent, push)) => return false,
-            _ => self.under_way.push((agent, push)),
+            Action::Push(..) => self.arrive(agent, push, mutation),
+            Action::Break(..) => self.agents[agent].record_epoch(push, mutation != Mutation::NoFence),
+            _ if self.in_flight.contains(&(agent, push)) => return false,
+            _ => self.in_flight.push((agent, push)),
         }
         true
     }
 
     /// What can change nothing any more is gone.
-    fn forget(&mut self, planted: Planted) {
-        if planted != Planted::NoVersionCheck {
+    fn forget(&mut self, mutation: Mutation) {
+        if mutation != Mutation::NoVersionCheck {
             for controller in &mut self.controllers {
                 let lease = &self.lease;
                 controller.late.take_if(|late| match (&late.over, lease) {
@@ -169,10 +169,10 @@ impl State {
                 });
             }
         }
-        if planted != Planted::NoFence {
+        if mutation != Mutation::NoFence {
             let agents = &self.agents;
             let refused = &mut self.refused;
-            self.under_way.retain(|(agent, push)| {
+            self.in_flight.retain(|(agent, push)| {
                 let mut agent = agents[*agent];
                 let taken = agent.take(*push, true);
                 *refused += u8::from(taken == Taken::Refused);
@@ -183,32 +183,32 @@ impl State {
 
     /// Agents are alike: which of them is which is of no consequence. What is under way has no order.
     fn sort(&mut self) {
-        self.under_way.sort_unstable();
+        self.in_flight.sort_unstable();
         if self.agents.len() != 2 {
             return;
         }
         let to = |agent: usize| -> Vec<Push> {
-            self.under_way.iter().filter(|(to, _)| *to == agent).map(|(_, push)| *push).collect()
+            self.in_flight.iter().filter(|(to, _)| *to == agent).map(|(_, push)| *push).collect()
         };
         if (self.agents[0], to(0)) > (self.agents[1], to(1)) {
             self.agents.swap(0, 1);
-            self.under_way.iter_mut().for_each(|(agent, _)| *agent = 1 - *agent);
-            self.under_way.sort_unstable();
+            self.in_flight.iter_mut().for_each(|(agent, _)| *agent = 1 - *agent);
+            self.in_flight.sort_unstable();
         }
     }
 
-    fn begin_anew(&mut self, who: usize, planted: Planted) {
+    fn restart(&mut self, who: usize, mutation: Mutation) {
         self.lives += 1;
         let late = self.controllers[who].late.take();
-        self.controllers[who] = Controller { late, ..controller(self.lives, planted) };
+        self.controllers[who] = Controller { late, ..controller(self.lives, mutation) };
     }
 
     /// The rules of the API server.
-    fn write(&mut self, Write { record, over }: Write, planted: Planted) -> Request {
+    fn write(&mut self, Write { record, over }: Write, mutation: Mutation) -> Request {
         let uid = match (&self.lease, over) {
             (None, None) => format!("b{}", self.now),
             (Some(lease), Some((uid, version))) if lease.uid == uid && lease.version == version => uid,
-            (Some(lease), _) if planted == Planted::NoVersionCheck => lease.uid.clone(),
+            (Some(lease), _) if mutation == Mutation::NoVersionCheck => lease.uid.clone(),
             _ => return Request::Conflict,
         };
         self.written += 1;
@@ -219,7 +219,7 @@ impl State {
         Request::Written(lease)
     }
 
-    fn step(&mut self, who: usize, input: Input, planted: Planted) {
+    fn step(&mut self, who: usize, input: Input, mutation: Mutation) {
         let effects = Arc::make_mut(&mut self.controllers[who].elector).step(Controller::moment(self.now), input);
         for effect in effects {
             match effect {
@@ -228,58 +228,58 @@ impl State {
                     let record = Arc::new(record);
                     self.controllers[who].request = Some(Request::Write(Write { record, over }));
                 }
-                Effect::Become(Standing::Leading { epoch }) => self.lead(who, epoch, planted),
+                Effect::Become(Standing::Leading { epoch }) => self.lead(who, epoch, mutation),
                 Effect::Become(Standing::Unsure) => {}
                 Effect::Become(Standing::Following { .. }) => {
                     // What the watches of a follower show is of no consequence until it leads. It may be anything then.
-                    (self.controllers[who].office, self.controllers[who].view) = (None, [0; OBJECTS]);
+                    (self.controllers[who].term, self.controllers[who].view) = (None, [0; OBJECTS]);
                 }
-                Effect::Released => self.begin_anew(who, planted),
+                Effect::Released => self.restart(who, mutation),
             }
         }
     }
 
-    fn lead(&mut self, who: usize, epoch: u64, planted: Planted) {
+    fn lead(&mut self, who: usize, epoch: u64, mutation: Mutation) {
         let epoch = u8::try_from(epoch).unwrap_or(u8::MAX);
-        let Controller { life, office, view, .. } = &mut self.controllers[who];
+        let Controller { life, term, view, .. } = &mut self.controllers[who];
         if let Some(led) = self.led.get_mut(usize::from(epoch)) {
-            if *led != 0 && led != life && planted != Planted::EpochMayRepeat {
-                self.broken = Some(Broken::TwoInOneEpoch);
+            if *led != 0 && led != life && mutation != Mutation::EpochMayRepeat {
+                self.violation = Some(Violation::TwoInOneEpoch);
             }
             *led = *life;
         }
-        *office = match *office {
+        *term = match *term {
             // The Lease was ours all the time, so nobody served anything newer.
-            Some(office) if office.epoch == epoch => Some(office),
-            Some(office) => Some(Office { epoch, generation: 1, ..office }),
+            Some(term) if term.epoch == epoch => Some(term),
+            Some(term) => Some(Term { epoch, generation: 1, ..term }),
             None => {
-                let needs = (planted != Planted::NoBarrier && *view != self.objects).then_some(self.objects);
-                Some(Office { epoch, generation: 1, needs })
+                let needs = (mutation != Mutation::NoBarrier && *view != self.objects).then_some(self.objects);
+                Some(Term { epoch, generation: 1, needs })
             }
         };
     }
 
     fn watch(&mut self, who: usize, object: usize) {
-        let Controller { view, office, .. } = &mut self.controllers[who];
+        let Controller { view, term, .. } = &mut self.controllers[who];
         view[object] += 1;
-        let Some(office) = office else { return };
-        match office.needs {
-            None => office.generation += 1,
-            Some(needs) if (0..OBJECTS).all(|object| view[object] >= needs[object]) => office.needs = None,
+        let Some(term) = term else { return };
+        match term.needs {
+            None => term.generation += 1,
+            Some(needs) if (0..OBJECTS).all(|object| view[object] >= needs[object]) => term.needs = None,
             Some(_) => {}
         }
     }
 
-    fn arrive(&mut self, agent: usize, push: Push, planted: Planted) {
+    fn arrive(&mut self, agent: usize, push: Push, mutation: Mutation) {
         let before = self.agents[agent].applied;
-        if self.agents[agent].take(push, planted != Planted::NoFence) != Taken::Applied {
+        if self.agents[agent].take(push, mutation != Mutation::NoFence) != Taken::Applied {
             return;
         }
         let Some(before) = before else { return };
         if push.version() < before.version() {
-            self.broken = Some(Broken::VersionWentBack);
+            self.violation = Some(Violation::VersionWentBack);
         } else if (0..OBJECTS).any(|object| push.content[object] < before.content[object]) {
-            self.broken = Some(Broken::ObjectWentBack);
+            self.violation = Some(Violation::ObjectWentBack);
         }
     }
 }

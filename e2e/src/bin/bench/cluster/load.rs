@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use e2e::replicas::ground::Ground;
+use e2e::replicas::environment::Environment;
 use http::Request;
 
 /// Watches that are open and requests that were answered, by resource. The API server's own are among them.
@@ -15,9 +15,9 @@ pub(super) struct Load {
 
 impl Load {
     /// Now.
-    pub(super) fn read(ground: &Ground) -> Result<Load> {
-        let text = ground.client.request_text(Request::get("/metrics").body(Vec::new())?);
-        let text = ground.runtime.block_on(text).context("the API server's metrics")?;
+    pub(super) fn read(environment: &Environment) -> Result<Load> {
+        let text = environment.client.request_text(Request::get("/metrics").body(Vec::new())?);
+        let text = environment.runtime.block_on(text).context("the API server's metrics")?;
         let mut load = Load::default();
         for line in text.lines() {
             let Some((name, rest)) = line.split_once('{') else { continue };

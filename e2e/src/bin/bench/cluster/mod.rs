@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use clap::Args;
+use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::Replica;
-use e2e::replicas::crowd::Crowd;
-use e2e::replicas::ground::Ground;
-use e2e::replicas::world::World;
-use e2e::swarm::board::Mark;
+use e2e::replicas::environment::Environment;
+use e2e::replicas::workload::Workload;
+use e2e::swarm::progress::Mark;
 use e2e::swarm::usage::{self, Cpu};
 use load::Load;
 use plain::{Plain, What};
@@ -63,11 +63,11 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     }
     println!("load {}, {} processors", usage::load(), usage::processors());
     let times = ["15s", "10s", "2s"];
-    let Some(ground) = Ground::start("bench cluster", options.agents, times)? else { return Ok(()) };
-    let client = ground.client.clone();
+    let Some(environment) = Environment::start("bench cluster", options.agents, times)? else { return Ok(()) };
+    let client = environment.client.clone();
     let began = Instant::now();
-    let world = ground.runtime.block_on(World::create(client, options.routes, options.endpoints, STILL))?;
-    ground.runtime.block_on(world.add_secrets(options.secrets, options.secret_bytes))?;
+    let workload = environment.runtime.block_on(Workload::create(client, options.routes, options.endpoints, STILL))?;
+    environment.runtime.block_on(workload.add_secrets(options.secrets, options.secret_bytes))?;
     println!(
         "{} Ingresses with a Service and a slice each, {} endpoints, {} Secrets of {} bytes; written in {:.1} s",
         options.routes,
@@ -77,45 +77,50 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         began.elapsed().as_secs_f64()
     );
 
-    let replicas = replicas(options, &ground)?;
+    let replicas = replicas(options, &environment)?;
     let mut load = Vec::new();
-    let mut crowd = None;
+    let mut agent_group = None;
     for agents in [0, 1, options.agents] {
         // The old crowd first: an agent has one stream.
-        drop(crowd.take());
-        let joined = Crowd::start(ground.runtime.handle(), options.replicas, &ground.trust, &ground.tokens[..agents])?;
+        drop(agent_group.take());
+        let joined = AgentGroup::start(
+            environment.runtime.handle(),
+            options.replicas,
+            &environment.trust,
+            &environment.tokens[..agents],
+        )?;
         served(&joined)?;
-        load.push((agents, quiet(options, &ground)?));
+        load.push((agents, quiet(options, &environment)?));
         if agents == 1 {
-            latency(options, &ground, &world, &joined)?;
+            latency(options, &environment, &workload, &joined)?;
         }
-        crowd = Some(joined);
+        agent_group = Some(joined);
     }
     println!("\n| agents | watches | requests per minute, by verb and resource |\n| --- | --- | --- |");
     for (agents, (watches, requests)) in load {
         println!("| {agents} | {watches} | {requests} |");
     }
-    drop(crowd);
+    drop(agent_group);
     drop(replicas);
     println!("load {}", usage::load());
     Ok(())
 }
 
 /// Starts one replica after the other, each when the one before is ready.
-fn replicas(options: &Options, ground: &Ground) -> Result<Vec<Replica>> {
+fn replicas(options: &Options, environment: &Environment) -> Result<Vec<Replica>> {
     println!(
         "\n| replica | until ready s | CPU s | RSS MiB (peak) | watches | requests until ready, by verb and resource |\n| --- | --- | --- | --- | --- | --- |"
     );
     let mut replicas = Vec::new();
     for number in 1..=options.replicas {
-        let before = Load::read(ground)?;
+        let before = Load::read(environment)?;
         let began = Instant::now();
-        let replica = Replica::start(ground.runtime.handle(), number, &ground.common)?;
-        until(LIMIT, "the controller is ready", || Ok(ground.runtime.block_on(replica.is_ready())))
-            .with_context(|| replica.said())?;
+        let replica = Replica::start(environment.runtime.handle(), number, &environment.config)?;
+        until(LIMIT, "the controller is ready", || Ok(environment.runtime.block_on(replica.is_ready())))
+            .with_context(|| replica.logs())?;
         let ready = began.elapsed();
         let (cpu, memory) = (Cpu::of(replica.process()?).total(), usage::memory(replica.process()?)?);
-        let since = Load::read(ground)?.since(&before);
+        let since = Load::read(environment)?.since(&before);
         println!(
             "| {number} | {:.2} | {:.2} | {} ({}) | {} | {} |",
             ready.as_secs_f64(),
@@ -131,46 +136,46 @@ fn replicas(options: &Options, ground: &Ground) -> Result<Vec<Replica>> {
 }
 
 /// Waits until every agent is served and has what it is told to have.
-fn served(crowd: &Crowd) -> Result<()> {
-    let board = crowd.board();
-    let all = board.wait_current(1, usize::from(crowd.len() > 0), crowd.len(), LIMIT);
-    all.then_some(()).with_context(|| format!("not all agents are current: {}", board.describe()))
+fn served(agent_group: &AgentGroup) -> Result<()> {
+    let progress = agent_group.progress();
+    let all = progress.wait_current(1, usize::from(agent_group.len() > 0), agent_group.len(), LIMIT);
+    all.then_some(()).with_context(|| format!("not all agents are current: {}", progress.describe()))
 }
 
 /// Watches open now, and what was asked for while nothing changed.
-fn quiet(options: &Options, ground: &Ground) -> Result<(String, String)> {
-    let before = Load::read(ground)?;
+fn quiet(options: &Options, environment: &Environment) -> Result<(String, String)> {
+    let before = Load::read(environment)?;
     // sleep: the time that is looked at.
     std::thread::sleep(Duration::from_secs(options.seconds));
-    let after = Load::read(ground)?;
+    let after = Load::read(environment)?;
     let minutes = options.seconds as f64 / 60.0;
     Ok((after.watches(), after.since(&before).requests(minutes)))
 }
 
 /// From the write at the API server to the acknowledgement of one agent, and to the event at a plain client.
-fn latency(options: &Options, ground: &Ground, world: &World, crowd: &Crowd) -> Result<()> {
+fn latency(options: &Options, environment: &Environment, workload: &Workload, agent_group: &AgentGroup) -> Result<()> {
     println!(
         "\n| change | plain watch p50 / p99 ms | acknowledged p50 / p99 ms | above the plain watch p50 / p99 ms |\n| --- | --- | --- | --- |"
     );
-    let board = Arc::clone(crowd.board());
+    let progress = Arc::clone(agent_group.progress());
     for (what, number) in [What::Endpoints, What::Path].into_iter().zip(options.replicas + 1..) {
-        let mut plain = ground.runtime.block_on(Plain::start(ground, number, what))?;
+        let mut plain = environment.runtime.block_on(Plain::start(environment, number, what))?;
         let (mut raw, mut acknowledged, mut above) = (Samples::default(), Samples::default(), Samples::default());
         for change in 1..=options.changes {
             let (number, serial) = (change * 7_919 % options.routes, change);
-            board.expect(match what {
+            progress.expect(match what {
                 What::Endpoints => Mark::Serial(serial),
-                What::Path => Mark::Above(board.generation()),
+                What::Path => Mark::Above(progress.generation()),
             });
             let began = Instant::now();
-            ground.runtime.block_on(async {
+            environment.runtime.block_on(async {
                 match what {
-                    What::Endpoints => world.move_endpoint(number, serial).await,
-                    What::Path => world.change_path(number, serial).await,
+                    What::Endpoints => workload.move_endpoint(number, serial).await,
+                    What::Path => workload.change_path(number, serial).await,
                 }
             })?;
-            let answered = board.wait_passed(1, LIMIT).context("not acknowledged")?.saturating_duration_since(began);
-            let seen = ground.runtime.block_on(plain.seen(serial))?.saturating_duration_since(began);
+            let answered = progress.wait_passed(1, LIMIT).context("not acknowledged")?.saturating_duration_since(began);
+            let seen = environment.runtime.block_on(plain.seen(serial))?.saturating_duration_since(began);
             raw.add(seen);
             acknowledged.add(answered);
             above.add(answered.saturating_sub(seen));

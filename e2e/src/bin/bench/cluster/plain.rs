@@ -6,9 +6,9 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 use controller::source::api_server::ApiServer;
-use e2e::replicas::ground::Ground;
+use e2e::replicas::environment::Environment;
 use e2e::replicas::relay::Relay;
-use e2e::swarm::world::serial_of;
+use e2e::swarm::manifest_set::serial_of;
 use futures_util::TryStreamExt;
 use http::Request;
 use kube::Client;
@@ -67,9 +67,9 @@ pub(super) struct Plain {
 
 impl Plain {
     /// Begins to watch from now on.
-    pub(super) async fn start(ground: &Ground, number: u8, what: What) -> Result<Plain> {
+    pub(super) async fn start(environment: &Environment, number: u8, what: What) -> Result<Plain> {
         let from = SocketAddr::new(Ipv4Addr::new(127, 0, 3, number).into(), 7443);
-        let (client, relay) = through_a_relay(ground, from).await?;
+        let (client, relay) = through_a_relay(environment, from).await?;
         let list: Value =
             client.request(Request::get(format!("{}?limit=1", what.resource())).body(Vec::new())?).await?;
         let version = list["metadata"]["resourceVersion"].as_str().context("a list without a resourceVersion")?;
@@ -110,10 +110,10 @@ impl Drop for Plain {
 }
 
 /// A client whose bytes go the same way as those of the controllers.
-async fn through_a_relay(ground: &Ground, from: SocketAddr) -> Result<(Client, Relay)> {
-    let relay = Relay::start_here(from, ground.common.api).await?;
-    let kubeconfig = ground.folder.path().join("plain-kubeconfig");
-    ground.common.kubeconfig_through(from, &kubeconfig)?;
+async fn through_a_relay(environment: &Environment, from: SocketAddr) -> Result<(Client, Relay)> {
+    let relay = Relay::bind(from, environment.config.api).await?;
+    let kubeconfig = environment.folder.path().join("plain-kubeconfig");
+    environment.config.kubeconfig_through(from, &kubeconfig)?;
     let api_server = ApiServer { kubeconfig: Some(kubeconfig), context: None };
     Ok((api_server.client().await?, relay))
 }

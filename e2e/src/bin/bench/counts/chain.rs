@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use controller::hub::Hub;
 use controller::pipeline::{Outcome, Translator};
 use controller::source::Seen;
-use e2e::swarm::world::World;
+use e2e::swarm::manifest_set::ManifestSet;
 use manifests::Directory;
 use prost::Message;
 use proto::v1::AgentMessage;
@@ -116,11 +116,11 @@ fn apply(agent: &mut Agent, messages: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
 
 impl Chain {
     /// Over a world, with everything applied. What follows is measured, or only done.
-    pub(super) fn over(world: &World, measured: bool) -> Result<Chain> {
+    pub(super) fn over(workload: &ManifestSet, measured: bool) -> Result<Chain> {
         let settings = Settings::local(8080, 8443);
         let name: FleetName = settings.fleets.keys().next().context("no fleet")?.clone();
         let hub = Arc::new(Hub::new([name.clone()], 1));
-        let mut directory = Directory::open(world.folder())?;
+        let mut directory = Directory::open(workload.folder())?;
         let mut translator = Translator::new(settings);
         let first = directory.rescan(Instant::now()).listed.context("nothing was listed")?;
         let outcome = translator.apply(first.changes);

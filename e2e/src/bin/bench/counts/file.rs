@@ -80,7 +80,7 @@ impl Ledger {
     /// Adds lines, with the commit that is checked out.
     pub(super) fn record(path: &Path, rows: &[Row]) -> Result<()> {
         let mut text = if path.exists() { fs::read_to_string(path)? } else { HEADER.to_owned() };
-        let (commit, compiler) = (said("git", &["rev-parse", "--short=10", "HEAD"])?, compiler()?);
+        let (commit, compiler) = (stdout_of("git", &["rev-parse", "--short=10", "HEAD"])?, compiler()?);
         for row in rows {
             // Writing to a string does not fail.
             let _ = writeln!(text, "{commit}\t{compiler}\t{}\t{}", row.what, row.count);
@@ -89,14 +89,14 @@ impl Ledger {
     }
 }
 
-fn said(program: &str, arguments: &[&str]) -> Result<String> {
+fn stdout_of(program: &str, arguments: &[&str]) -> Result<String> {
     let output = Command::new(program).args(arguments).output().with_context(|| program.to_owned())?;
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
 /// The version of the compiler and how it optimises: what counts depend on beside the code.
 fn compiler() -> Result<String> {
-    let version = said("rustc", &["--version"])?.split(' ').take(2).collect::<Vec<_>>().join(" ");
+    let version = stdout_of("rustc", &["--version"])?.split(' ').take(2).collect::<Vec<_>>().join(" ");
     Ok(format!("{version} {}", if cfg!(debug_assertions) { "dev" } else { "release" }))
 }
 

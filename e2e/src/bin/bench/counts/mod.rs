@@ -13,7 +13,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
-use e2e::swarm::world::World;
+use e2e::swarm::manifest_set::ManifestSet;
 
 use crate::stats::{micros, per};
 use chain::{Chain, STAGES};
@@ -73,13 +73,13 @@ pub(crate) struct Single {
 /// Makes changes one after the other, spread over the world.
 fn changes(kind: Kind, routes: usize, changes: usize, measured: bool) -> Result<Chain> {
     let folder = tempfile::tempdir()?;
-    let world = World::write(folder.path(), routes, false)?;
-    let mut chain = Chain::over(&world, measured)?;
+    let workload = ManifestSet::write(folder.path(), routes, false)?;
+    let mut chain = Chain::over(&workload, measured)?;
     for serial in 1..=changes {
         let number = serial.wrapping_mul(7_919) % routes;
         let change = match kind {
-            Kind::Endpoint => world.move_endpoint(number, serial as u64)?,
-            Kind::Route => world.change_route(number, serial as u64)?,
+            Kind::Endpoint => workload.move_endpoint(number, serial as u64)?,
+            Kind::Route => workload.change_route(number, serial as u64)?,
         };
         change.make()?;
         let before = chain.sent;

@@ -96,10 +96,10 @@ impl Row {
 }
 
 fn churn(system: &mut System, rate: u32, seconds: u32) -> Result<Row> {
-    let board = std::sync::Arc::clone(system.swarm.board());
-    let sets = system.world.routes();
-    board.measure_staleness(system.serial + 1, sets as u64);
-    let (messages, cpu, began) = (board.counts().members, system.controller.cpu(), Instant::now());
+    let progress = std::sync::Arc::clone(system.swarm.progress());
+    let sets = system.workload.routes();
+    progress.measure_staleness(system.serial + 1, sets as u64);
+    let (messages, cpu, began) = (progress.counts().members, system.controller.cpu(), Instant::now());
     let end = began + Duration::from_secs(seconds.into());
     let mut made: u32 = 0;
     while Instant::now() < end {
@@ -111,17 +111,17 @@ fn churn(system: &mut System, rate: u32, seconds: u32) -> Result<Row> {
         }
         system.serial += 1;
         let number = usize::try_from(system.serial).unwrap_or(0) % sets;
-        let change = system.world.move_endpoint(number, system.serial)?;
-        board.written();
+        let change = system.workload.move_endpoint(number, system.serial)?;
+        progress.written();
         change.make()?;
         made += 1;
     }
     let (took, cpu) = (began.elapsed(), system.controller.cpu().since(&cpu));
     // What is still on its way counts too.
-    let newest = e2e::swarm::board::Mark::Serial(system.serial);
-    board.expect(newest);
-    let messages = board.counts().members - messages;
+    let newest = e2e::swarm::progress::Mark::Serial(system.serial);
+    progress.expect(newest);
+    let messages = progress.counts().members - messages;
     system.swarm.drained(crate::push::LIMIT)?;
-    let [p50, p99] = board.staleness(&[0.5, 0.99])[..] else { anyhow::bail!("no staleness was measured") };
+    let [p50, p99] = progress.staleness(&[0.5, 0.99])[..] else { anyhow::bail!("no staleness was measured") };
     Ok(Row { made: made.into(), messages, took, cpu, p50, p99 })
 }

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use e2e::swarm::Swarm;
-use e2e::swarm::board::Mark;
 use e2e::swarm::controller::{Controller, Supervisor};
+use e2e::swarm::manifest_set::{Change, ManifestSet};
+use e2e::swarm::progress::Mark;
 use e2e::swarm::usage;
-use e2e::swarm::world::{Change, World};
 use tempfile::TempDir;
 
 use crate::plot::{Plot, Series};
@@ -45,7 +45,7 @@ pub(crate) struct Options {
     agents: Vec<usize>,
     /// Routes in the world of the agents' part
     #[arg(long, default_value_t = 100)]
-    world: usize,
+    workload: usize,
     /// Numbers of routes
     #[arg(long, value_delimiter = ',', default_value = "100,5000,10000,50000")]
     routes: Vec<usize>,
@@ -81,7 +81,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     if options.short {
         options.agents = vec![1, 10, 50];
         options.routes = vec![20, 100];
-        (options.one_host, options.world, options.rounds, options.changes) = (50, 20, 2, 5);
+        (options.one_host, options.workload, options.rounds, options.changes) = (50, 20, 2, 5);
         options.churn.shorten();
         (options.naive_agents, options.naive_routes) = (3, vec![20, 50]);
     }
@@ -103,7 +103,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
 
 /// One controller over one folder with one swarm.
 pub(crate) struct System {
-    pub(crate) world: World,
+    pub(crate) workload: ManifestSet,
     pub(crate) swarm: Swarm,
     pub(crate) controller: Controller,
     pub(crate) supervisor: Arc<Supervisor>,
@@ -127,25 +127,27 @@ impl System {
     /// Starts it and waits until every agent is current.
     pub(crate) fn start(routes: usize, one_host: bool, agents: usize, pin: bool) -> Result<System> {
         let folder = tempfile::tempdir()?;
-        let world = World::write(&folder.path().join("manifests"), routes, one_host)?;
+        let workload = ManifestSet::write(&folder.path().join("manifests"), routes, one_host)?;
         let supervisor = Supervisor::new(&folder.path().join("log"))?;
-        let controller =
-            supervisor.start(world.folder(), &folder.path().join("state"), pin.then_some(0)).context("controller")?;
+        let controller = supervisor
+            .start(workload.folder(), &folder.path().join("state"), pin.then_some(0))
+            .context("controller")?;
         let mut swarm = Swarm::new(pin.then_some(1))?;
         swarm.grow(&supervisor, agents)?;
         swarm.settled(1, routes, LIMIT)?;
-        Ok(System { world, swarm, controller, supervisor, serial: 0, folder })
+        Ok(System { workload, swarm, controller, supervisor, serial: 0, folder })
     }
 
     /// Makes one change and waits for the last acknowledgement.
     fn change(&mut self, cost: &mut Cost, mark: Mark, change: Change) -> Result<()> {
-        let (board, agents) = (Arc::clone(self.swarm.board()), self.swarm.len());
-        board.expect(mark);
+        let (progress, agents) = (Arc::clone(self.swarm.progress()), self.swarm.len());
+        progress.expect(mark);
         let before = self.swarm.meter().read();
         let began = Instant::now();
         change.make()?;
-        let last = board.wait_passed(agents, LIMIT);
-        let last = last.with_context(|| format!("{mark:?} did not reach all {agents} agents: {}", board.describe()))?;
+        let last = progress.wait_passed(agents, LIMIT);
+        let last =
+            last.with_context(|| format!("{mark:?} did not reach all {agents} agents: {}", progress.describe()))?;
         let after = self.swarm.meter().read();
         cost.latency.add(last.saturating_duration_since(began));
         cost.down.push((after.down - before.down) / agents as u64);
@@ -156,7 +158,7 @@ impl System {
     /// Which route the next change is about: spread over the world.
     fn spread(&mut self) -> usize {
         self.serial += 1;
-        usize::try_from(self.serial).unwrap_or(0).wrapping_mul(7_919) % self.world.routes()
+        usize::try_from(self.serial).unwrap_or(0).wrapping_mul(7_919) % self.workload.routes()
     }
 
     /// So many changes, every third of a route, one after the other.
@@ -176,7 +178,7 @@ impl System {
         let cpu = self.controller.cpu();
         for _ in 0..changes {
             let number = self.spread();
-            let change = self.world.move_endpoint(number, self.serial)?;
+            let change = self.workload.move_endpoint(number, self.serial)?;
             self.change(cost, Mark::Serial(self.serial), change)?;
         }
         cost.cpu.add(per(self.controller.cpu().since(&cpu), changes));
@@ -187,8 +189,8 @@ impl System {
         let cpu = self.controller.cpu();
         for _ in 0..changes {
             let number = self.spread();
-            let above = self.swarm.board().generation();
-            let change = self.world.change_route(number, self.serial)?;
+            let above = self.swarm.progress().generation();
+            let change = self.workload.change_route(number, self.serial)?;
             self.change(cost, Mark::Above(above), change)?;
         }
         cost.cpu.add(per(self.controller.cpu().since(&cpu), changes));
@@ -202,7 +204,7 @@ const AIMS: [(usize, f64); 5] = [(1, 0.3), (10, 0.5), (100, 1.2), (1_000, 10.0),
 fn agents(options: &Options) -> Result<()> {
     let mut systems = Vec::new();
     for count in &options.agents {
-        systems.push((System::start(options.world, false, *count, options.pin)?, Cost::default(), Cost::default()));
+        systems.push((System::start(options.workload, false, *count, options.pin)?, Cost::default(), Cost::default()));
         println!("{count} agents are connected (load {})", usage::load());
     }
     for round in 0..options.rounds {
@@ -248,8 +250,8 @@ fn agents(options: &Options) -> Result<()> {
 
 fn routes(options: &Options) -> Result<()> {
     let mut systems = Vec::new();
-    let worlds = options.routes.iter().map(|routes| (*routes, false)).chain([(options.one_host, true)]);
-    for (routes, one_host) in worlds {
+    let workloads = options.routes.iter().map(|routes| (*routes, false)).chain([(options.one_host, true)]);
+    for (routes, one_host) in workloads {
         let system = System::start(routes, one_host, 1, options.pin)?;
         systems.push((one_host, system, Cost::default(), Cost::default()));
         println!("{routes} routes are live (load {})", usage::load());
@@ -266,12 +268,12 @@ fn routes(options: &Options) -> Result<()> {
     );
     let (mut bytes, mut cpu) = ([const { Vec::new() }; 2], [const { Vec::new() }; 2]);
     for (one_host, system, endpoint, route) in &systems {
-        let name = format!("{}{}", system.world.routes(), if *one_host { " on one host" } else { "" });
+        let name = format!("{}{}", system.workload.routes(), if *one_host { " on one host" } else { "" });
         for (index, (kind, cost)) in [("endpoint", endpoint), ("route", route)].into_iter().enumerate() {
             let used = cost.cpu.median().as_secs_f64() * 1e6;
             if !one_host {
-                bytes[index].push(point(system.world.routes(), median(&cost.down) as f64));
-                cpu[index].push(point(system.world.routes(), used));
+                bytes[index].push(point(system.workload.routes(), median(&cost.down) as f64));
+                cpu[index].push(point(system.workload.routes(), used));
             }
             let [p50, p99] = [0.5, 0.99].map(|share| millis(cost.latency.percentile(share)));
             println!("| {name} | {kind} | {} | {} | {used:.0} | {p50} | {p99} |", median(&cost.down), median(&cost.up));

@@ -6,10 +6,10 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use e2e::swarm::Swarm;
-use e2e::swarm::board::Mark;
 use e2e::swarm::controller::Supervisor;
+use e2e::swarm::manifest_set::ManifestSet;
+use e2e::swarm::progress::Mark;
 use e2e::swarm::usage;
-use e2e::swarm::world::World;
 
 use crate::plot::{Plot, Series};
 use crate::push::LIMIT;
@@ -25,26 +25,26 @@ pub(crate) fn run(agents: usize, routes: &[usize], changes: usize, plots: Option
     let mut points = Vec::new();
     for routes in routes {
         let folder = tempfile::tempdir()?;
-        let world = World::write(&folder.path().join("manifests"), *routes, false)?;
+        let workload = ManifestSet::write(&folder.path().join("manifests"), *routes, false)?;
         let supervisor = Supervisor::new(&folder.path().join("log"))?;
         let mut command = Command::new(std::env::current_exe()?);
         let enrollment = &supervisor.enrollment;
-        command.arg(VERB).arg(world.folder()).arg(&enrollment.directory);
+        command.arg(VERB).arg(workload.folder()).arg(&enrollment.directory);
         command.args([enrollment.enroll.to_string(), enrollment.push.to_string()]);
         let controller = supervisor.start_command(command, None)?;
         let mut swarm = Swarm::new(None)?;
-        let board = std::sync::Arc::clone(swarm.board());
-        board.expect(Mark::Serial(0));
+        let progress = std::sync::Arc::clone(swarm.progress());
+        progress.expect(Mark::Serial(0));
         swarm.grow_naive(&supervisor, agents)?;
-        board.wait_passed(agents, LIMIT).context("the first snapshot did not come")?;
+        progress.wait_passed(agents, LIMIT).context("the first snapshot did not come")?;
         let (mut latency, mut down) = (Samples::default(), Vec::new());
         let cpu = controller.cpu();
         for serial in 1..=changes as u64 {
-            board.expect(Mark::Serial(serial));
+            progress.expect(Mark::Serial(serial));
             let before = swarm.meter().read();
             let began = Instant::now();
             controller.tell(&format!("{} {serial}", serial * 7_919 % *routes as u64))?;
-            let last = board.wait_passed(agents, LIMIT).context("a snapshot did not come")?;
+            let last = progress.wait_passed(agents, LIMIT).context("a snapshot did not come")?;
             latency.add(last.saturating_duration_since(began));
             down.push((swarm.meter().read().down - before.down) / agents as u64);
         }

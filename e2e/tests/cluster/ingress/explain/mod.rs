@@ -6,13 +6,13 @@ mod random;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use e2e::process::{SOON, scalwsctl, send, stderr};
+use e2e::process::{TIMEOUT, scalwsctl, send, stderr};
 use rustix::process::Signal;
 use serde_json::json;
 use testkit::until;
 
-use crate::ingress::scene::Scene;
-use crate::ingress::scene::objects::{fleet, ingress, object, rule};
+use crate::ingress::fixture::IngressFixture;
+use crate::ingress::fixture::objects::{fleet, ingress, object, rule};
 
 /// Arguments, the exit code, and a part of what is said.
 const TYPED: [(&str, i32, &str); 12] = [
@@ -45,8 +45,8 @@ fn typed(arguments: &str, (flag, place): (&str, &Path)) -> Result<(Option<i32>, 
 }
 
 #[test]
-fn the_command_says_why_as_the_guide_shows_and_names_a_proxy_that_may_differ() -> Result<()> {
-    let Some(scene) = Scene::start("explain as it is typed")? else { return Ok(()) };
+fn explain_matches_the_guide_and_reports_lagging_proxies() -> Result<()> {
+    let Some(fixture) = IngressFixture::start("explain as it is typed")? else { return Ok(()) };
     let one = |name, annotations: &[(&str, &str)], host, path, service| {
         ingress(name, 0, annotations.iter().copied(), &[rule(host, path, "Prefix", service)])
     };
@@ -70,9 +70,9 @@ fn the_command_says_why_as_the_guide_shows_and_names_a_proxy_that_may_differ() -
         one("refused", &[("configuration-snippet", "deny all;")], "b.test", "/refused", "web"),
     ];
     objects[1]["spec"]["tls"] = json!([{"hosts": ["a.test"], "secretName": "tls"}]);
-    scene.serve(&[objects, random::ground(&scene)?].concat())?;
+    fixture.serve(&[objects, random::base_objects(&fixture)?].concat())?;
 
-    let (folder, controller) = (("--dir", &*scene.path("manifests")), ("--state", &*scene.path("state")));
+    let (folder, controller) = (("--dir", &*fixture.path("manifests")), ("--state", &*fixture.path("state")));
     for (arguments, wanted, part) in TYPED {
         for source in [folder, controller] {
             let (code, text) = typed(arguments, source)?;
@@ -86,11 +86,11 @@ fn the_command_says_why_as_the_guide_shows_and_names_a_proxy_that_may_differ() -
     let guide = include_str!("../../../../../docs/guides/troubleshooting.md").replace("\n    ", "\n");
     ensure!(guide.contains(&text), "the troubleshooting guide does not show this:\n{text}");
 
-    let agent = scene.up.children().into_iter().find(|child| child.is("scalws-agent")).context("no agent")?.pid;
+    let agent = fixture.up.children().into_iter().find(|child| child.is("scalws-agent")).context("no agent")?.pid;
     send(agent, Signal::STOP)?;
     let late = one("late", &[], "c.test", "/", "web");
-    std::fs::write(scene.path("manifests/late.json"), late.to_string())?;
-    until(SOON, "the controller has the new host", || Ok(typed("c.test", controller)?.1.contains("goes to")))?;
+    std::fs::write(fixture.path("manifests/late.json"), late.to_string())?;
+    until(TIMEOUT, "the controller has the new host", || Ok(typed("c.test", controller)?.1.contains("goes to")))?;
     let (code, text) = typed("c.test", controller)?;
     send(agent, Signal::CONT)?;
     ensure!(
@@ -101,7 +101,7 @@ fn the_command_says_why_as_the_guide_shows_and_names_a_proxy_that_may_differ() -
 }
 
 #[test]
-fn of_several_fleets_the_one_with_the_host_is_meant_and_none_is_guessed() -> Result<()> {
+fn explain_selects_the_fleet_by_host() -> Result<()> {
     let mut inner = fleet(json!({}));
     inner["metadata"]["name"] = json!("inner");
     let parameters = json!({"apiGroup": "scalws.io", "kind": "ProxyFleet", "name": "inner", "namespace": "scalws", "scope": "Namespace"});

@@ -11,8 +11,8 @@ use testkit::Rng;
 use translate::{Change, FleetConfig, Settings, World};
 
 use super::random::{self, CREDENTIALS, TOKEN};
-use crate::ingress::scene::Scene;
-use crate::ingress::scene::client::{Reply, Request};
+use crate::ingress::fixture::IngressFixture;
+use crate::ingress::fixture::client::{Reply, Request};
 
 /// `SCALWS_EXPLAIN_WORLDS` asks for more.
 const WORLDS: u64 = 100;
@@ -49,22 +49,22 @@ const KINDS: [&str; 27] = [
 ];
 
 #[test]
-fn explain_says_what_the_proxy_does() -> Result<()> {
-    let Some(scene) = Scene::start("explain against the proxy")? else { return Ok(()) };
+fn explain_agrees_with_the_proxy() -> Result<()> {
+    let Some(fixture) = IngressFixture::start("explain against the proxy")? else { return Ok(()) };
     let worlds = std::env::var("SCALWS_EXPLAIN_WORLDS").map_or(Ok(WORLDS), |count| count.parse())?;
-    let (ground, mut seen) = (random::ground(&scene)?, BTreeMap::<String, usize>::new());
+    let (base_objects, mut seen) = (random::base_objects(&fixture)?, BTreeMap::<String, usize>::new());
     for seed in 0..worlds {
         let mut rng = Rng::new(seed);
-        let world = random::world(&scene, &mut rng);
-        scene.serve(&[ground.as_slice(), &world].concat())?;
-        let fleet = translated(&scene)?;
+        let world = random::world(&fixture, &mut rng);
+        fixture.serve(&[base_objects.as_slice(), &world].concat())?;
+        let fleet = translated(&fixture)?;
         let resources = Resources::of_fleet(&fleet)?;
         for _ in 0..REQUESTS {
             let request = random::request(&mut rng);
-            let said = explain::explain(&resources, &asked(&request)?);
-            let kinds = controller_agrees(&scene, &fleet, &request, &said)
-                .and_then(|()| proxy_agrees(&scene, &request, &said))
-                .with_context(|| format!("world {seed}: {}\n{request:?}\n{said:?}", serde_json::json!(world)))?;
+            let explanation = explain::explain(&resources, &to_explain(&request)?);
+            let kinds = controller_agrees(&fixture, &fleet, &request, &explanation)
+                .and_then(|()| proxy_agrees(&fixture, &request, &explanation))
+                .with_context(|| format!("world {seed}: {}\n{request:?}\n{explanation:?}", serde_json::json!(world)))?;
             kinds.into_iter().for_each(|kind| *seen.entry(kind).or_default() += 1);
         }
     }
@@ -74,9 +74,9 @@ fn explain_says_what_the_proxy_does() -> Result<()> {
     Ok(())
 }
 
-fn translated(scene: &Scene) -> Result<FleetConfig> {
+fn translated(fixture: &IngressFixture) -> Result<FleetConfig> {
     let mut world = World::new(Settings::local(80, 443));
-    let mut folder = manifests::read(&scene.path("manifests"))?;
+    let mut folder = manifests::read(&fixture.path("manifests"))?;
     for object in folder.objects() {
         world.apply(&Change::Put(Arc::clone(object)));
     }
@@ -85,7 +85,7 @@ fn translated(scene: &Scene) -> Result<FleetConfig> {
     translate::translate(&world).fleets.into_values().next().context("no fleet")
 }
 
-fn asked(request: &Request) -> Result<explain::Request> {
+fn to_explain(request: &Request) -> Result<explain::Request> {
     let headers = request.headers.iter().map(|(name, value)| Ok((name.parse()?, value.parse()?)));
     Ok(explain::Request {
         peer: request.from.into(),
@@ -98,39 +98,48 @@ fn asked(request: &Request) -> Result<explain::Request> {
 }
 
 /// The little that the controller gives is enough, and has no secret in it.
-fn controller_agrees(scene: &Scene, fleet: &FleetConfig, request: &Request, said: &Explanation) -> Result<()> {
+fn controller_agrees(
+    fixture: &IngressFixture,
+    fleet: &FleetConfig,
+    request: &Request,
+    explanation: &Explanation,
+) -> Result<()> {
     let path = format!("/v1/hosts/{}", request.host.split(':').next().unwrap_or_default());
-    let answer = scene.runtime.block_on(Controller::at(Target::Up(scene.path("state"))).get(&path))?;
+    let answer = fixture.runtime.block_on(Controller::at(Target::Up(fixture.path("state"))).get(&path))?;
     for secret in fleet.secrets.keys().map(|digest| &*digest.0).chain([TOKEN, "PRIVATE KEY", "{SHA}"]) {
         ensure!(!answer.text().contains(secret), "the controller gives {secret} away: {}", answer.text());
     }
     let excerpts: Excerpts = answer.read()?;
-    let theirs = explain::explain(&Resources::of_excerpt(&excerpts.fleets[0])?, &asked(request)?);
-    ensure!(theirs == *said, "from the controller it is {theirs:?}");
+    let theirs = explain::explain(&Resources::of_excerpt(&excerpts.fleets[0])?, &to_explain(request)?);
+    ensure!(theirs == *explanation, "from the controller it is {theirs:?}");
     Ok(())
 }
 
 /// Gives the kinds of things that happened.
-fn proxy_agrees(scene: &Scene, request: &Request, said: &Explanation) -> Result<Vec<String>> {
-    let unmet = said.conditions.iter().find(|condition| !condition.any_of.iter().any(|need| has(request, *need)));
-    let wanted =
-        unmet.map_or(said.outcomes.iter().map(|branch| &branch.outcome).collect(), |unmet| vec![&unmet.otherwise]);
+fn proxy_agrees(fixture: &IngressFixture, request: &Request, explanation: &Explanation) -> Result<Vec<String>> {
+    let unmet =
+        explanation.conditions.iter().find(|condition| !condition.any_of.iter().any(|need| has(request, *need)));
+    let wanted = unmet
+        .map_or(explanation.outcomes.iter().map(|branch| &branch.outcome).collect(), |unmet| vec![&unmet.otherwise]);
     // A pod that ends TLS itself has a mind of its own about client certificates.
     let certificate = request.certificate.clone().filter(|_| !matches!(wanted[..], [Outcome::Stream { .. }]));
-    let reply = scene.ask(&Request { certificate, ..request.clone() });
-    let outcome = wanted.iter().find(|outcome| is(scene, outcome, reply.as_ref().ok())).with_context(|| {
-        let got: Vec<_> = scene.pods.reached().iter().map(|pod| scene.pods.got(pod)).collect();
+    let reply = fixture.send(&Request { certificate, ..request.clone() });
+    let outcome = wanted.iter().find(|outcome| is(fixture, outcome, reply.as_ref().ok())).with_context(|| {
+        let got: Vec<_> = fixture.pods.reached().iter().map(|pod| fixture.pods.got(pod)).collect();
         format!("it should be one of {wanted:?}, and is {reply:?}; the pods got {got:?}")
     })?;
     if let Ok(reply) = &reply {
-        let named =
-            said.steps.iter().find(|step| step.stage == Stage::Tls).map(|step| step.name.replace("passthrough", "pod"));
+        let named = explanation
+            .steps
+            .iter()
+            .find(|step| step.stage == Stage::Tls)
+            .map(|step| step.name.replace("passthrough", "pod"));
         ensure!(reply.fields.get("@certificate") == named, "the certificate should be {named:?}: {reply:?}");
     }
-    let mut kinds = kinds(outcome, request, said);
+    let mut kinds = kinds(outcome, request, explanation);
     kinds.extend((wanted.len() > 1).then(|| "by chance".to_owned()));
-    kinds.extend(said.steps.iter().map(|step| format!("{:?}", step.stage)));
-    kinds.extend(said.conditions.iter().flat_map(|condition| &condition.any_of).map(|need| format!("{need:?}")));
+    kinds.extend(explanation.steps.iter().map(|step| format!("{:?}", step.stage)));
+    kinds.extend(explanation.conditions.iter().flat_map(|condition| &condition.any_of).map(|need| format!("{need:?}")));
     Ok(kinds)
 }
 
@@ -147,10 +156,11 @@ fn has(request: &Request, need: Need) -> bool {
 }
 
 /// Whether this is what came of the last request.
-fn is(scene: &Scene, outcome: &Outcome, reply: Option<&Reply>) -> bool {
-    let backends: Vec<_> = scene.pods.reached().into_iter().filter(|pod| pod != "auth" && pod != "mirror").collect();
-    let is_among =
-        |endpoints: &[String], pod| endpoints.iter().any(|it| it.starts_with(&format!("{}:", scene.pods.address(pod))));
+fn is(fixture: &IngressFixture, outcome: &Outcome, reply: Option<&Reply>) -> bool {
+    let backends: Vec<_> = fixture.pods.reached().into_iter().filter(|pod| pod != "auth" && pod != "mirror").collect();
+    let is_among = |endpoints: &[String], pod| {
+        endpoints.iter().any(|it| it.starts_with(&format!("{}:", fixture.pods.address(pod))))
+    };
     match (outcome, reply, &backends[..]) {
         (Outcome::Closed { .. }, None, []) => true,
         (Outcome::Answer { status, .. }, Some(reply), []) => reply.status == *status,
@@ -159,7 +169,7 @@ fn is(scene: &Scene, outcome: &Outcome, reply: Option<&Reply>) -> bool {
         }
         (Outcome::Stream { endpoints, .. }, Some(_), [pod]) => is_among(endpoints, pod),
         (Outcome::Forward { endpoints, host, target, .. }, Some(reply), [pod]) => {
-            let got = &scene.pods.got(pod)[0];
+            let got = &fixture.pods.got(pod)[0];
             let is_as_said = got.get("host").as_ref() == Some(host) && got.get("@target").as_ref() == Some(target);
             reply.status == 200 && is_among(endpoints, pod) && is_as_said
         }
@@ -167,13 +177,14 @@ fn is(scene: &Scene, outcome: &Outcome, reply: Option<&Reply>) -> bool {
     }
 }
 
-fn kinds(outcome: &Outcome, request: &Request, said: &Explanation) -> Vec<String> {
+fn kinds(outcome: &Outcome, request: &Request, explanation: &Explanation) -> Vec<String> {
     match outcome {
         Outcome::Answer { status, .. } | Outcome::Redirect { status, .. } => vec![status.to_string()],
         Outcome::Closed { .. } => vec!["closed".to_owned()],
         Outcome::Stream { .. } => vec!["passed through".to_owned()],
         Outcome::Forward { pool, host, target, .. } => {
-            let role = said.steps.iter().find(|step| step.name == *pool).map(|step| format!("to {:?}", step.stage));
+            let role =
+                explanation.steps.iter().find(|step| step.name == *pool).map(|step| format!("to {:?}", step.stage));
             let target = (*target != request.target).then(|| "another target".to_owned());
             [role, target, (*host != request.host).then(|| "another Host".to_owned())].into_iter().flatten().collect()
         }

@@ -4,9 +4,9 @@ use anyhow::Result;
 use serde_json::{Value, json};
 use testkit::Rng;
 
-use crate::ingress::scene::Scene;
-use crate::ingress::scene::client::Request;
-use crate::ingress::scene::objects::{backend, fleet, ingress, object, rule, service, tls_secret};
+use crate::ingress::fixture::IngressFixture;
+use crate::ingress::fixture::client::Request;
+use crate::ingress::fixture::objects::{backend, fleet, ingress, object, rule, service, tls_secret};
 
 /// Stands wherever people keep credentials.
 pub(super) const TOKEN: &str = "planted-token";
@@ -114,22 +114,25 @@ const HEADERS: [(&str, &str); 10] = [
 ];
 
 /// What every world has: Services, Secrets and a ConfigMap in each namespace.
-pub(super) fn ground(scene: &Scene) -> Result<Vec<Value>> {
+pub(super) fn base_objects(fixture: &IngressFixture) -> Result<Vec<Value>> {
     let mut objects = Vec::new();
     for namespace in ["shop", "blog", "scalws"] {
         let named = |name: &str| format!("{namespace}/{name}");
         for (name, pods) in [("web", 2), ("api", 1), ("next", 1), ("errors", 1), ("empty", 0)] {
             let pods: Vec<_> = (0..pods).map(|number| format!("{namespace}-{name}-{number}")).collect();
-            objects.extend(service(&scene.pods, &named(name), &pods));
+            objects.extend(service(&fixture.pods, &named(name), &pods));
         }
         objects.extend([
-            tls_secret(&named("tls"), &*scene.certificates.issue(&named("tls"), &["a.test", "*.w.test"], Some("ca"))?),
+            tls_secret(
+                &named("tls"),
+                &*fixture.certificates.issue(&named("tls"), &["a.test", "*.w.test"], Some("ca"))?,
+            ),
             object("v1", "Secret", &named("users"), json!({"stringData": {"auth": USERS}})),
             object(
                 "v1",
                 "Secret",
                 &named("clients"),
-                json!({"stringData": {"ca.crt": scene.certificates.named("ca")?.chain}}),
+                json!({"stringData": {"ca.crt": fixture.certificates.named("ca")?.chain}}),
             ),
             object("v1", "ConfigMap", &named("headers"), json!({"data": {"x-token": TOKEN}})),
         ]);
@@ -138,7 +141,7 @@ pub(super) fn ground(scene: &Scene) -> Result<Vec<Value>> {
 }
 
 /// The fleet and some Ingresses.
-pub(super) fn world(scene: &Scene, rng: &mut Rng) -> Vec<Value> {
+pub(super) fn world(fixture: &IngressFixture, rng: &mut Rng) -> Vec<Value> {
     let settings = [
         ("forwarded", json!({"trustedProxies": ["192.0.2.99/32"]})),
         ("tls", json!({"defaultCertificate": "tls"})),
@@ -151,17 +154,17 @@ pub(super) fn world(scene: &Scene, rng: &mut Rng) -> Vec<Value> {
     let settings = Value::from_iter(settings.into_iter().filter(|_| rng.one_in(4)));
     let mut objects = vec![fleet(json!({"ingress": settings}))];
     for number in 0..4 + rng.index(9) {
-        objects.extend(ingresses(scene, rng, number));
+        objects.extend(ingresses(fixture, rng, number));
     }
     objects
 }
 
 /// One, and at times its canary.
-fn ingresses(scene: &Scene, rng: &mut Rng, number: usize) -> Vec<Value> {
+fn ingresses(fixture: &IngressFixture, rng: &mut Rng, number: usize) -> Vec<Value> {
     let name = format!("{}/i{number}", rng.pick(&["shop", "shop", "shop", "blog"]));
     let (host, (path, path_type)) = (*rng.pick(&HOSTS), *rng.pick(&PATHS));
     let written = |name: &str, created, annotations: &str, service| {
-        let pod = |name| format!("{}:8080", scene.pods.address(name));
+        let pod = |name| format!("{}:8080", fixture.pods.address(name));
         let text = annotations.replace("AUTH", &pod("auth")).replace("MIRROR", &pod("mirror")).replace("TOKEN", TOKEN);
         ingress(
             name,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use testkit::Rng;
 
-use crate::ingress::scene::client::Request;
+use crate::ingress::fixture::client::Request;
 
 /// The one address on every list.
 pub(super) const LISTED: &str = "192.0.2.1";

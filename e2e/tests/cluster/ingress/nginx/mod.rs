@@ -1,8 +1,8 @@
 //! The same Ingresses and requests to a real nginx and to us. Every difference must be one that the reference explains.
 
 mod generate;
+mod normalization;
 mod render;
-mod spelling;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,15 +10,15 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use e2e::process::{ChildGuard, SOON};
+use e2e::process::{ChildGuard, TIMEOUT};
 use serde_json::{Value, json};
 use testkit::{Rng, not_run, scaled, until};
 
-use crate::ingress::scene::client::Request;
-use crate::ingress::scene::{Scene, objects};
+use crate::ingress::fixture::client::Request;
+use crate::ingress::fixture::{IngressFixture, objects};
 use generate::Ingress;
+use normalization::SPELLINGS;
 use render::AMENDMENTS;
-use spelling::SPELLINGS;
 
 const WHAT: &str = "the comparison with nginx";
 const PAGE: &str = include_str!("../../../../../docs/reference/differences-from-nginx.md");
@@ -33,21 +33,25 @@ const OWN: [&str; 8] =
 /// The `status`, the headers of the answer after `< `, and all that a pod got after `> `.
 type Seen = BTreeMap<String, String>;
 
-fn start_nginx(scene: &Scene, ingresses: &[Ingress]) -> Result<ChildGuard> {
-    let identity = scene.certificates.named("self-made")?;
-    fs::write(scene.path("tls.pem"), identity.key.serialize_pem() + &identity.chain)?;
-    fs::write(scene.path("nginx.conf"), render::configuration(ingresses, &scene.pods))?;
+fn start_nginx(fixture: &IngressFixture, ingresses: &[Ingress]) -> Result<ChildGuard> {
+    let identity = fixture.certificates.named("self-made")?;
+    fs::write(fixture.path("tls.pem"), identity.key.serialize_pem() + &identity.chain)?;
+    fs::write(fixture.path("nginx.conf"), render::configuration(ingresses, &fixture.pods))?;
     let mut command = Command::new("nginx");
-    command.arg("-p").arg(scene.path("")).args(["-c", "nginx.conf"]).stderr(fs::File::create(scene.path("nginx.log"))?);
+    command
+        .arg("-p")
+        .arg(fixture.path(""))
+        .args(["-c", "nginx.conf"])
+        .stderr(fs::File::create(fixture.path("nginx.log"))?);
     let mut nginx = ChildGuard(command.spawn()?);
-    until(SOON, "nginx listens", || {
-        ensure!(nginx.0.try_wait()?.is_none(), "nginx ended: {}", fs::read_to_string(scene.path("nginx.log"))?);
+    until(TIMEOUT, "nginx listens", || {
+        ensure!(nginx.0.try_wait()?.is_none(), "nginx ended: {}", fs::read_to_string(fixture.path("nginx.log"))?);
         Ok(TcpStream::connect(("127.0.0.1", render::port(443, AMENDMENTS.len()))).is_ok())
     })?;
     Ok(nginx)
 }
 
-fn manifests(scene: &Scene, ingresses: &[Ingress]) -> Vec<Value> {
+fn manifests(fixture: &IngressFixture, ingresses: &[Ingress]) -> Vec<Value> {
     let mut all = Vec::new();
     for (age, Ingress { name, host, tls, paths, annotations }) in ingresses.iter().enumerate() {
         let rules: Vec<_> = paths.iter().map(|(path, path_type)| objects::rule(host, path, path_type, name)).collect();
@@ -56,16 +60,16 @@ fn manifests(scene: &Scene, ingresses: &[Ingress]) -> Vec<Value> {
             ingress["spec"]["tls"] = json!([{"hosts": [host]}]);
         }
         all.push(ingress);
-        all.extend(objects::service(&scene.pods, name, &[name]));
+        all.extend(objects::service(&fixture.pods, name, &[name]));
     }
     all
 }
 
-fn see(scene: &Scene, request: &Request, port: u16) -> Result<Seen> {
+fn see(fixture: &IngressFixture, request: &Request, port: u16) -> Result<Seen> {
     let reply =
-        scene.ask(&Request { port, ..request.clone() }).with_context(|| format!("at port {port}: {request:?}"))?;
+        fixture.send(&Request { port, ..request.clone() }).with_context(|| format!("at port {port}: {request:?}"))?;
     let mut seen = Seen::from([("status".to_owned(), reply.status.to_string())]);
-    let got = scene.pods.reached().into_iter().flat_map(|pod| scene.pods.got(&pod)).flat_map(|fields| fields.0);
+    let got = fixture.pods.reached().into_iter().flat_map(|pod| fixture.pods.got(&pod)).flat_map(|fields| fields.0);
     // What cannot be parsed is answered before any header is added.
     let answered = reply.fields.0.into_iter().filter(|(name, _)| !OWN.contains(&name.as_str()) && reply.status != 400);
     for (way, (name, value)) in got.map(|field| ('>', field)).chain(answered.map(|field| ('<', field))) {
@@ -76,24 +80,25 @@ fn see(scene: &Scene, request: &Request, port: u16) -> Result<Seen> {
 }
 
 /// The location that nginx, with all amendments, chooses for a path.
-fn route(scene: &Scene, request: &Request, path: &str) -> Result<Option<String>> {
+fn route(fixture: &IngressFixture, request: &Request, path: &str) -> Result<Option<String>> {
     let port = render::port(request.port, AMENDMENTS.len());
-    Ok(scene.ask(&Request { port, target: path.to_owned(), ..request.clone() })?.fields.get("x-route"))
+    Ok(fixture.send(&Request { port, target: path.to_owned(), ..request.clone() })?.fields.get("x-route"))
 }
 
 /// The classes that lead from what nginx does to exactly what we do; none if the two are the same. Otherwise what is left over.
-fn explain(scene: &Scene, request: &Request, ours: &Seen) -> Result<Result<Vec<String>, String>> {
-    let (mut theirs, mut classes) = (see(scene, request, render::port(request.port, 0))?, Vec::new());
+fn explain(fixture: &IngressFixture, request: &Request, ours: &Seen) -> Result<Result<Vec<String>, String>> {
+    let (mut theirs, mut classes) = (see(fixture, request, render::port(request.port, 0))?, Vec::new());
     for (amendment, count) in AMENDMENTS.iter().zip(1..) {
         if theirs != *ours {
-            let before = std::mem::replace(&mut theirs, see(scene, request, render::port(request.port, count))?);
+            let before = std::mem::replace(&mut theirs, see(fixture, request, render::port(request.port, count))?);
             classes.extend((before != theirs).then(|| format!("{amendment:?}")));
         }
     }
     if theirs != *ours {
         let written = request.target.split('?').next().unwrap_or_default();
-        let routes = [route(scene, request, written)?, route(scene, request, &spelling::other_reading(written))?];
-        let path = &spelling::Path { written, routes };
+        let routes =
+            [route(fixture, request, written)?, route(fixture, request, &normalization::other_reading(written))?];
+        let path = &normalization::Path { written, routes };
         let Some((name, _)) = SPELLINGS.iter().find(|(_, explains)| explains(path, &theirs, ours)) else {
             return Ok(Err(format!(
                 "nginx with {classes:?} has {:?}, we have {:?}",
@@ -124,25 +129,25 @@ fn the_reference_explains_exactly_the_classes_of_differences() {
 }
 
 #[test]
-fn nginx_answers_the_same_but_for_the_explained_differences() -> Result<()> {
+fn nginx_behaves_the_same_except_as_documented() -> Result<()> {
     if let Err(error) = Command::new("nginx").arg("-v").output() {
         not_run(WHAT, &format!("nginx: {error}"));
         return Ok(());
     }
-    let Some(scene) = Scene::start(WHAT)? else { return Ok(()) };
+    let Some(fixture) = IngressFixture::start(WHAT)? else { return Ok(()) };
     let seeds = std::env::var("SCALWS_NGINX_SEEDS").map_or(Ok(scaled(SEEDS, 2_000)), |text| text.parse())?.max(SEEDS);
     let mut counts: BTreeMap<String, u64> = classes().into_iter().map(|class| (class, 0)).collect();
     let (mut same, mut forwarded, mut unexplained) = (0, 0, Vec::new());
     for seed in 0..seeds {
         let mut rng = Rng::new(seed);
         let ingresses = generate::ingresses(&mut rng);
-        scene.serve(&manifests(&scene, &ingresses))?;
-        let (_nginx, before) = (start_nginx(&scene, &ingresses)?, unexplained.len());
+        fixture.serve(&manifests(&fixture, &ingresses))?;
+        let (_nginx, before) = (start_nginx(&fixture, &ingresses)?, unexplained.len());
         for request in (0..REQUESTS).map(|_| generate::request(&mut rng, &ingresses)) {
             let Request { from, port, host, target, .. } = &request;
-            let ours = see(&scene, &request, *port)?;
+            let ours = see(&fixture, &request, *port)?;
             forwarded += u64::from(ours.contains_key("> @pod"));
-            match explain(&scene, &request, &ours)? {
+            match explain(&fixture, &request, &ours)? {
                 Ok(classes) if classes.is_empty() => same += 1,
                 Ok(classes) => classes.into_iter().for_each(|class| *counts.entry(class).or_default() += 1),
                 Err(rest) => unexplained.push(format!("seed {seed}, {from} to {port}, {host} {target}: {rest}")),

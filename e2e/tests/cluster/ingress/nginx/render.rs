@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::generate::{Ingress, LISTED};
-use crate::ingress::scene::pods::{POD_PORT, Pods};
+use crate::ingress::fixture::pods::{POD_PORT, Pods};
 
 /// A deliberate difference that can be said in the configuration of nginx.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

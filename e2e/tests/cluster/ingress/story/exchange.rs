@@ -7,12 +7,12 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use testkit::until;
 
-use crate::ingress::scene::client::{Reply, Request};
-use crate::ingress::scene::{Fields, Scene};
+use crate::ingress::fixture::client::{Reply, Request};
+use crate::ingress::fixture::{Fields, IngressFixture};
 
 /// The clients of one story. Of a request that is sent several times, each has one turn.
 pub(super) struct Clients<'a> {
-    scene: &'a Scene,
+    fixture: &'a IngressFixture,
     patience: Duration,
     /// By turn, oldest first.
     cookies: BTreeMap<usize, Vec<String>>,
@@ -22,20 +22,20 @@ pub(super) struct Clients<'a> {
 }
 
 impl<'a> Clients<'a> {
-    pub(super) fn new(scene: &'a Scene, patience: Duration) -> Clients<'a> {
-        Clients { scene, patience, cookies: BTreeMap::new(), before: Vec::new(), requests: 0 }
+    pub(super) fn new(fixture: &'a IngressFixture, patience: Duration) -> Clients<'a> {
+        Clients { fixture, patience, cookies: BTreeMap::new(), before: Vec::new(), requests: 0 }
     }
 
     pub(super) fn exchange(&mut self, line: &str) -> Result<()> {
         let (sent, expected) = line.split_once(" => ").with_context(|| format!("`{line}` has no =>"))?;
         let (sent, expected): (Vec<_>, Vec<_>) = (sent.split(" | ").collect(), expected.split(" | ").collect());
         for url in sent[0].split(' ') {
-            self.ask(url, &sent[1..], &expected).with_context(|| [&[url], &sent[1..]].concat().join(" | "))?;
+            self.send(url, &sent[1..], &expected).with_context(|| [&[url], &sent[1..]].concat().join(" | "))?;
         }
         Ok(())
     }
 
-    fn ask(&mut self, url: &str, options: &[&str], expected: &[&str]) -> Result<()> {
+    fn send(&mut self, url: &str, options: &[&str], expected: &[&str]) -> Result<()> {
         let turns = options.iter().find_map(|option| option.strip_suffix(" times")).map_or(Ok(1), str::parse)?;
         let (mut outcomes, mut details) = (Vec::new(), Ok(()));
         for turn in 0..turns {
@@ -46,10 +46,10 @@ impl<'a> Clients<'a> {
             }
             self.requests += 1;
             if let Some(pod) = expected[0].strip_prefix("waits at ") {
-                self.scene.leave(request);
-                return until(self.patience, expected[0], || Ok(!self.scene.pods.got(pod).is_empty()));
+                self.fixture.send_detached(request);
+                return until(self.patience, expected[0], || Ok(!self.fixture.pods.got(pod).is_empty()));
             }
-            let reply = match self.scene.ask(&request) {
+            let reply = match self.fixture.send(&request) {
                 Err(_) if expected == ["no answer"] => return Ok(()),
                 reply => reply?,
             };
@@ -59,7 +59,12 @@ impl<'a> Clients<'a> {
             self.cookies.entry(turn).or_default().extend(cookie);
         }
         let before = std::mem::replace(&mut self.before, outcomes);
-        ensure!(came_out(expected[0], &self.before, &before), "expected {}, not {}", expected[0], runs(&self.before));
+        ensure!(
+            matches_outcomes(expected[0], &self.before, &before),
+            "expected {}, not {}",
+            expected[0],
+            runs(&self.before)
+        );
         details
     }
 
@@ -106,15 +111,15 @@ impl<'a> Clients<'a> {
 
     /// The pods that got the request itself. What others get may come at any time.
     fn backends(&self) -> Vec<String> {
-        let mut reached = self.scene.pods.reached();
+        let mut reached = self.fixture.pods.reached();
         reached.retain(|pod| !["auth", "mirror", "collector"].contains(&pod.as_str()));
         reached
     }
 
     fn judge(&self, detail: &str, reply: &Reply) -> Result<()> {
-        let pods = &self.scene.pods;
+        let pods = &self.fixture.pods;
         let got = |pod, wanted| pods.got(pod).iter().any(|request| has(request, wanted));
-        let logged = |text| Ok(std::fs::read_to_string(self.scene.path("access.log"))?.contains(text));
+        let logged = |text| Ok(std::fs::read_to_string(self.fixture.path("access.log"))?.contains(text));
         match detail.splitn(3, ' ').collect::<Vec<_>>()[..] {
             ["log", "gets", text] => until(self.patience, detail, || logged(text))?,
             ["log", "lacks", text] => ensure!(!logged(text)?, "the access log has {text}"),
@@ -134,7 +139,7 @@ impl<'a> Clients<'a> {
     }
 }
 
-fn came_out(expected: &str, outcomes: &[String], before: &[String]) -> bool {
+fn matches_outcomes(expected: &str, outcomes: &[String], before: &[String]) -> bool {
     let distinct: BTreeSet<&str> = outcomes.iter().map(String::as_str).collect();
     let by_pods = distinct.iter().all(|outcome| outcome.starts_with(char::is_alphabetic));
     match expected {

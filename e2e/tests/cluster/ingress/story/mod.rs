@@ -1,8 +1,8 @@
 //! Tells the stories of `stories/`, whose README has their form, and holds that they leave nothing out.
 
 mod exchange;
-mod telling;
-mod world;
+mod manifests;
+mod runner;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,8 +12,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use translate::annotations::{Treatment, entries};
 
-use crate::ingress::scene::Scene;
-use telling::{Step, Telling};
+use crate::ingress::fixture::IngressFixture;
+use runner::{Runner, Step};
 
 /// What stories are numbered by, and how many there are of each.
 const CATALOGUE: [(&str, usize); 3] = [("bug", 103), ("hazard", 15), ("seed", 9)];
@@ -63,59 +63,59 @@ fn number(of: &str) -> &str {
 }
 
 #[test]
-fn every_story_is_true() -> Result<()> {
+fn every_story_passes() -> Result<()> {
     let mut stories = stories()?;
     let wanted = std::env::var("SCALWS_STORY").unwrap_or_default();
     stories.retain(|story| story.title.contains(&wanted));
     ensure!(!stories.is_empty(), "no story has {wanted:?} in its title");
-    let Some(scene) = Scene::start("the stories of Ingresses")? else { return Ok(()) };
-    let (mut untrue, mut requests) = (Vec::new(), 0);
+    let Some(fixture) = IngressFixture::start("the stories of Ingresses")? else { return Ok(()) };
+    let (mut failed, mut requests) = (Vec::new(), 0);
     for story in &stories {
-        let mut telling = Telling::new(&scene, None);
-        if let Err(error) = telling.tell(&story.steps) {
-            telling.faults.push(format!("{error:#}"));
+        let mut runner = Runner::new(&fixture, None);
+        if let Err(error) = runner.run(&story.steps) {
+            runner.faults.push(format!("{error:#}"));
         }
-        requests += telling.clients.requests;
-        if !telling.faults.is_empty() {
-            untrue.push(format!("{}\n    {}", story.title, telling.faults.join("\n    ")));
+        requests += runner.clients.requests;
+        if !runner.faults.is_empty() {
+            failed.push(format!("{}\n    {}", story.title, runner.faults.join("\n    ")));
         }
     }
-    eprintln!("{} of {} stories are true, with {requests} requests", stories.len() - untrue.len(), stories.len());
-    ensure!(untrue.is_empty(), "these are not (SCALWS_STORY=TEXT tells one alone):\n{}", untrue.join("\n"));
-    ensure!(!scene.up.said().contains("restarted "), "a process died:\n{}", scene.up.said());
+    eprintln!("{} of {} stories are true, with {requests} requests", stories.len() - failed.len(), stories.len());
+    ensure!(failed.is_empty(), "these are not (SCALWS_STORY=TEXT tells one alone):\n{}", failed.join("\n"));
+    ensure!(!fixture.up.logs().contains("restarted "), "a process died:\n{}", fixture.up.logs());
     Ok(())
 }
 
 #[test]
 fn every_bug_hazard_and_seed_has_a_story() -> Result<()> {
     let stories = stories()?;
-    let mut told = BTreeSet::new();
+    let mut covered = BTreeSet::new();
     for of in stories.iter().flat_map(|story| &story.of) {
         ensure!(!of.starts_with("bug") || number(of) != of, "{of} has no link to its report");
-        told.insert(number(of));
+        covered.insert(number(of));
     }
     for (kind, count) in CATALOGUE {
-        let missing: Vec<_> = (1..=count).filter(|one| !told.remove(format!("{kind} {one}").as_str())).collect();
+        let missing: Vec<_> = (1..=count).filter(|one| !covered.remove(format!("{kind} {one}").as_str())).collect();
         ensure!(missing.is_empty(), "no story is of the {kind}s {missing:?}");
         eprintln!("all {count} {kind}s have a story");
     }
-    ensure!(told.is_empty(), "stories are of {told:?}, which nobody knows");
+    ensure!(covered.is_empty(), "stories are of {covered:?}, which nobody knows");
     Ok(())
 }
 
 /// That a story has an annotation shows nothing. Its requests must go otherwise when the annotation is left out.
 #[test]
-fn every_honoured_annotation_has_a_story_that_is_untrue_without_it() -> Result<()> {
+fn every_supported_annotation_has_a_story_that_fails_without_it() -> Result<()> {
     let mut stories = stories()?;
     stories.sort_by_key(|story| story.steps.iter().map(Step::size).sum::<usize>());
-    let Some(scene) = Scene::start("the stories without their annotations")? else { return Ok(()) };
+    let Some(fixture) = IngressFixture::start("the stories without their annotations")? else { return Ok(()) };
     let honoured: Vec<_> = entries().filter(|entry| matches!(entry.treatment, Treatment::Honoured(_))).collect();
     let mut idle = Vec::new();
     'annotations: for name in honoured.iter().map(|entry| entry.name) {
         for story in stories.iter().filter(|story| story.steps.iter().any(|step| step.shows(name))) {
-            let mut telling = Telling::new(&scene, Some(name));
-            telling.tell(&story.steps).with_context(|| format!("{}, without {name}", story.title))?;
-            if UNSEEN.contains(&name) || !telling.faults.is_empty() {
+            let mut runner = Runner::new(&fixture, Some(name));
+            runner.run(&story.steps).with_context(|| format!("{}, without {name}", story.title))?;
+            if UNSEEN.contains(&name) || !runner.faults.is_empty() {
                 continue 'annotations;
             }
         }

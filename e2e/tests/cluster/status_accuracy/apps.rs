@@ -90,7 +90,7 @@ impl App {
 }
 
 pub(crate) fn apply(plane: &ControlPlane, namespace: &str, objects: &str) -> Result<()> {
-    plane.kubectl_reading(objects, &["apply", "--server-side", "--namespace", namespace, "--filename=-"]).map(drop)
+    plane.kubectl_stdin(objects, &["apply", "--server-side", "--namespace", namespace, "--filename=-"]).map(drop)
 }
 
 /// Gives [`SECURE`] a new key, which every agent has to write.

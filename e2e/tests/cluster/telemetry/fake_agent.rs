@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use bytes::Bytes;
-use e2e::replicas::controller::{ENROLL, PUSH, known};
-use e2e::replicas::ground::Ground;
+use e2e::replicas::controller::{ENROLL, PUSH, advertised_ip};
+use e2e::replicas::environment::Environment;
 use proto::v1::agent_message::Message as Up;
 use proto::v1::controller_message::Message as Down;
 use proto::v1::{AgentMessage, Applied, HeartbeatReply, Hello, MembersAck};
 use push::grpc::client::{self, Link};
 use tokio::sync::Mutex;
 
-pub(crate) async fn say(link: &Link, message: Up) -> Result<()> {
+pub(crate) async fn send_message(link: &Link, message: Up) -> Result<()> {
     Ok(link.send.send(AgentMessage { message: Some(message), took_us: 0 }).await?)
 }
 
@@ -21,13 +21,13 @@ fn no_members() -> Bytes {
 }
 
 /// Enrolls as `agent-NUMBER` and says Hello, with what it runs as in `runs`.
-pub(crate) async fn greet(ground: &Ground, number: usize, runs: Hello) -> Result<Link> {
-    let trust = pki::bundle_from_pem(&std::fs::read_to_string(&ground.trust)?)?;
-    let token = std::fs::read_to_string(&ground.tokens[number])?;
-    let credentials = client::enroll(&format!("{}:{ENROLL}", known(1)), &trust, token.into()).await?;
-    let link = client::connect(&format!("{}:{PUSH}", known(1)), &credentials).await?;
+pub(crate) async fn connect_agent(environment: &Environment, number: usize, runs: Hello) -> Result<Link> {
+    let trust = pki::bundle_from_pem(&std::fs::read_to_string(&environment.trust)?)?;
+    let token = std::fs::read_to_string(&environment.tokens[number])?;
+    let credentials = client::enroll(&format!("{}:{ENROLL}", advertised_ip(1)), &trust, token.into()).await?;
+    let link = client::connect(&format!("{}:{PUSH}", advertised_ip(1)), &credentials).await?;
     let hello = Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root: no_members(), ..runs };
-    say(&link, Up::Hello(hello)).await?;
+    send_message(&link, Up::Hello(hello)).await?;
     Ok(link)
 }
 
@@ -49,7 +49,7 @@ pub(crate) async fn acknowledge(mut link: Link, contexts: Arc<Mutex<Vec<String>>
             }),
             _ => continue,
         };
-        say(&link, answer).await?;
+        send_message(&link, answer).await?;
     }
     Ok(())
 }

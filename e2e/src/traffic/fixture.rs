@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use testkit::until;
 
-use super::{Plan, Report, Target, Traffic, Trusted};
+use super::{AllowedCertificates, Plan, Report, Target, Traffic};
 use crate::http_client::metric;
-use crate::process::{Options, SOON, Up};
+use crate::process::{Options, TIMEOUT, Up};
 use crate::shop::Shop;
 
 /// `examples/shop` under traffic to hosts that the test leaves alone.
 #[derive(Debug)]
-pub struct Scene {
+pub struct ShopFixture {
     /// The example.
     pub shop: Shop,
     /// The programs.
@@ -22,37 +22,37 @@ pub struct Scene {
     pub traffic: Traffic,
 }
 
-impl Scene {
+impl ShopFixture {
     /// Starts the example and traffic to hosts of it, HTTP and HTTPS, and to `more`, which is told the ports.
     ///
     /// # Errors
     /// When it does not start or does not become live.
-    pub fn start(shop: Shop, options: &Options, more: impl FnOnce(u16, u16) -> Vec<Target>) -> Result<Scene> {
+    pub fn start(shop: Shop, options: &Options, more: impl FnOnce(u16, u16) -> Vec<Target>) -> Result<ShopFixture> {
         let up = shop.up(options)?;
-        Scene::over(shop, up, more)
+        ShopFixture::over(shop, up, more)
     }
 
     /// The same over programs that run.
     ///
     /// # Errors
     /// When requests are not answered.
-    pub fn over(shop: Shop, up: Up, more: impl FnOnce(u16, u16) -> Vec<Target>) -> Result<Scene> {
+    pub fn over(shop: Shop, up: Up, more: impl FnOnce(u16, u16) -> Vec<Target>) -> Result<ShopFixture> {
         let (http, https) = (up.file().http, up.file().https);
         let mut targets = untouched(&shop, http, https)?;
         targets.extend(more(http, https));
-        let scene = Scene { traffic: Traffic::start(Plan::of(targets))?, shop, up };
-        scene.answered(100)?;
-        Ok(scene)
+        let fixture = ShopFixture { traffic: Traffic::start(Plan::of(targets))?, shop, up };
+        fixture.wait_responses(100)?;
+        Ok(fixture)
     }
 
     /// Waits for so many more answers, so that there is traffic while something is in a state.
     ///
     /// # Errors
     /// When they do not come in time.
-    pub fn answered(&self, more: usize) -> Result<()> {
-        let wanted = self.traffic.answered() + more;
-        let limit = SOON + Duration::from_millis(10) * u32::try_from(more).unwrap_or(u32::MAX);
-        until(limit, "requests are answered", || Ok(self.traffic.answered() >= wanted)).with_context(|| self.up.said())
+    pub fn wait_responses(&self, more: usize) -> Result<()> {
+        let wanted = self.traffic.responses() + more;
+        let limit = TIMEOUT + Duration::from_millis(10) * u32::try_from(more).unwrap_or(u32::MAX);
+        until(limit, "requests are answered", || Ok(self.traffic.responses() >= wanted)).with_context(|| self.up.logs())
     }
 
     /// Ends everything in order, and gives what the traffic met. No process may have panicked.
@@ -61,7 +61,7 @@ impl Scene {
     /// When it does not end cleanly.
     pub fn end(self) -> Result<Report> {
         let report = self.traffic.stop()?;
-        ensure!(!self.up.said().contains("panicked"), "{}", self.up.said());
+        ensure!(!self.up.logs().contains("panicked"), "{}", self.up.logs());
         self.up.stop()?;
         Ok(report)
     }
@@ -98,8 +98,8 @@ fn untouched(shop: &Shop, http: u16, https: u16) -> Result<Vec<Target>> {
     let (shop_pem, blog_pem) = (shop.certificate("shop/certificate.yaml")?, shop.certificate("blog/certificate.yaml")?);
     Ok(vec![
         Target::http(http, "assets.example.com", &["shop/assets"]),
-        Target::https(https, "shop.example.com", &["shop/web"], &Trusted::only(&shop_pem)?),
-        Target::https(https, "blog.example.com", &["blog/blog"], &Trusted::only(&blog_pem)?),
+        Target::https(https, "shop.example.com", &["shop/web"], &AllowedCertificates::only(&shop_pem)?),
+        Target::https(https, "blog.example.com", &["blog/blog"], &AllowedCertificates::only(&blog_pem)?),
     ])
 }
 

@@ -6,12 +6,12 @@ use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::ingress::scene::Scene;
-use crate::ingress::scene::objects::{self, object, split};
-use crate::ingress::scene::pods::POD_PORT;
+use crate::ingress::fixture::IngressFixture;
+use crate::ingress::fixture::objects::{self, object, split};
+use crate::ingress::fixture::pods::POD_PORT;
 
 /// What the steps of a story have said so far.
-pub(super) struct World(Value);
+pub(super) struct Manifests(Value);
 
 #[derive(Deserialize)]
 struct Ingress {
@@ -31,40 +31,40 @@ struct Ingress {
     annotations: BTreeMap<String, Value>,
 }
 
-impl World {
-    pub(super) fn new() -> World {
+impl Manifests {
+    pub(super) fn new() -> Manifests {
         let users = json!({"auth": "ann:{SHA}X8fji//gDKRq3YkUVGSi6vdZ1cI="});
-        World(json!({"secrets": {"users": users, "ca": {"ca.crt": "<certificate ca>"}}}))
+        Manifests(json!({"secrets": {"users": users, "ca": {"ca.crt": "<certificate ca>"}}}))
     }
 
-    pub(super) fn with(&self, change: &Value) -> World {
-        let mut world = self.0.clone();
-        merge(&mut world, change);
-        World(world)
+    pub(super) fn with(&self, change: &Value) -> Manifests {
+        let mut state = self.0.clone();
+        merge(&mut state, change);
+        Manifests(state)
     }
 
     /// The manifests, maybe without one annotation.
-    pub(super) fn objects(&self, scene: &Scene, without: Option<&str>) -> Result<Vec<Value>> {
-        let said: Value = serde_json::from_str(&filled(&self.0.to_string(), scene)?)?;
-        let (mut all, mut world) = (vec![objects::fleet(json!({"ingress": said["fleet"]}))], json!({}));
-        for (age, (name, short)) in named(&said["ingresses"]).into_iter().enumerate() {
+    pub(super) fn objects(&self, fixture: &IngressFixture, without: Option<&str>) -> Result<Vec<Value>> {
+        let message: Value = serde_json::from_str(&filled(&self.0.to_string(), fixture)?)?;
+        let (mut all, mut state) = (vec![objects::fleet(json!({"ingress": message["fleet"]}))], json!({}));
+        for (age, (name, short)) in named(&message["ingresses"]).into_iter().enumerate() {
             let mut ingress = Ingress::deserialize(short).with_context(|| format!("Ingress {name}"))?;
             ingress.annotations.retain(|name, _| Some(name.as_str()) != without);
-            all.extend((0..ingress.copies.unwrap_or(1)).map(|copy| ingress.manifest(name, age, copy, &mut world)));
+            all.extend((0..ingress.copies.unwrap_or(1)).map(|copy| ingress.manifest(name, age, copy, &mut state)));
         }
-        merge(&mut world, &said);
-        for (name, pods) in named(&world["services"]) {
-            all.extend(objects::service(&scene.pods, name, &Vec::<String>::deserialize(pods)?));
+        merge(&mut state, &message);
+        for (name, pods) in named(&state["services"]) {
+            all.extend(objects::service(&fixture.pods, name, &Vec::<String>::deserialize(pods)?));
         }
-        for (name, data) in named(&world["secrets"]) {
-            all.push(secret(name, data, scene)?);
+        for (name, data) in named(&state["secrets"]) {
+            all.push(secret(name, data, fixture)?);
         }
         all.extend(
-            named(&world["configMaps"])
+            named(&state["configMaps"])
                 .iter()
                 .map(|(name, data)| object("v1", "ConfigMap", name, json!({"data": data}))),
         );
-        all.extend(named(&world["objects"]).into_values().cloned());
+        all.extend(named(&state["objects"]).into_values().cloned());
         Ok(all)
     }
 }
@@ -113,13 +113,13 @@ impl Ingress {
 }
 
 /// Its data, or the hosts of a certificate; `CN=` before them gives that another name than the Secret's.
-fn secret(name: &str, data: &Value, scene: &Scene) -> Result<Value> {
+fn secret(name: &str, data: &Value, fixture: &IngressFixture) -> Result<Value> {
     let Ok(mut hosts) = Vec::<&str>::deserialize(data) else {
         return Ok(object("v1", "Secret", name, json!({"stringData": data})));
     };
     let common_name = hosts.iter().find_map(|host| host.strip_prefix("CN=")).unwrap_or(split(name).1);
     hosts.retain(|host| !host.starts_with("CN="));
-    Ok(objects::tls_secret(name, &*scene.certificates.issue(common_name, &hosts, Some("ca"))?))
+    Ok(objects::tls_secret(name, &*fixture.certificates.issue(common_name, &hosts, Some("ca"))?))
 }
 
 /// The entries that are there, by name.
@@ -142,17 +142,17 @@ fn merge(target: &mut Value, change: &Value) {
 }
 
 /// JSON with everything in angle brackets replaced.
-fn filled(mut json: &str, scene: &Scene) -> Result<String> {
+fn filled(mut json: &str, fixture: &IngressFixture) -> Result<String> {
     let mut out = String::new();
     while let Some((before, rest)) = json.split_once('<') {
         let (inner, after) = rest.split_once('>').context("a '<' is not closed")?;
         let text = match inner.split_once(' ') {
             None if inner == "n" => "<n>".to_owned(),
-            None => format!("{}:{POD_PORT}", scene.pods.address(inner)),
-            Some(("address", pod)) => scene.pods.address(pod).to_string(),
-            Some(("certificate", name)) => scene.certificates.named(name)?.chain.clone(),
-            Some(("key", name)) => scene.certificates.named(name)?.key.serialize_pem(),
-            Some(("revocation", name)) => scene.certificates.revocation(name)?,
+            None => format!("{}:{POD_PORT}", fixture.pods.address(inner)),
+            Some(("address", pod)) => fixture.pods.address(pod).to_string(),
+            Some(("certificate", name)) => fixture.certificates.named(name)?.chain.clone(),
+            Some(("key", name)) => fixture.certificates.named(name)?.key.serialize_pem(),
+            Some(("revocation", name)) => fixture.certificates.revocation(name)?,
             Some((count, "letters")) => "x".repeat(count.parse()?),
             Some((count, "networks")) => {
                 let networks = (0..count.parse()?).map(|n: u32| format!("10.{}.{}.0/25", 100 + n / 250, n % 250));

@@ -77,12 +77,12 @@ const BUCKETS: usize = 100_000;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Board {
+pub struct Progress {
     state: Mutex<State>,
     changed: Condvar,
 }
 
-impl Board {
+impl Progress {
     fn with_agent(&self, agent: usize, change: impl FnOnce(&mut State, usize)) {
         let mut state = self.state.lock();
         if state.agents.len() <= agent {

@@ -12,20 +12,20 @@ use pki::{AgentIdentity, FleetId, ca_dir};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use super::controller::Common;
+use super::controller::ReplicaConfig;
 use crate::cluster::{self, ControlPlane};
 
 /// How long tokens and authority are good for.
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// See the module. Everything ends when it is dropped.
-pub struct Ground {
+pub struct Environment {
     /// Everything of the test's own that runs on tokio, in the control plane's network.
     pub runtime: Runtime,
     /// A client of the API server.
     pub client: Client,
     /// What the controllers have in common.
-    pub common: Common,
+    pub config: ReplicaConfig,
     /// The certificate that agents trust.
     pub trust: PathBuf,
     /// A file with a join token for each agent.
@@ -36,14 +36,14 @@ pub struct Ground {
     pub plane: ControlPlane,
 }
 
-impl Ground {
+impl Environment {
     /// Prepares for so many agents. None where this machine has no API server, which is said with the name of what is not run.
     /// `times` are lease duration, renew deadline and retry period. This thread moves into the control plane's network.
     ///
     /// # Errors
     /// When a part does not come up.
-    pub fn start(what: &str, agents: usize, times: [&str; 3]) -> Result<Option<Ground>> {
-        Ground::start_with(what, agents, times, &cluster::Settings::default())
+    pub fn start(what: &str, agents: usize, times: [&str; 3]) -> Result<Option<Environment>> {
+        Environment::start_with(what, agents, times, &cluster::Settings::default())
     }
 
     /// The same, on a control plane with these settings.
@@ -55,7 +55,7 @@ impl Ground {
         agents: usize,
         times: [&str; 3],
         settings: &cluster::Settings,
-    ) -> Result<Option<Ground>> {
+    ) -> Result<Option<Environment>> {
         let Some(plane) = ControlPlane::start(what, settings)? else { return Ok(None) };
         let runtime = plane.enter()?;
         let api_server = ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None };
@@ -71,7 +71,7 @@ impl Ground {
         ca_dir::create(&authority, "test", SystemTime::now(), DAY)?;
         let tokens = tokens(&authority, agents, folder.path())?;
         let trust = authority.join(ca_dir::CERTIFICATE);
-        let common = Common {
+        let config = ReplicaConfig {
             authority,
             kubeconfig: plane.kubeconfig(),
             api: "192.0.2.10:6443".parse()?,
@@ -79,7 +79,7 @@ impl Ground {
             times: times.map(str::to_owned),
             more: Vec::new(),
         };
-        Ok(Some(Ground { runtime, client, common, trust, tokens, folder, plane }))
+        Ok(Some(Environment { runtime, client, config, trust, tokens, folder, plane }))
     }
 }
 

@@ -7,67 +7,75 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use e2e::http_client::unix_get;
-use e2e::replicas::controller::{ENROLL, PUSH, Replica, known};
-use e2e::replicas::ground::Ground;
+use e2e::replicas::controller::{ENROLL, PUSH, Replica, advertised_ip};
+use e2e::replicas::environment::Environment;
 use e2e::replicas::proxy::Proxy;
-use e2e::replicas::world::World;
+use e2e::replicas::workload::Workload;
 use testkit::until;
 
 use crate::telemetry::collector::Collector;
-use crate::telemetry::page::rows_in;
+use crate::telemetry::reference::rows_in;
 
 /// No condition takes this long unless it never comes.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// An address of the control plane's own network, for endpoints.
 pub(crate) const ENDPOINT: &str = "198.51.100.20";
 /// Agents that the test may play, beside `agent-0`, the real one.
-pub(crate) const PLAYED: usize = 40;
+pub(crate) const FAKE_AGENTS: usize = 40;
 
-pub(crate) struct Scene {
+pub(crate) struct TelemetryFixture {
     pub(crate) controller: Replica,
     pub(crate) proxy: Proxy,
-    pub(crate) world: World,
+    pub(crate) workload: Workload,
     pub(crate) collector: Collector,
     /// The names of samples that were not 0 at some time.
     pub(crate) moved: RefCell<BTreeSet<String>>,
     /// Of each metric that was seen, the names of its labels.
     pub(crate) labels: RefCell<BTreeMap<String, Vec<String>>>,
-    pub(crate) ground: Ground,
+    pub(crate) environment: Environment,
 }
 
-impl Scene {
+impl TelemetryFixture {
     /// None where there is no API server, which is said.
-    pub(crate) fn start(what: &str) -> Result<Option<Scene>> {
-        let Some(mut ground) = Ground::start(what, 1 + PLAYED, ["15s", "10s", "2s"])? else { return Ok(None) };
+    pub(crate) fn start(what: &str) -> Result<Option<TelemetryFixture>> {
+        let Some(mut environment) = Environment::start(what, 1 + FAKE_AGENTS, ["15s", "10s", "2s"])? else {
+            return Ok(None);
+        };
         let collector = Collector::default();
-        let url = ground.runtime.block_on(collector.serve())?;
-        ground.common.more = vec![format!("--trace-endpoint={url}"), "--trace-sample-ratio=1".to_owned()];
+        let url = environment.runtime.block_on(collector.serve())?;
+        environment.config.more = vec![format!("--trace-endpoint={url}"), "--trace-sample-ratio=1".to_owned()];
         // So slowly that writes are seen to wait.
-        ground.common.more.push("--status-rate=1".to_owned());
-        let world = ground.runtime.block_on(World::create(ground.client.clone(), 10, 4, ENDPOINT))?;
-        let controller = Replica::start(ground.runtime.handle(), 1, &ground.common)?;
-        let token = std::fs::read_to_string(&ground.tokens[0])?;
-        let proxy = Proxy::start(ground.folder.path(), &[known(1).to_string()], [ENROLL, PUSH], &ground.trust, &token)?;
-        let scene = Scene {
+        environment.config.more.push("--status-rate=1".to_owned());
+        let workload = environment.runtime.block_on(Workload::create(environment.client.clone(), 10, 4, ENDPOINT))?;
+        let controller = Replica::start(environment.runtime.handle(), 1, &environment.config)?;
+        let token = std::fs::read_to_string(&environment.tokens[0])?;
+        let proxy = Proxy::start(
+            environment.folder.path(),
+            &[advertised_ip(1).to_string()],
+            [ENROLL, PUSH],
+            &environment.trust,
+            &token,
+        )?;
+        let fixture = TelemetryFixture {
             controller,
             proxy,
-            world,
+            workload,
             collector,
             moved: RefCell::default(),
             labels: RefCell::default(),
-            ground,
+            environment,
         };
-        scene.rises("scalws_agent_applied_total")?;
-        scene.settled(1)?;
-        Ok(Some(scene))
+        fixture.rises("scalws_agent_applied_total")?;
+        fixture.settled(1)?;
+        Ok(Some(fixture))
     }
 
     pub(crate) fn run<T>(&self, future: impl Future<Output = T>) -> T {
-        self.ground.runtime.block_on(future)
+        self.environment.runtime.block_on(future)
     }
 
     pub(crate) fn apply(&self, manifests: &str) -> Result<()> {
-        self.ground.plane.kubectl_reading(manifests, &["create", "--validate=false", "--filename", "-"]).map(drop)
+        self.environment.plane.kubectl_stdin(manifests, &["create", "--validate=false", "--filename", "-"]).map(drop)
     }
 
     /// A file of the controller.
@@ -103,7 +111,7 @@ impl Scene {
     /// Waits until [`Scene::sum`] is so.
     pub(crate) fn becomes(&self, query: &str, holds: impl Fn(Option<f64>) -> bool) -> Result<()> {
         until(LIMIT, query, || Ok(self.sum(query).is_ok_and(&holds)))
-            .with_context(|| format!("it is {:?}\n{}\n{}", self.sum(query), self.controller.said(), self.proxy.said()))
+            .with_context(|| format!("it is {:?}\n{}\n{}", self.sum(query), self.controller.logs(), self.proxy.logs()))
     }
 
     pub(crate) fn is(&self, query: &str, value: u32) -> Result<()> {

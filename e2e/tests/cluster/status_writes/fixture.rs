@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use e2e::cluster::audit::{Audit, Entry};
+use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::Replica;
-use e2e::replicas::crowd::Crowd;
-use e2e::replicas::ground::Ground;
-use e2e::replicas::world::World;
+use e2e::replicas::environment::Environment;
+use e2e::replicas::workload::Workload;
 use fake_apiserver::changes::SAMPLES;
 use http::{Method, Request};
 use serde_json::{Value, json};
@@ -38,11 +38,11 @@ metadata: {name: edge, namespace: scalws}
 spec: {type: LoadBalancer, ports: [{port: 80}]}
 ";
 
-pub(crate) struct Scene {
+pub(crate) struct AuditFixture {
     pub(crate) replicas: Vec<Replica>,
-    pub(crate) crowd: Crowd,
-    pub(crate) world: World,
-    pub(crate) ground: Ground,
+    pub(crate) agent_group: AgentGroup,
+    pub(crate) workload: Workload,
+    pub(crate) environment: Environment,
     pub(crate) audit: Audit,
 }
 
@@ -68,42 +68,43 @@ fn may_be_done(entry: &Entry) -> bool {
     !(300..500).contains(&entry.code)
 }
 
-impl Scene {
+impl AuditFixture {
     /// With so many writes a second; returns when all is written. The Ingresses are `still` and `app-0` to `app-2` in `team`.
-    pub(crate) fn start(what: &str, rate: u32) -> Result<Option<Scene>> {
+    pub(crate) fn start(what: &str, rate: u32) -> Result<Option<AuditFixture>> {
         let (audit, settings) = Audit::new()?;
-        let Some(ground) = Ground::start_with(what, 2 * AGENTS, ["6s", "5s", "1s"], &settings)? else {
+        let Some(environment) = Environment::start_with(what, 2 * AGENTS, ["6s", "5s", "1s"], &settings)? else {
             return Ok(None);
         };
-        let Ground { plane, runtime, .. } = &ground;
+        let Environment { plane, runtime, .. } = &environment;
         let definitions = SAMPLES.iter().filter(|sample| sample.resource().ends_with(".gateway.networking.k8s.io"));
         let definitions: Vec<_> = definitions.map(|sample| sample.definition().to_string()).collect();
-        plane.kubectl_reading(&definitions.join("\n"), &["create", "--filename", "-"])?;
+        plane.kubectl_stdin(&definitions.join("\n"), &["create", "--filename", "-"])?;
         plane.define_fleets()?;
         plane.apply(&format!("{RIGHTS}---{OBJECTS}"))?;
-        let world = runtime.block_on(World::create(ground.client.clone(), 3, 2, "198.51.100.20"))?;
-        runtime.block_on(world.send(Method::PATCH, BALANCER, MERGE, &reached_at(ADDRESS)))?;
+        let workload = runtime.block_on(Workload::create(environment.client.clone(), 3, 2, "198.51.100.20"))?;
+        runtime.block_on(workload.send(Method::PATCH, BALANCER, MERGE, &reached_at(ADDRESS)))?;
 
         let token = plane.kubectl(&["create", "token", "scalws-controller", "--namespace", "scalws"])?;
         let user = format!("users: [{{name: u, user: {{token: {}}}}}]", token.trim());
         let admin = fs::read_to_string(plane.kubeconfig())?;
         let lines: Vec<_> = admin.lines().map(|line| if line.starts_with("users:") { &user } else { line }).collect();
-        let mut common = ground.common.clone();
-        (common.kubeconfig, common.more) = (common.folder.join("kubeconfig"), vec![format!("--status-rate={rate}")]);
-        fs::write(&common.kubeconfig, lines.join("\n"))?;
+        let mut config = environment.config.clone();
+        (config.kubeconfig, config.more) = (config.folder.join("kubeconfig"), vec![format!("--status-rate={rate}")]);
+        fs::write(&config.kubeconfig, lines.join("\n"))?;
 
-        let replicas = (1..=CONTROLLERS).map(|number| Replica::start(runtime.handle(), number, &common));
+        let replicas = (1..=CONTROLLERS).map(|number| Replica::start(runtime.handle(), number, &config));
         let replicas = replicas.collect::<Result<_>>()?;
-        let crowd = Crowd::start(runtime.handle(), CONTROLLERS, &ground.trust, &ground.tokens[..AGENTS])?;
-        let mut scene = Scene { replicas, crowd, world, ground, audit };
-        scene.until_written("", "Live", 4)?;
-        scene.until_written("", STATUS, 4)?;
-        Ok(Some(scene))
+        let agent_group =
+            AgentGroup::start(runtime.handle(), CONTROLLERS, &environment.trust, &environment.tokens[..AGENTS])?;
+        let mut fixture = AuditFixture { replicas, agent_group, workload, environment, audit };
+        fixture.until_written("", "Live", 4)?;
+        fixture.until_written("", STATUS, 4)?;
+        Ok(Some(fixture))
     }
 
-    pub(crate) fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Scene) -> Result<bool>) -> Result<()> {
+    pub(crate) fn until(&mut self, what: &str, mut holds: impl FnMut(&mut AuditFixture) -> Result<bool>) -> Result<()> {
         until(LIMIT, what, || holds(self))
-            .with_context(|| self.replicas.iter().map(Replica::said).collect::<Vec<_>>().join("\n"))
+            .with_context(|| self.replicas.iter().map(Replica::logs).collect::<Vec<_>>().join("\n"))
     }
 
     /// What the controllers asked for about objects whose names begin so.
@@ -114,8 +115,8 @@ impl Scene {
     /// Waits until so many writes of this kind may be done about objects whose names begin so.
     pub(crate) fn until_written(&mut self, prefix: &str, what: &str, count: usize) -> Result<()> {
         let (mut read, mut done) = (0, 0);
-        self.until(&format!("{count} times {what} of {prefix}*"), |scene| {
-            let new = &scene.audit.entries()?[read..];
+        self.until(&format!("{count} times {what} of {prefix}*"), |fixture| {
+            let new = &fixture.audit.entries()?[read..];
             read += new.len();
             done += new.iter().filter(|it| may_be_done(it) && it.what == what && it.name.starts_with(prefix)).count();
             Ok(done >= count)
@@ -126,32 +127,33 @@ impl Scene {
     /// Waits until a field of an object has this value.
     pub(crate) fn until_field(&mut self, path: &str, pointer: &str, value: impl Into<Value>) -> Result<()> {
         let value = value.into();
-        self.until(&format!("{pointer} is {value}"), |scene| Ok(scene.field(path, pointer)? == value))
+        self.until(&format!("{pointer} is {value}"), |fixture| Ok(fixture.field(path, pointer)? == value))
             .with_context(|| format!("{path}: {:?}", self.field(path, "/status")))
     }
 
     pub(crate) fn field(&self, path: &str, pointer: &str) -> Result<Value> {
         let mut object: Value =
-            self.ground.runtime.block_on(self.ground.client.request(Request::get(path).body(vec![])?))?;
+            self.environment.runtime.block_on(self.environment.client.request(Request::get(path).body(vec![])?))?;
         Ok(object.pointer_mut(pointer).map(Value::take).unwrap_or_default())
     }
 
     pub(crate) fn create(&self, path: &str, object: &Value) -> Result<()> {
-        self.ground.runtime.block_on(self.world.send(Method::POST, path, "application/json", object))
+        self.environment.runtime.block_on(self.workload.send(Method::POST, path, "application/json", object))
     }
 
     pub(crate) fn patch(&self, path: &str, patch: &Value) -> Result<()> {
-        self.ground.runtime.block_on(self.world.send(Method::PATCH, path, MERGE, patch))
+        self.environment.runtime.block_on(self.workload.send(Method::PATCH, path, MERGE, patch))
     }
 
     /// The place of the controller that serves all agents, once the other could take over.
     pub(crate) fn leader(&mut self) -> Result<usize> {
         let mut found = None;
-        self.until("one leads, and all are ready", |Scene { replicas, crowd, ground, .. }| {
-            let epoch = crowd.board().epoch();
-            if crowd.board().served(epoch) == AGENTS && replicas.iter().all(|it| ground.runtime.block_on(it.is_ready()))
+        self.until("one leads, and all are ready", |AuditFixture { replicas, agent_group, environment, .. }| {
+            let epoch = agent_group.progress().epoch();
+            if agent_group.progress().served(epoch) == AGENTS
+                && replicas.iter().all(|it| environment.runtime.block_on(it.is_ready()))
             {
-                found = replicas.iter().position(|it| ground.runtime.block_on(it.leads_in(epoch)));
+                found = replicas.iter().position(|it| environment.runtime.block_on(it.leads_in(epoch)));
             }
             Ok(found.is_some())
         })?;
@@ -161,10 +163,10 @@ impl Scene {
     /// A metric of the leader.
     pub(crate) fn metric(&mut self, name: &str) -> Result<f64> {
         let leader = self.leader()?;
-        self.ground.runtime.block_on(self.replicas[leader].metric(&format!("scalws_controller_{name}"), ""))
+        self.environment.runtime.block_on(self.replicas[leader].metric(&format!("scalws_controller_{name}"), ""))
     }
 
     pub(crate) fn until_idle(&mut self) -> Result<()> {
-        self.until("no write waits", |scene| Ok(scene.metric("status_queue_depth")? == 0.0))
+        self.until("no write waits", |fixture| Ok(fixture.metric("status_queue_depth")? == 0.0))
     }
 }

@@ -13,27 +13,27 @@ const PORT: u16 = 8080;
 
 /// A folder of manifests with its size.
 #[derive(Clone, Debug)]
-pub struct World {
+pub struct ManifestSet {
     folder: PathBuf,
     routes: usize,
     one_host: bool,
 }
 
-impl World {
+impl ManifestSet {
     /// Writes a folder with so many Ingresses, each with a Service of two endpoints. On one host they have a path each
     /// and one namespace, else a host each.
     ///
     /// # Errors
     /// When a file cannot be written.
-    pub fn write(folder: &Path, routes: usize, one_host: bool) -> Result<World> {
+    pub fn write(folder: &Path, routes: usize, one_host: bool) -> Result<ManifestSet> {
         fs::create_dir_all(folder)?;
-        let world = World { folder: folder.to_owned(), routes, one_host };
+        let workload = ManifestSet { folder: folder.to_owned(), routes, one_host };
         for number in 0..routes {
-            fs::write(world.folder.join(format!("app-{number}.yaml")), world.app(number))?;
-            world.put(number, world.route(number, 0), "route")?;
-            world.put(number, world.slice(number, 0), "slice")?;
+            fs::write(workload.folder.join(format!("app-{number}.yaml")), workload.app(number))?;
+            workload.put(number, workload.route(number, 0), "route")?;
+            workload.put(number, workload.slice(number, 0), "slice")?;
         }
-        Ok(world)
+        Ok(workload)
     }
 
     /// How many routes it has.
@@ -153,10 +153,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slice_says_the_serial_that_an_agent_reads_from_its_member() {
+    fn a_serial_round_trips_through_an_endpoint_address() {
         let folder = tempfile::tempdir().unwrap();
-        let world = World::write(folder.path(), 2, false).unwrap();
-        let text = world.slice(1, 70_000);
+        let workload = ManifestSet::write(folder.path(), 2, false).unwrap();
+        let text = workload.slice(1, 70_000);
         assert!(text.contains("[11.1.17.112]"), "{text}");
         assert_eq!(serial_of(&member_of(70_000)), Some(70_000));
         assert_eq!(serial_of("10.0.0.1:8080"), None);

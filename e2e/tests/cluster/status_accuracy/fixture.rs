@@ -8,10 +8,10 @@ use anyhow::{Context, Result, anyhow};
 use e2e::cluster::{ControlPlane, Pod, Settings};
 use e2e::http_client::Connection;
 use e2e::machine::network::Network;
-use e2e::process::{below, scalwsctl, send, stderr};
+use e2e::process::{children_of, scalwsctl, send, stderr};
 use e2e::replicas::controller::{ENROLL, PUSH};
 use e2e::replicas::proxy::Proxy;
-use e2e::replicas::relay::{Relay, Way};
+use e2e::replicas::relay::{Relay, RelayMode};
 use rustix::process::Signal;
 use scalwsctl::up::echo::endpoints::Endpoint;
 use scalwsctl::up::echo::server::{self, Owner};
@@ -22,14 +22,14 @@ use tempfile::TempDir;
 use testkit::until;
 use tokio::runtime::Runtime;
 
-use crate::status_accuracy::world::{self, APPS, App};
+use crate::status_accuracy::apps::{self, APPS, App};
 
 const CHART: &str = include_str!("../../../../charts/scalws/snapshots/defaults.yaml");
 pub(crate) const HOME: &str = "scalws-system";
 pub(crate) const PROXIES: usize = 20;
 const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
 /// Within this anything happens, on a slow machine: an agent is sent again what it refused ever more slowly.
-pub(crate) const SOON: Duration = Duration::from_secs(120);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What a proxy may suffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,16 +65,16 @@ impl ProxyPod {
     fn signal(&self, program: &str, signal: Signal) -> Result<()> {
         let one = &self.proxy.process(program)?;
         // Of `scalwsd` also its worker.
-        below(one.pid).iter().chain([one]).try_for_each(|one| send(one.pid, signal))
+        children_of(one.pid).iter().chain([one]).try_for_each(|one| send(one.pid, signal))
     }
 
     /// Begins or ends a fault.
-    pub(crate) fn suffer(&self, fault: Fault, begins: bool) -> Result<()> {
+    pub(crate) fn set_fault(&self, fault: Fault, begins: bool) -> Result<()> {
         let signal = if begins { Signal::STOP } else { Signal::CONT };
         let [keys, away] = [proxy_api::KEYS_DIR, "away"].map(|name| self.proxy.volume().join(name));
         match fault {
             Fault::Blackholed => {
-                self.relays.iter().for_each(|relay| relay.set(if begins { Way::Silent } else { Way::Open }))
+                self.relays.iter().for_each(|relay| relay.set(if begins { RelayMode::Silent } else { RelayMode::Open }))
             }
             Fault::AgentStopped => self.signal("scalws-agent", signal)?,
             Fault::ProxyStopped => self.signal("scalwsd", signal)?,
@@ -85,7 +85,7 @@ impl ProxyPod {
     }
 }
 
-pub(crate) struct Scene {
+pub(crate) struct FleetFixture {
     pub(crate) proxies: Vec<ProxyPod>,
     /// With their addresses.
     controllers: Vec<(&'static str, Pod)>,
@@ -94,30 +94,25 @@ pub(crate) struct Scene {
     runtime: Runtime,
 }
 
-impl Scene {
-    pub(crate) fn start(what: &str) -> Result<Option<Scene>> {
+impl FleetFixture {
+    pub(crate) fn start(what: &str) -> Result<Option<FleetFixture>> {
         let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
         let runtime = plane.enter()?;
         plane.define_fleets()?;
         plane.kubectl(&["create", "namespace", HOME])?;
-        world::apply(&plane, HOME, CHART)?;
-        world::create(&plane)?;
-        let mut scene =
-            Scene { proxies: Vec::new(), controllers: Vec::new(), plane, folder: tempfile::tempdir()?, runtime };
-        CONTROLLERS.into_iter().try_for_each(|address| scene.start_controller(address))?;
-        until(SOON, "proxies are told whom to trust", || {
-            let trust = scene.kubectl(&[
-                "get",
-                "configmap/scalws-ca-bundle",
-                "--ignore-not-found",
-                r"--output=jsonpath={.data.ca\.crt}",
-            ])?;
-            fs::write(scene.folder.path().join("ca.crt"), &trust)?;
+        apps::apply(&plane, HOME, CHART)?;
+        apps::create(&plane)?;
+        let mut fixture =
+            FleetFixture { proxies: Vec::new(), controllers: Vec::new(), plane, folder: tempfile::tempdir()?, runtime };
+        CONTROLLERS.into_iter().try_for_each(|address| fixture.start_controller(address))?;
+        until(TIMEOUT, "proxies are told whom to trust", || {
+            let trust = fixture.plane.ca_bundle(HOME, "scalws-ca-bundle")?;
+            fs::write(fixture.folder.path().join("ca.crt"), &trust)?;
             Ok(!trust.is_empty())
         })?;
-        scene.start_proxies()?;
-        scene.all_are_current().with_context(|| scene.said())?;
-        Ok(Some(scene))
+        fixture.start_proxies()?;
+        fixture.all_are_current().with_context(|| fixture.logs())?;
+        Ok(Some(fixture))
     }
 
     pub(crate) fn kubectl(&self, arguments: &[&str]) -> Result<String> {
@@ -132,7 +127,7 @@ impl Scene {
         );
         let arguments: Vec<_> = arguments.split(' ').collect();
         let pod = Pod::start(self.runtime.handle(), &self.plane, "127.0.0.1:6443".parse()?, &token, &arguments)?;
-        until(SOON, "the controller is ready", || Ok(pod.is_well())).with_context(|| pod.log())?;
+        until(TIMEOUT, "the controller is ready", || Ok(pod.is_healthy())).with_context(|| pod.log())?;
         self.controllers.push((address, pod));
         Ok(())
     }
@@ -141,7 +136,7 @@ impl Scene {
         let (workload, set, uid) = ("scalws-default", "scalws-default-7f9c", "--output=jsonpath={.metadata.uid}");
         let owner = |kind, name, uid| json!([{ "apiVersion": "apps/v1", "kind": kind, "name": name, "uid": uid, "controller": true }]);
         let create = |object: serde_json::Value| {
-            self.plane.kubectl_reading(&object.to_string(), &["create", "--namespace", HOME, "--filename=-", uid])
+            self.plane.kubectl_stdin(&object.to_string(), &["create", "--namespace", HOME, "--filename=-", uid])
         };
         let mut spec =
             json!({ "serviceAccountName": workload, "containers": [{ "name": "agent", "image": "localhost/a:1" }] });
@@ -192,7 +187,7 @@ impl Scene {
 
     fn leading(&self) -> Result<usize> {
         let mut found = None;
-        until(SOON, "a controller leads", || {
+        until(TIMEOUT, "a controller leads", || {
             found = self
                 .controllers
                 .iter()
@@ -215,7 +210,7 @@ impl Scene {
     }
 
     /// What `scalwsctl` answers as JSON, be it yes or no.
-    pub(crate) fn ask<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T> {
+    pub(crate) fn scalwsctl_json<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T> {
         let socket = self.leader()?.socket().display().to_string();
         let output = scalwsctl([command, &["--socket", &socket, "-o", "json"]].concat())?;
         serde_json::from_slice(&output.stdout).with_context(|| format!("scalwsctl {command:?}: {}", stderr(&output)))
@@ -230,7 +225,7 @@ impl Scene {
 
     pub(crate) fn all_are_current(&self) -> Result<()> {
         let columns = "--output=jsonpath={.status.agents} {.status.current} {.status.stuck}";
-        until(SOON, "all proxies are current", || {
+        until(TIMEOUT, "all proxies are current", || {
             Ok(self.stuck()?.is_empty()
                 && self.kubectl(&["get", "proxyfleet/default", columns])? == format!("{PROXIES} {PROXIES}"))
         })
@@ -245,7 +240,7 @@ impl Scene {
         })
     }
 
-    pub(crate) fn said(&self) -> String {
+    pub(crate) fn logs(&self) -> String {
         let last = |(_, pod): &(_, Pod)| pod.log().lines().rev().take(20).collect::<Vec<_>>().join("\n");
         let logs: Vec<_> = self.controllers.iter().map(last).collect();
         format!("not current: {:?}\nthe controllers, newest first:\n{}", self.stuck(), logs.join("\n\n"))

@@ -12,7 +12,7 @@ use push::agent_session::{LocalState, MembersChange, Transfer};
 
 /// See the module. It is said to have every secret that is asked about.
 #[derive(Debug, Default)]
-pub struct Held {
+pub struct MemoryVolume {
     /// The digests of the configuration.
     pub tree: Tree,
     /// The digests of the member sets.
@@ -23,7 +23,7 @@ pub struct Held {
     pub bodies: HashMap<Key, Bytes>,
 }
 
-impl LocalState for Held {
+impl LocalState for MemoryVolume {
     fn tree(&self) -> &Tree {
         &self.tree
     }
@@ -58,7 +58,7 @@ fn shared(leaf: Digest, body: Bytes) -> Bytes {
     })
 }
 
-impl Held {
+impl MemoryVolume {
     /// Takes a transfer over.
     pub fn apply(&mut self, transfer: Transfer) {
         for key in &transfer.removes {

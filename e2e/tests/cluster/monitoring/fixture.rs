@@ -7,7 +7,7 @@ use controller::source::api_server::ApiServer;
 use e2e::cluster::{CONTROLLER_RBAC, ControlPlane, Pod, Settings};
 use e2e::http_client::get;
 use e2e::replicas::proxy::Proxy;
-use e2e::replicas::world::{STILL, World};
+use e2e::replicas::workload::{STILL, Workload};
 use scalwsctl::up::echo::endpoints::Endpoint;
 use scalwsctl::up::echo::server::{self, Owner};
 use tempfile::TempDir;
@@ -60,26 +60,26 @@ spec: {nodeName: node-7, serviceAccountName: edge, containers: [{name: agent, im
 const RUNNING: &str = r#"{"status":{"phase":"Running","conditions":[{"type":"Ready","status":"True"}]}}"#;
 
 /// Everything ends when it is dropped.
-pub(crate) struct Scene {
+pub(crate) struct MonitoringFixture {
     pub(crate) controllers: Vec<Pod>,
     pub(crate) proxy: Proxy,
-    pub(crate) world: World,
+    pub(crate) workload: Workload,
     pub(crate) runtime: Runtime,
     pub(crate) plane: ControlPlane,
     _folder: TempDir,
 }
 
-impl Scene {
+impl MonitoringFixture {
     /// Waits until the proxy serves. None where there is no API server. This thread moves into its network.
-    pub(crate) fn start(what: &str) -> Result<Option<Scene>> {
+    pub(crate) fn start(what: &str) -> Result<Option<MonitoringFixture>> {
         let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
         let runtime = plane.enter()?;
         let kubectl = |line: &str| plane.kubectl(&line.split(' ').chain(["--namespace=scalws"]).collect::<Vec<_>>());
-        let apply = |text: &str| plane.kubectl_reading(text, &["apply", "--namespace=scalws", "--filename=-"]);
+        let apply = |text: &str| plane.kubectl_stdin(text, &["apply", "--namespace=scalws", "--filename=-"]);
         apply(CONTROLLER_RBAC)?;
         plane.define_fleets()?;
         let client = runtime.block_on(ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None }.client())?;
-        let world = runtime.block_on(World::create(client, 3, 2, ENDPOINT))?;
+        let workload = runtime.block_on(Workload::create(client, 3, 2, ENDPOINT))?;
         let echo = Owner::new(Endpoint { service: "team/still".to_owned(), pod: "still".to_owned() });
         let _serving = runtime.block_on(server::open(format!("{ENDPOINT}:8080").parse()?, echo))?;
         apply(FLEET)?;
@@ -96,7 +96,8 @@ impl Scene {
             );
             let arguments: Vec<&str> = line.split(' ').chain((at == 1).then_some("--status-page")).collect();
             let pod = Pod::start(runtime.handle(), &plane, "127.0.0.1:6443".parse()?, token.trim(), &arguments)?;
-            let is_up = || Ok(pod.is_well() && pod.log().contains(["the trust bundle was written", "following"][at]));
+            let is_up =
+                || Ok(pod.is_healthy() && pod.log().contains(["the trust bundle was written", "following"][at]));
             until(LIMIT, "a controller has its role", is_up).with_context(|| pod.log())?;
             controllers.push(pod);
         }
@@ -108,7 +109,7 @@ impl Scene {
         let proxy = Proxy::start(folder.path(), &CONTROLLERS.map(str::to_owned), [9443, 9444], &trust, &token)?;
         let serves = || Ok(runtime.block_on(get(HTTP, STILL, "/")).is_ok_and(|reply| reply.status == 200));
         until(LIMIT, "the proxy serves", serves)
-            .with_context(|| format!("{}{}", controllers[0].log(), proxy.said()))?;
-        Ok(Some(Scene { controllers, proxy, world, runtime, plane, _folder: folder }))
+            .with_context(|| format!("{}{}", controllers[0].log(), proxy.logs()))?;
+        Ok(Some(MonitoringFixture { controllers, proxy, workload, runtime, plane, _folder: folder }))
     }
 }

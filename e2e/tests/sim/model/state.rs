@@ -28,14 +28,14 @@ pub struct Bounds {
     /// Agents that there are.
     pub agents: usize,
     /// Messages to agents that are under way at once.
-    pub under_way: usize,
+    pub in_flight: usize,
     /// Whether somebody may delete the Lease, once.
     pub deletion: bool,
 }
 
 /// What is wrong on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Planted {
+pub enum Mutation {
     /// Nothing.
     Nothing,
     /// Agents take whatever comes.
@@ -54,7 +54,7 @@ pub enum Planted {
 
 /// What must never happen, and did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Broken {
+pub enum Violation {
     /// Two led in one epoch.
     TwoInOneEpoch,
     /// An agent applied a version below what it had applied.
@@ -87,7 +87,7 @@ pub struct Write {
 
 /// What a leader serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Office {
+pub struct Term {
     /// Its epoch.
     pub epoch: u8,
     /// Counts from 1.
@@ -112,7 +112,7 @@ pub struct Controller {
     /// What its watches have shown; each object has its own.
     pub view: Versions,
     /// While it leads, or cannot say whether it does.
-    pub office: Option<Office>,
+    pub term: Option<Term>,
 }
 
 /// Everything.
@@ -131,11 +131,11 @@ pub struct State {
     /// The agents.
     pub agents: Vec<Agent>,
     /// What is on the way to an agent, whoever sent it.
-    pub under_way: Vec<(usize, Push)>,
+    pub in_flight: Vec<(usize, Push)>,
     /// Which process led in an epoch.
     pub led: [u8; EPOCHS],
     /// The first thing that went wrong. Nothing happens after it.
-    pub broken: Option<Broken>,
+    pub violation: Option<Violation>,
     /// Whether the first controller did anything.
     pub begun: bool,
     /// So many faults there were.
@@ -201,19 +201,19 @@ pub enum Action {
     Report(usize, usize),
 }
 
-fn elector(life: u8, planted: Planted) -> Arc<Elector> {
+fn elector(life: u8, mutation: Mutation) -> Arc<Elector> {
     let (lease_ms, renew_deadline_ms, retry_ms) = TIMES;
     // It waits for others as long as it lets others wait.
-    let lease_ms = if planted == Planted::NoWait { 0 } else { lease_ms };
+    let lease_ms = if mutation == Mutation::NoWait { 0 } else { lease_ms };
     let (identity, address) = (life.to_string(), String::new());
     Arc::new(Elector::new(Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms }))
 }
 
 /// A process that begins.
-pub fn controller(life: u8, planted: Planted) -> Controller {
+pub fn controller(life: u8, mutation: Mutation) -> Controller {
     // The first list may come from a cache that is as old as the cluster.
     let view = [0; OBJECTS];
-    Controller { life, elector: elector(life, planted), stalled: false, request: None, late: None, view, office: None }
+    Controller { life, elector: elector(life, mutation), stalled: false, request: None, late: None, view, term: None }
 }
 
 impl Controller {
@@ -243,7 +243,7 @@ impl Controller {
 
     /// What it would push.
     pub fn newest(&self) -> Option<Push> {
-        let Office { epoch, generation, needs } = self.office?;
+        let Term { epoch, generation, needs } = self.term?;
         let leads = matches!(self.elector.standing(), Standing::Leading { .. });
         (leads && needs.is_none()).then_some(Push { epoch, generation, content: self.view })
     }
@@ -251,18 +251,18 @@ impl Controller {
 
 impl State {
     /// A Lease that nobody holds, as the chart makes it, and two controllers that begin.
-    pub fn new(agents: usize, planted: Planted) -> State {
+    pub fn new(agents: usize, mutation: Mutation) -> State {
         let lease = Observed { uid: "a".to_owned(), version: "0".to_owned(), record: Record::default() };
         State {
             now: 0,
             lease: Some(Arc::new(lease)),
             written: 0,
             objects: [0; OBJECTS],
-            controllers: [controller(1, planted), controller(2, planted)],
+            controllers: [controller(1, mutation), controller(2, mutation)],
             agents: vec![Agent::default(); agents],
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             led: [0; EPOCHS],
-            broken: None,
+            violation: None,
             begun: false,
             faults: 0,
             lives: 2,
@@ -272,8 +272,8 @@ impl State {
     }
 
     /// What may happen.
-    pub fn actions(&self, bounds: &Bounds, planted: Planted, actions: &mut Vec<Action>) {
-        if self.broken.is_some() {
+    pub fn actions(&self, bounds: &Bounds, mutation: Mutation, actions: &mut Vec<Action>) {
+        if self.violation.is_some() {
             return;
         }
         if self.now < bounds.ticks && self.controllers.iter().all(|one| one.stalled || !one.is_busy(self.now)) {
@@ -290,9 +290,9 @@ impl State {
         // Controllers are alike: the one that does something first is the first.
         for who in 0..if self.begun { CONTROLLERS } else { 1 } {
             self.of_elector(who, bounds, actions);
-            self.of_leader(who, bounds, planted, actions);
+            self.of_leader(who, bounds, mutation, actions);
         }
-        actions.extend((0..self.under_way.len()).map(Action::Arrive));
+        actions.extend((0..self.in_flight.len()).map(Action::Arrive));
     }
 
     fn of_elector(&self, who: usize, bounds: &Bounds, actions: &mut Vec<Action>) {
@@ -312,18 +312,18 @@ impl State {
         if may_fail {
             actions.extend([Action::Crash(who), Action::Release(who)]);
         }
-        if may_fail && controller.office.is_some() {
+        if may_fail && controller.term.is_some() {
             actions.push(Action::StepDown(who));
         }
     }
 
-    fn of_leader(&self, who: usize, bounds: &Bounds, planted: Planted, actions: &mut Vec<Action>) {
+    fn of_leader(&self, who: usize, bounds: &Bounds, mutation: Mutation, actions: &mut Vec<Action>) {
         let controller = &self.controllers[who];
         // After any pause a controller looks at its clock before it does anything else.
-        if controller.is_due(self.now) && planted != Planted::NoClock {
+        if controller.is_due(self.now) && mutation != Mutation::NoClock {
             return;
         }
-        if controller.office.is_none() {
+        if controller.term.is_none() {
             return;
         }
         let behind = (0..OBJECTS).filter(|object| controller.view[*object] < self.objects[*object]);
@@ -335,7 +335,7 @@ impl State {
                 if agent.seen != push.epoch {
                     actions.push(Action::Break(who, number));
                 }
-                if self.under_way.len() < bounds.under_way {
+                if self.in_flight.len() < bounds.in_flight {
                     actions.push(Action::Send(who, number));
                 }
             }

@@ -10,14 +10,14 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::controller::{ENROLL, PUSH, known};
-use crate::swarm::agent::{Beside, Member};
-use crate::swarm::board::Board;
+use super::controller::{ENROLL, PUSH, advertised_ip};
+use crate::swarm::agent::{StreamControl, SwarmAgent};
+use crate::swarm::progress::Progress;
 
 /// Agents that run until this is dropped.
 #[derive(Debug)]
-pub struct Crowd {
-    board: Arc<Board>,
+pub struct AgentGroup {
+    progress: Arc<Progress>,
     agents: usize,
     tasks: Vec<JoinHandle<()>>,
 }
@@ -30,7 +30,7 @@ struct Linked {
     next: Option<Opened>,
 }
 
-impl Beside for Linked {
+impl StreamControl for Linked {
     fn answer_ms(&self) -> Option<u64> {
         Some(self.answer_ms)
     }
@@ -47,16 +47,17 @@ impl Beside for Linked {
     }
 }
 
-impl Crowd {
+impl AgentGroup {
     /// Starts so many agents on this runtime; the files hold what each joins with, by its number.
     ///
     /// # Errors
     /// When a file is missing.
-    pub fn start(runtime: &Handle, controllers: u8, trust: &Path, tokens: &[std::path::PathBuf]) -> Result<Crowd> {
-        let board: Arc<Board> = Arc::default();
+    pub fn start(runtime: &Handle, controllers: u8, trust: &Path, tokens: &[std::path::PathBuf]) -> Result<AgentGroup> {
+        let progress: Arc<Progress> = Arc::default();
         let mut tasks = Vec::new();
         for (number, token) in tokens.iter().enumerate() {
-            let hosts: Vec<String> = (1..=controllers).map(|controller| known(controller).to_string()).collect();
+            let hosts: Vec<String> =
+                (1..=controllers).map(|controller| advertised_ip(controller).to_string()).collect();
             let bootstrap = Replicas::new(Options {
                 hosts,
                 enroll_port: ENROLL,
@@ -65,7 +66,7 @@ impl Crowd {
                 token: token.clone(),
             });
             let (hand_over, mut opened) = mpsc::channel(1);
-            let member = Member::new(number, Arc::clone(&board));
+            let member = SwarmAgent::new(number, Arc::clone(&progress));
             tasks.push(runtime.spawn(async move {
                 // It ends only when nobody takes its streams.
                 connection::keep(bootstrap, hand_over, Arc::default()).await;
@@ -76,7 +77,7 @@ impl Crowd {
                 let mut opened = opened;
                 while let Some(Opened { link, answer_ms, ended, unsure }) = next {
                     let mut linked = Linked { answer_ms, unsure, opened, next: None };
-                    let end = member.converse(link, &mut linked).await;
+                    let end = member.run_session(link, &mut linked).await;
                     // A link that was replaced is not listened to any more.
                     let _ = ended.send(end);
                     opened = linked.opened;
@@ -87,7 +88,7 @@ impl Crowd {
                 }
             }));
         }
-        Ok(Crowd { board, agents: tokens.len(), tasks })
+        Ok(AgentGroup { progress, agents: tokens.len(), tasks })
     }
 
     /// How many there are.
@@ -97,12 +98,12 @@ impl Crowd {
     }
 
     /// What they have reached.
-    pub fn board(&self) -> &Arc<Board> {
-        &self.board
+    pub fn progress(&self) -> &Arc<Progress> {
+        &self.progress
     }
 }
 
-impl Drop for Crowd {
+impl Drop for AgentGroup {
     fn drop(&mut self) {
         self.tasks.iter().for_each(JoinHandle::abort);
     }

@@ -10,22 +10,22 @@ use scalwsctl::up::enrollment::Enrollment;
 use tempfile::TempDir;
 
 use crate::http_client::metric;
-use crate::process::{SOON, program};
+use crate::process::{TIMEOUT, program};
 
 /// A running controller. Dropped, it is killed.
 #[derive(Debug)]
-pub struct Plane {
+pub struct LocalController {
     folder: TempDir,
     child: Child,
     enrollment: Enrollment,
 }
 
-impl Plane {
+impl LocalController {
     /// Starts it on an empty folder of manifests.
     ///
     /// # Errors
     /// When it does not come up.
-    pub fn start() -> Result<Plane> {
+    pub fn start() -> Result<LocalController> {
         let folder = tempfile::tempdir_in("/dev/shm")?;
         for part in ["manifests", "state", "run"] {
             fs::create_dir(folder.path().join(part))?;
@@ -36,8 +36,8 @@ impl Plane {
         command.arg("--manifests").arg(folder.path().join("manifests")).arg("--state").arg(folder.path().join("state"));
         command.arg("--socket").arg(folder.path().join("run/controller.sock"));
         let child = command.args(enrollment.controller_args()).stdin(Stdio::piped()).stderr(Stdio::null()).spawn()?;
-        let plane = Plane { folder, child, enrollment };
-        testkit::until(SOON, "the controller listens", || Ok(plane.socket().exists()))?;
+        let plane = LocalController { folder, child, enrollment };
+        testkit::until(TIMEOUT, "the controller listens", || Ok(plane.socket().exists()))?;
         Ok(plane)
     }
 
@@ -87,7 +87,7 @@ impl Plane {
     }
 }
 
-impl Drop for Plane {
+impl Drop for LocalController {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -66,7 +66,7 @@ pub(crate) fn declared() -> Result<[Vec<Row>; 3]> {
 }
 
 #[test]
-fn the_page_says_what_the_programs_declare() -> Result<()> {
+fn docs_list_the_registered_metrics() -> Result<()> {
     let mut page = HEAD.to_owned();
     for (head, rows) in [CONTROLLER, PROXY, AGENT].into_iter().zip(declared()?) {
         page += &format!("\n{head}\n\n| name | type | labels | means |\n|---|---|---|---|\n");

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use e2e::process::SOON;
+use e2e::process::TIMEOUT;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::exchange::{Clients, fits};
-use super::world::World;
-use crate::ingress::scene::Scene;
+use super::manifests::Manifests;
+use crate::ingress::fixture::IngressFixture;
 
 /// How long something is waited for that is expected not to come; longer than the timeouts in the stories.
-const IN_VAIN: Duration = Duration::from_millis(1500);
+const NEGATIVE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The most bytes of a finding, whatever the object holds.
 const FINDING_BYTES_MAX: usize = 2048;
 
@@ -58,42 +58,46 @@ impl Step {
     }
 }
 
-pub(super) struct Telling<'a> {
-    scene: &'a Scene,
+pub(super) struct Runner<'a> {
+    fixture: &'a IngressFixture,
     /// An annotation that is left out. Then only requests count, where nothing is refused, and the first fault ends the story.
     without: Option<&'a str>,
     pub(super) clients: Clients<'a>,
     pub(super) faults: Vec<String>,
 }
 
-impl<'a> Telling<'a> {
-    pub(super) fn new(scene: &'a Scene, without: Option<&'a str>) -> Telling<'a> {
-        let clients = Clients::new(scene, if without.is_some() { IN_VAIN } else { SOON });
-        Telling { scene, without, clients, faults: Vec::new() }
+impl<'a> Runner<'a> {
+    pub(super) fn new(fixture: &'a IngressFixture, without: Option<&'a str>) -> Runner<'a> {
+        let clients = Clients::new(fixture, if without.is_some() { NEGATIVE_TIMEOUT } else { TIMEOUT });
+        Runner { fixture, without, clients, faults: Vec::new() }
     }
 
-    pub(super) fn tell(&mut self, steps: &[Step]) -> Result<()> {
+    pub(super) fn run(&mut self, steps: &[Step]) -> Result<()> {
         // No counter and no last good version of another story stays.
-        self.scene.serve(&[])?;
-        let mut world = World::new();
+        self.fixture.serve(&[])?;
+        let mut state = Manifests::new();
         for (step, number) in steps.iter().zip(1..) {
-            world = world.with(&step.change());
+            state = state.with(&step.change());
             if step.each.is_empty() {
-                self.hold(&world, step, &format!("step {number}"))?;
+                self.check_step(&state, step, &format!("step {number}"))?;
             }
             for b in &step.each {
-                self.hold(&world.with(&json!({"ingresses": {"b": b}})), step, &format!("step {number} with {b}"))?;
+                self.check_step(
+                    &state.with(&json!({"ingresses": {"b": b}})),
+                    step,
+                    &format!("step {number} with {b}"),
+                )?;
             }
         }
         Ok(())
     }
 
-    fn hold(&mut self, world: &World, step: &Step, place: &str) -> Result<()> {
+    fn check_step(&mut self, state: &Manifests, step: &Step, place: &str) -> Result<()> {
         if self.without.is_some() && (step.refuses() || !self.faults.is_empty()) {
             return Ok(());
         }
-        let objects = world.objects(self.scene, self.without)?;
-        self.scene.serve(&objects)?;
+        let objects = state.objects(self.fixture, self.without)?;
+        self.fixture.serve(&objects)?;
         for line in step.requests.replace("\n  |", " |").lines() {
             if let Err(fault) = self.clients.exchange(line) {
                 self.faults.push(format!("{place}: {fault:#}"));
@@ -116,7 +120,7 @@ impl<'a> Telling<'a> {
     fn judge_findings(&self, step: &Step) -> Result<Vec<String>> {
         let short =
             |one: &String| one.trim_start_matches("Ingress/").trim_start_matches("shop/").replacen(" Warning ", " ", 1);
-        let found: Vec<String> = self.scene.findings()?.iter().map(short).collect();
+        let found: Vec<String> = self.fixture.findings()?.iter().map(short).collect();
         let is = |wanted: &str, one: &str| fits(&format!("{wanted}*"), one);
         let mut faults = Vec::new();
         for wanted in &step.findings {
@@ -133,28 +137,29 @@ impl<'a> Telling<'a> {
                 faults.push(format!("a finding is too long, not escaped, or said twice: {one:?}"));
             }
         }
-        let said = |text: &&String| found.concat().contains(*text) || self.scene.up.said().contains(*text);
-        faults.extend(step.unsaid.iter().filter(said).map(|text| format!("a finding or the log gives {text:?} away")));
+        let message = |text: &&String| found.concat().contains(*text) || self.fixture.up.logs().contains(*text);
+        faults
+            .extend(step.unsaid.iter().filter(message).map(|text| format!("a finding or the log gives {text:?} away")));
         Ok(faults)
     }
 
     /// The digest of the configuration, and the findings.
     fn outcome(&self) -> Result<(Value, Vec<String>)> {
-        let root = self.scene.up.status()?["fleets"][0]["root"].take();
+        let root = self.fixture.up.status()?["fleets"][0]["root"].take();
         ensure!(root.is_string(), "the status has no root");
-        Ok((root, self.scene.findings()?))
+        Ok((root, self.fixture.findings()?))
     }
 
     /// Adds the Ingresses one by one, in every order.
     fn arrive(&self, there: &[Value], coming: &[Value], wanted: &(Value, Vec<String>)) -> Result<()> {
         for next in 0..coming.len() {
-            self.scene.serve(there)?;
+            self.fixture.serve(there)?;
             let (mut there, mut coming) = (there.to_vec(), coming.to_vec());
             there.push(coming.remove(next));
             self.arrive(&there, &coming, wanted)?;
         }
         if coming.is_empty() {
-            self.scene.serve(there)?;
+            self.fixture.serve(there)?;
             let order: Vec<_> = there.iter().map(|one| one["metadata"]["name"].to_string()).collect();
             let outcome = self.outcome()?;
             ensure!(outcome == *wanted, "in the order {} comes {outcome:?}, not {wanted:?}", order.join(" "));

@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// The objects, and who writes them.
 #[derive(Clone)]
-pub struct World {
+pub struct Workload {
     client: Client,
     routes: u64,
     endpoints: u64,
@@ -71,31 +71,31 @@ fn ingress(name: &str, host: &str, paths: &[String]) -> Value {
     })
 }
 
-impl World {
+impl Workload {
     /// Creates so many routes, each with a Service and a slice of so many endpoints, and one that stays as it is, whose endpoint
     /// is `still`.
     ///
     /// # Errors
     /// When the API server refuses something.
-    pub async fn create(client: Client, routes: u64, endpoints: u64, still: &str) -> Result<World> {
-        let world = World { client, routes, endpoints };
+    pub async fn create(client: Client, routes: u64, endpoints: u64, still: &str) -> Result<Workload> {
+        let workload = Workload { client, routes, endpoints };
         let class = json!({
             "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": { "name": "nginx" },
             "spec": { "controller": "scalws.io/ingress-controller" },
         });
-        world.post("/apis/networking.k8s.io/v1/ingressclasses", &class).await?;
+        workload.post("/apis/networking.k8s.io/v1/ingressclasses", &class).await?;
         let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAMESPACE } });
-        world.post("/api/v1/namespaces", &namespace).await?;
-        world.route("still", STILL, &["/".to_owned()], &[still.to_owned()]).await?;
+        workload.post("/api/v1/namespaces", &namespace).await?;
+        workload.route("still", STILL, &["/".to_owned()], &[still.to_owned()]).await?;
         let all = stream::iter(0..routes).map(|number| {
-            let world = &world;
+            let workload = &workload;
             async move {
                 let paths = ["/".to_owned(), "/v0".to_owned()];
-                world.route(&format!("app-{number}"), &host(number), &paths, &world.addresses(number, 0)).await
+                workload.route(&format!("app-{number}"), &host(number), &paths, &workload.addresses(number, 0)).await
             }
         });
         all.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-        Ok(world)
+        Ok(workload)
     }
 
     /// Creates so many Secrets that nothing refers to, each of so many bytes, like those of Helm releases.
@@ -152,7 +152,7 @@ impl World {
 
     /// Changes something every so often until it is told to stop, on this runtime: endpoints, and each tenth time a path.
     pub fn churn(&self, runtime: &Handle, every: Duration, first: u64) -> Churn {
-        let (world, stop) = (self.clone(), CancellationToken::new());
+        let (workload, stop) = (self.clone(), CancellationToken::new());
         let stopped = stop.clone();
         let task = runtime.spawn(async move {
             let mut serial = first;
@@ -164,10 +164,10 @@ impl World {
                     _ = tick.tick() => {}
                 }
                 serial += 1;
-                let number = serial % world.routes;
-                world.move_endpoint(number, serial).await?;
+                let number = serial % workload.routes;
+                workload.move_endpoint(number, serial).await?;
                 if serial.is_multiple_of(10) {
-                    world.change_path(number, serial).await?;
+                    workload.change_path(number, serial).await?;
                 }
             }
         });
