@@ -1,4 +1,4 @@
-//! The body of any resource, and its bytes.
+//! Defines the body of each resource kind. Unknown fields are errors; default values are not serialized.
 
 use crate::{
     BackendTls, CertificateBody, FragmentBody, HostBody, HostTls, Kind, ListenerBody, PolicyBody, PoolBody,
@@ -8,22 +8,22 @@ use crate::{
 /// The body of a resource, by kind.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
-    /// Of a listener.
+    /// A listener.
     Listener(ListenerBody),
-    /// Of a host.
+    /// A host.
     Host(HostBody),
-    /// Of a fragment.
+    /// A fragment.
     Fragment(FragmentBody),
-    /// Of a pool.
+    /// A pool.
     Pool(PoolBody),
-    /// Of a certificate.
+    /// A certificate.
     Certificate(CertificateBody),
-    /// Of a policy.
+    /// A policy.
     Policy(PolicyBody),
 }
 
 impl Body {
-    /// The kind that this body belongs to.
+    /// Returns the resource kind.
     pub fn kind(&self) -> Kind {
         match self {
             Body::Listener(_) => Kind::Listener,
@@ -35,12 +35,12 @@ impl Body {
         }
     }
 
-    /// The lowest schema version that can express this body.
+    /// Returns the lowest schema version that can express this body.
     pub fn version(&self) -> u32 {
         1
     }
 
-    /// One compact JSON value without bytes below 0x20.
+    /// Serializes the body as compact JSON, which contains no byte below 0x20.
     pub fn to_json(&self) -> String {
         let text = match self {
             Body::Listener(body) => serde_json::to_string(body),
@@ -53,10 +53,10 @@ impl Body {
         text.expect("bodies have only string keys")
     }
 
-    /// Reads a body of this kind, strictly.
+    /// Parses a body of the given kind.
     ///
     /// # Errors
-    /// The sentence says what is unknown or wrong.
+    /// Fails on unknown fields and invalid values.
     pub fn from_json(kind: Kind, text: &str) -> Result<Body, String> {
         let body = match kind {
             Kind::Listener => serde_json::from_str(text).map(Body::Listener),
@@ -69,7 +69,7 @@ impl Body {
         body.map_err(|e| e.to_string())
     }
 
-    /// The secrets that this body names, sorted, each once.
+    /// Returns the referenced secret files, sorted and deduplicated.
     pub fn secrets(&self) -> Vec<SecretDigest> {
         match self {
             Body::Certificate(body) => vec![body.key.clone()],

@@ -1,4 +1,4 @@
-//! Certificates: the one reading of a chain with its key, and what its leaf says.
+//! Parses certificate chains and their private keys.
 
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject;
@@ -8,29 +8,28 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::{CertificateBody, Domain};
 
-/// What the first certificate of a chain says.
+/// The names and validity period of a leaf certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leaf {
-    /// The domains among its subject alternative names. The common name does not count (RFC 9525 section 2).
+    /// The DNS subject alternative names. The common name is ignored (RFC 9525 section 2).
     pub names: Vec<Domain>,
-    /// The first second in which it is valid, since 1970 (RFC 5280 section 4.1.2.5). Dates are reported and decide nothing.
+    /// The start of the validity period in Unix seconds (RFC 5280 section 4.1.2.5). Reported, but not enforced.
     pub not_before: i64,
-    /// The last one.
+    /// The inclusive end of the validity period.
     pub not_after: i64,
 }
 
 impl CertificateBody {
-    /// The chain with `key`, the bytes of its key file, as a handshake uses them. The translator sends no certificate
-    /// for which this fails, and `scalwsd` serves what it gives.
+    /// Pairs the chain with its PEM private key. Translation never sends a certificate for which this fails.
     ///
     /// # Errors
-    /// When either cannot be used, or the key is not that of the first certificate. The sentence quotes nothing of the key.
+    /// Fails if either is invalid or the key does not match the leaf. The error never quotes the key.
     pub fn with_key(&self, key: &[u8]) -> Result<CertifiedKey, String> {
         let chain = self.certificates().collect::<Result<Vec<_>, _>>()?;
         if chain.is_empty() {
             return Err(EMPTY.to_owned());
         }
-        // What the parser says could quote the file.
+        // The parser's error could quote the key.
         let key = PrivateKeyDer::from_pem_slice(key)
             .map_err(|_| "key: it is no private key in PEM (PKCS#8, PKCS#1 or SEC1)")?;
         CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()).map_err(|error| match error {
@@ -39,10 +38,10 @@ impl CertificateBody {
         })
     }
 
-    /// What its first certificate says.
+    /// Parses the first certificate of the chain.
     ///
     /// # Errors
-    /// When there is none that can be read.
+    /// Fails if it is missing or invalid.
     pub fn leaf(&self) -> Result<Leaf, String> {
         let der = self.certificates().next().ok_or(EMPTY)??;
         let (_, leaf) = X509Certificate::from_der(&der).map_err(|_| "chain: the leaf cannot be read")?;
@@ -59,15 +58,15 @@ impl CertificateBody {
 
 const EMPTY: &str = "chain: there is no certificate in it";
 
-/// What is no domain covers none, and must not reach a message. `*` and `**.x` are forms of ours that no client knows.
+/// Drops invalid names so that they never reach a message. `*` and `**.x` mean nothing to TLS clients.
 fn domain(name: &GeneralName<'_>) -> Option<Domain> {
     let GeneralName::DNSName(text) = name else { return None };
     text.parse().ok().filter(|domain: &Domain| !domain.is_any() && !text.starts_with("**"))
 }
 
 impl Leaf {
-    /// Whether it covers a domain. A `*` in front is exactly one label (RFC 9525 section 6.3); a wildcard domain needs the
-    /// same wildcard in the certificate.
+    /// Returns whether the certificate is valid for `domain`. A leading `*` matches one label (RFC 9525 section 6.3); a
+    /// wildcard domain requires the same wildcard in the certificate.
     pub fn covers(&self, domain: &Domain) -> bool {
         self.names.iter().any(|name| name == domain || (!domain.is_wildcard() && name.covers(domain.as_str())))
     }

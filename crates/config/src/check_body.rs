@@ -1,4 +1,4 @@
-//! What a body must be beyond its types: ranges, legal texts, and what depends on the resource's name or claims.
+//! Validates resource bodies: ranges, syntax, and consistency with the resource's name and claims.
 
 use crate::check_options::{
     check_client_auth, check_forwarding, check_listening, check_policy, check_template, check_url,
@@ -13,10 +13,7 @@ use crate::{
     SecretDigest, Share, Timeouts, Transport, TypedName, UnknownName,
 };
 
-/// Checks a body against its own rules, the resource's name, and, for a fragment, its claims.
-///
-/// # Errors
-/// The sentence names the field, the value and the rule. The resource is then not live, and only it.
+/// Validates a body. The error names the field, the value and the rule.
 pub(crate) fn check_body(name: &TypedName, claims: Option<&Claims>, body: &Body) -> Result<(), String> {
     match (name, body) {
         (TypedName::Listener(name), Body::Listener(body)) => check_listener(name.transport, body),
@@ -156,7 +153,7 @@ fn check_redirect(matched: &PathMatch, redirect: &Redirect) -> Result<(), String
     }
 }
 
-/// Only a prefix match says which part of the path a new prefix stands for (Gateway API, `ReplacePrefixMatch`).
+/// Requires a prefix match, which defines the part to replace (Gateway API, `ReplacePrefixMatch`).
 fn needs_prefix(matched: &PathMatch) -> Result<(), String> {
     match matched {
         PathMatch::Prefix(_) => Ok(()),
@@ -214,7 +211,7 @@ fn check_pool(body: &PoolBody) -> Result<(), String> {
 }
 
 fn check_certificate(body: &CertificateBody) -> Result<(), String> {
-    // A chain travels in the journal, where no key may ever be. The text is not shown.
+    // Chains are written to the journal, which must never contain a key.
     if body.chain.contains("PRIVATE KEY") {
         return Err("chain: it holds a private key".to_owned());
     }
@@ -229,7 +226,7 @@ pub(crate) fn at_most(field: &str, count: usize, max: usize) -> Result<(), Strin
 }
 
 pub(crate) fn digest(field: &str, digest: &SecretDigest) -> Result<(), String> {
-    // The digest names a file in the volume, so nothing but a digest may pass.
+    // The digest becomes a file name, so anything else would allow path traversal.
     if digest.is_well_formed() { Ok(()) } else { Err(format!("{field}: not 64 lower-case hexadecimal digits")) }
 }
 

@@ -1,6 +1,6 @@
-//! The frozen grammar of an envelope, beyond what its types say. A breach is a controller's bug, never a tenant's.
+//! Validates envelopes and claims, whose format is the same in every schema version.
 //!
-//! Regular expressions are not looked at: a proxy that cannot build one claims its literal prefix instead.
+//! A violation is a controller bug. Regexes are not checked: a proxy that cannot compile one claims its literal prefix.
 
 use crate::limits::{
     CONDITIONS_MAX, LISTENERS_MAX, MATCH_TEXT_BYTES_MAX, MATCHES_MAX, METHOD_BYTES_MAX, ORIGINS_MAX, RANK_NUMBERS_MAX,
@@ -8,7 +8,6 @@ use crate::limits::{
 use crate::text::{header_name, is_token};
 use crate::{Claims, Envelope, Match, ObjectRef, PathMatch, TypedName, ValueMatch};
 
-/// Checks the envelope of a resource with this name.
 pub(crate) fn check_envelope(name: &TypedName, envelope: &Envelope) -> Result<(), String> {
     if envelope.v == 0 {
         return Err("v: schema versions count from 1".to_owned());
@@ -29,10 +28,10 @@ pub(crate) fn check_envelope(name: &TypedName, envelope: &Envelope) -> Result<()
     Ok(())
 }
 
-/// Checks the claims of a fragment against the frozen grammar.
+/// Validates the claims of a fragment. Invalid claims must not be sent to a proxy.
 ///
 /// # Errors
-/// The sentence names the field, the value and the rule. Such claims cannot travel; a translator drops or mends them.
+/// The error names the field, the value and the rule.
 pub fn check_claims(claims: &Claims) -> Result<(), String> {
     if claims.listeners.len() > LISTENERS_MAX {
         return Err(format!("claims.listeners: more than {LISTENERS_MAX}"));
@@ -49,10 +48,10 @@ pub fn check_claims(claims: &Claims) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks one match against the frozen grammar.
+/// Validates one match.
 ///
 /// # Errors
-/// The sentence names the field, the value and the rule.
+/// The error names the field, the value and the rule.
 pub fn check_match(one: &Match) -> Result<(), String> {
     check_path(&one.path)?;
     if let Some(method) = &one.method

@@ -1,4 +1,4 @@
-//! What policies, templates, and the options of routes and listeners must be beyond their types.
+//! Validates policies, templates, and route and listener options.
 
 use crate::check_body::{at_most, check_headers, digest};
 use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, PIECES_MAX, RESPONSE_HEAD_BYTES_MAX, TIMEOUT_MS_MAX};
@@ -10,7 +10,7 @@ use crate::{
 
 type Checked = Result<(), String>;
 
-/// Checks what a field holds, be it optional or a list.
+/// Checks every value of an optional or repeated field.
 fn each<T>(field: &str, values: impl IntoIterator<Item = T>, check: impl FnMut(T) -> Checked) -> Checked {
     values.into_iter().try_for_each(check).map_err(|why| format!("{field}: {why}"))
 }
@@ -34,7 +34,7 @@ pub(crate) fn check_template(template: &Template) -> Checked {
         Piece::Header(name) => header_name(name),
         Piece::Cookie(name) | Piece::Parameter(name) => must(is_token(name), "a name is no token"),
         Piece::Escaped(inner) => {
-            // Each level could make the text three times as long.
+            // Each level of escaping can triple the length.
             must(!inner.0.iter().any(|piece| matches!(piece, Piece::Escaped(_))), "escaped twice")?;
             check_template(inner)
         }

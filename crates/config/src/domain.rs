@@ -1,4 +1,4 @@
-//! Domains as hosts claim them: exact, `*.x` (one label), `**.x` (one or more labels), `*` (every name).
+//! Parses and matches domains: exact, `*.x` (one label), `**.x` (one or more labels) and `*` (any name).
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A domain in its normal form: lower case, no trailing dot, wildcards only in front. Copies share one text.
+/// A normalized domain: lowercase, no trailing dot, a wildcard only as the first label. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Domain(Arc<str>);
 
-/// A text that is no domain.
+/// The error for an invalid domain.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a host name: {why}")]
 pub struct DomainError {
@@ -19,32 +19,32 @@ pub struct DomainError {
 }
 
 impl Domain {
-    /// The catch-all, which covers every name that nothing more specific covers.
+    /// Returns the catch-all domain `*`.
     pub fn any() -> Domain {
         Domain("*".into())
     }
 
-    /// The text in its normal form.
+    /// Returns the normalized domain.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The same text, shared.
+    /// Returns the normalized domain without copying it.
     pub fn shared(&self) -> Arc<str> {
         Arc::clone(&self.0)
     }
 
-    /// True for `*`.
+    /// Returns whether this is `*`.
     pub fn is_any(&self) -> bool {
         &*self.0 == "*"
     }
 
-    /// True for `*`, `*.x` and `**.x`.
+    /// Returns whether this is `*`, `*.x` or `**.x`.
     pub fn is_wildcard(&self) -> bool {
         self.0.starts_with('*')
     }
 
-    /// Whether a request for this exact, lower-case name falls under the domain.
+    /// Returns whether the domain matches the lowercase host name `name`.
     pub fn covers(&self, name: &str) -> bool {
         if self.is_any() {
             return true;
@@ -62,10 +62,10 @@ impl Domain {
 impl FromStr for Domain {
     type Err = DomainError;
 
-    /// Reads a domain; upper case and one trailing dot are normalised away (RFC 4343, RFC 1034 section 3.1).
+    /// Parses a domain, ignoring case and one trailing dot (RFC 4343, RFC 1034 section 3.1).
     fn from_str(text: &str) -> Result<Domain, DomainError> {
         let fail = |why| Err(DomainError { text: text.chars().take(300).collect(), why });
-        // The catch-all is no name, so no dot can end it.
+        // The catch-all is not a DNS name, so `*.` is invalid.
         let undotted = text.strip_suffix('.').filter(|rest| !rest.ends_with('*'));
         let lower = undotted.unwrap_or(text).to_ascii_lowercase();
         if lower == "*" {

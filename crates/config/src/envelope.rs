@@ -1,4 +1,4 @@
-//! The envelope around every body: what always loads, so that a broken body still keeps its claims.
+//! Wraps each body in an envelope that always loads, so that a resource with an invalid body keeps its claims.
 
 use std::fmt;
 
@@ -8,11 +8,11 @@ use serde_json::value::RawValue;
 
 use crate::{Body, Domain, Kind, ListenerName, Match, Resource, ResourceId};
 
-/// The object that a resource came from; refusals are reported on it.
+/// The object that a resource was translated from. Errors are reported on it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ObjectRef {
-    /// The kind as in its manifest, such as `Ingress`.
+    /// The object's kind, such as `Ingress`.
     pub kind: String,
     /// The namespace; empty for cluster-scoped kinds.
     pub namespace: String,
@@ -26,7 +26,7 @@ impl fmt::Display for ObjectRef {
     }
 }
 
-/// The frozen part of a fragment: where it is served and which requests it claims.
+/// The requests that a fragment handles. The format is the same in every schema version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Claims {
@@ -34,37 +34,37 @@ pub struct Claims {
     pub listeners: Vec<ListenerName>,
     /// The domain.
     pub host: Domain,
-    /// Every match, in the order in which the body's actions stand.
+    /// The matches, in the same order as the body's actions.
     pub matches: Vec<Match>,
 }
 
-/// Why a resource travels without its body: its claims stay and answer 503.
+/// The reason a resource is sent without a body. Its claims remain and return 503.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Disabled {
-    /// A stable word for programs, such as `AnnotationRefused` or `Quarantined`.
+    /// A machine-readable reason, such as `AnnotationRefused` or `Quarantined`.
     pub code: String,
-    /// A sentence for people.
+    /// A human-readable explanation.
     pub message: String,
 }
 
-/// What the bytes of every resource hold: one compact JSON object. Fields at their default are not written.
+/// The serialized form of a resource: one compact JSON object. Default values are omitted.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Envelope {
-    /// The lowest schema version that can express this body; 1 is not written.
+    /// The lowest schema version that can express this body. Defaults to 1.
     #[serde(default = "version_one", skip_serializing_if = "is_version_one")]
     pub v: u32,
     /// The objects this resource came from, sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub origin: Vec<ObjectRef>,
-    /// Only on fragments, and there always.
+    /// Required on fragments; not allowed on other kinds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claims: Option<Claims>,
     /// Set instead of `body`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled: Option<Disabled>,
-    /// The body, unread. See [`Body`].
+    /// The unparsed [`Body`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<serde_json::Value>")]
     pub body: Option<Box<RawValue>>,
@@ -78,21 +78,21 @@ fn is_version_one(v: &u32) -> bool {
     *v == 1
 }
 
-/// An envelope that does not decode: a controller's bug, never a tenant's.
+/// The error for an invalid envelope, which indicates a controller bug.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{id}: {why}")]
 pub struct EnvelopeError {
     /// The resource.
     pub id: ResourceId,
-    /// What is wrong.
+    /// The cause.
     pub why: String,
 }
 
 impl Envelope {
-    /// Reads the envelope of a resource. The body is not looked at.
+    /// Decodes an envelope without parsing its body.
     ///
     /// # Errors
-    /// When the bytes are not an envelope, a fragment has no claims, or neither or both of body and reason are there.
+    /// Fails on invalid JSON, on missing or unexpected claims, and unless exactly one of `body` and `disabled` is set.
     pub fn decode(id: &ResourceId, bytes: &[u8]) -> Result<Envelope, EnvelopeError> {
         let fail = |why: String| EnvelopeError { id: id.clone(), why };
         let envelope: Envelope = serde_json::from_slice(bytes).map_err(|e| fail(e.to_string()))?;
@@ -105,10 +105,10 @@ impl Envelope {
         Ok(envelope)
     }
 
-    /// The same resource without its body: claims stay, and requests they match answer 503.
+    /// Returns the resource without its body. Its claims remain and return 503.
     ///
     /// # Errors
-    /// When the bytes are not an envelope.
+    /// Fails if the envelope is invalid.
     pub fn disable(resource: &Resource, reason: Disabled) -> Result<Resource, EnvelopeError> {
         let mut envelope = Envelope::decode(&resource.id, &resource.bytes)?;
         envelope.body = None;
@@ -116,21 +116,21 @@ impl Envelope {
         Ok(envelope.encode(resource.id.clone(), Vec::new()))
     }
 
-    /// A resource with this body.
+    /// Encodes a resource with a body.
     pub fn with_body(id: ResourceId, origin: Vec<ObjectRef>, claims: Option<Claims>, body: &Body) -> Resource {
         let raw = RawValue::from_string(body.to_json()).expect("a body that was just written is JSON");
         let envelope = Envelope { v: body.version(), origin, claims, disabled: None, body: Some(raw) };
         envelope.encode(id, body.secrets())
     }
 
-    /// A resource that is disabled.
+    /// Encodes a disabled resource.
     pub fn without_body(id: ResourceId, origin: Vec<ObjectRef>, claims: Option<Claims>, reason: Disabled) -> Resource {
         Envelope { v: 1, origin, claims, disabled: Some(reason), body: None }.encode(id, Vec::new())
     }
 
     fn encode(&self, id: ResourceId, secrets: Vec<crate::SecretDigest>) -> Resource {
         let bytes = serde_json::to_vec(self).expect("an envelope has only string keys");
-        // Kept for as long as the resource is there: as long as it must be.
+        // The buffer is long-lived, so drop its spare capacity.
         let bytes = bytes.into_boxed_slice().into();
         Resource { id, bytes, secrets }
     }

@@ -1,4 +1,4 @@
-//! How a request is forwarded beyond where to: bodies, tries, balancing, canaries, mirrors and error pages.
+//! Defines forwarding options: buffering, retries, load balancing, canaries, mirrors and error pages.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,93 +6,95 @@ use serde::{Deserialize, Serialize};
 use crate::kinds::is_default;
 use crate::{PoolName, Template};
 
-/// The most bytes of a request's body where nothing else is said.
+/// The default size limit of a request body, in bytes.
 pub const BODY_BYTES_DEFAULT: u64 = 1 << 20;
 
-/// How a route forwards. The defaults are those of an Ingress without annotations.
+/// The forwarding options of a route. The defaults match an Ingress without annotations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ForwardOptions {
-    /// Another query for the upstream; none if it comes out empty.
+    /// Replaces the query string. An empty result removes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query: Option<Template>,
-    /// Headers that are set from the request, after `requestHeaders`. `host` may be one. An empty value removes the header.
+    /// Templated request headers, applied after `requestHeaders`. May include `host`. An empty value removes the
+    /// header.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub computed_headers: Vec<(String, Template)>,
-    /// The client's certificate goes to the upstream as `ssl-client-cert`, in percent-encoded PEM.
+    /// Sends the client certificate upstream in `ssl-client-cert`, as percent-encoded PEM.
     #[serde(default, skip_serializing_if = "is_default")]
     pub pass_client_certificate: bool,
-    /// The most bytes of a request's body, or 413; 0 is without limit (default 1 MiB).
+    /// The maximum request body size in bytes; larger requests get 413. 0 means unlimited. Defaults to 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_bytes: Option<u64>,
-    /// The request's body is sent as it comes. Otherwise its first MiB is read before a member is chosen.
+    /// Streams the request body. Otherwise up to 1 MiB is buffered before a member is selected.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stream_request: bool,
-    /// Up to a MiB of the answer is read ahead of a slow client.
+    /// Buffers up to 1 MiB of the response for a slow client.
     #[serde(default, skip_serializing_if = "is_default")]
     pub buffer_response: bool,
-    /// The most bytes of an answer's head, if that is more than every route takes anyway (64 KiB); at most 1 MiB.
+    /// Raises the size limit of the response head above the default 64 KiB, in bytes. At most 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response_head_bytes: Option<u32>,
-    /// What makes another try.
+    /// The conditions for a retry.
     #[serde(default, skip_serializing_if = "is_default")]
     pub retry: Retry,
-    /// How a member of a share's pool is chosen.
+    /// The load balancing algorithm.
     #[serde(default, skip_serializing_if = "is_default")]
     pub balancing: Balancing,
-    /// Another pool for some of the requests.
+    /// Sends some requests to a canary pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub canary: Option<Box<Canary>>,
-    /// A copy of each request.
+    /// Sends a copy of each request to another pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Box<Mirror>>,
-    /// Who answers instead when something fails.
+    /// The backend for custom error pages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_pages: Option<Box<ErrorPages>>,
-    /// The beginning of `Location`, and of the URL in `Refresh`, in answers.
+    /// Rewrites a prefix of the URL in the `Location` and `Refresh` response headers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<Replace>,
-    /// The `Domain` of cookies that answers set: the whole of it, whatever its case and leading dot.
+    /// Rewrites the `Domain` of `Set-Cookie` headers. Matches the whole domain, ignoring case and a leading dot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cookie_domain: Option<Replace>,
-    /// The beginning of the `Path` of cookies that answers set.
+    /// Rewrites a prefix of the `Path` of `Set-Cookie` headers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cookie_path: Option<Replace>,
 }
 
 impl ForwardOptions {
-    /// Bodies of any size, sent as they come, and no second try after a timeout.
+    /// Returns options that stream bodies of any size and do not retry after a timeout.
     pub fn streaming() -> ForwardOptions {
         let retry = Retry { on_timeout: false, ..Retry::default() };
         ForwardOptions { body_bytes: Some(0), stream_request: true, retry, ..ForwardOptions::default() }
     }
 }
 
-/// One text in place of another.
+/// A text replacement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Replace {
-    /// What is there.
+    /// The text to match.
     pub from: String,
-    /// What is put in its place.
+    /// The replacement.
     pub to: Template,
 }
 
-/// What makes another try. A request that a member has got is repeated only at another member, and only if its body is still held.
+/// The conditions for a retry. A request that was sent is retried only on another member, and only while its body is
+/// still buffered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Retry {
-    /// There is no connection, it breaks, or the answer is no HTTP (default: true).
+    /// Retries on a connection error or an invalid response. Defaults to true.
     pub on_error: bool,
-    /// A member is silent for too long (default: true).
+    /// Retries on a timeout. Defaults to true.
     pub on_timeout: bool,
-    /// A member answers with one of these.
+    /// Retries on these response statuses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub on_status: Vec<u16>,
-    /// Requests are repeated whose method is not idempotent (RFC 9110 section 9.2.2).
+    /// Also retries non-idempotent methods (RFC 9110 section 9.2.2).
     #[serde(default, skip_serializing_if = "is_default")]
     pub non_idempotent: bool,
-    /// No try begins later than so many milliseconds after the first; 0 is without limit.
+    /// The deadline for starting a retry, in milliseconds after the first attempt. 0 means unlimited.
     #[serde(default, skip_serializing_if = "is_default")]
     pub within_ms: u64,
 }
@@ -103,48 +105,48 @@ impl Default for Retry {
     }
 }
 
-/// How a member is chosen.
+/// A load balancing algorithm.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Balancing {
-    /// The less loaded of two that are drawn at random.
+    /// The less loaded of two random members.
     #[default]
     LeastLoaded,
-    /// One after the other.
+    /// Each member in turn.
     RoundRobin,
-    /// By consistent hashing of this text: every proxy chooses the same.
+    /// Consistent hashing of this key. Every proxy selects the same member.
     Hash(Template),
-    /// By a cookie that the proxy sets: every proxy chooses the same.
+    /// Cookie-based session affinity. Every proxy selects the same member.
     Cookie(Box<Affinity>),
 }
 
-/// Session affinity by a cookie (RFC 6265 section 4.1), always `HttpOnly`. Its value shows no address.
+/// A session affinity cookie (RFC 6265 section 4.1). It is always `HttpOnly` and does not reveal the member's address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Affinity {
-    /// Its name.
+    /// The cookie name.
     pub name: String,
-    /// Its `Path`.
+    /// The `Path` attribute.
     pub path: String,
-    /// Its `Domain`.
+    /// The `Domain` attribute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
-    /// Its `Max-Age`, in seconds.
+    /// The `Max-Age` attribute, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_age: Option<u32>,
-    /// Its `Expires`, in seconds from when it is set.
+    /// The `Expires` attribute, in seconds from when the cookie is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<u32>,
-    /// Its `SameSite`.
+    /// The `SameSite` attribute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub same_site: Option<SameSite>,
-    /// It is `Secure` without https too.
+    /// Sets `Secure` on plain HTTP too.
     #[serde(default, skip_serializing_if = "is_default")]
     pub secure: bool,
-    /// A session keeps its member as long as that is there. Otherwise new members get their share of the sessions.
+    /// Keeps a session on its member while that exists. Otherwise sessions are rebalanced when members are added.
     #[serde(default, skip_serializing_if = "is_default")]
     pub persistent: bool,
-    /// After a failed try the session moves to the member that answered.
+    /// Moves the session to the member that responded after a failed attempt.
     #[serde(default, skip_serializing_if = "is_default")]
     pub change_on_failure: bool,
 }
@@ -158,82 +160,83 @@ pub enum SameSite {
     Strict,
 }
 
-/// Another pool for some requests. While it has no member, all go to the shares.
+/// A pool that receives some of a route's requests. It is skipped while it has no members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Canary {
     /// The pool.
     pub pool: PoolName,
-    /// How its member is chosen.
+    /// The load balancing algorithm.
     #[serde(default, skip_serializing_if = "is_default")]
     pub balancing: Balancing,
-    /// Which requests.
+    /// Selects the requests.
     pub rule: CanaryRule,
 }
 
-/// Which requests go to a canary. The first that decides counts: affinity, header, cookie, weight.
+/// Selects the requests for a canary. The order of precedence is affinity, header, cookie, weight.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CanaryRule {
-    /// A cookie of affinity does not decide.
+    /// Ignores the affinity cookie.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ignore_affinity: bool,
-    /// The name of a header in lower case, and what it must say.
+    /// A lowercase header name and the condition on its value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<(String, CanaryHeader)>,
-    /// The name of a cookie that says `always` or `never`.
+    /// The name of a cookie whose value is `always` or `never`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cookie: Option<String>,
-    /// So many of `total` requests.
+    /// The canary receives `weight` out of `total` requests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub weight: u32,
     /// At least 1, and at least `weight`.
     pub total: u32,
 }
 
-/// What the header of a canary must say.
+/// The condition on a canary header. Other values fall through to the next rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum CanaryHeader {
-    /// `always` is the canary, `never` is not; all else decides nothing.
+    /// `always` selects the canary and `never` excludes it.
     AlwaysOrNever,
-    /// This is the canary; all else decides nothing.
+    /// This exact value selects the canary.
     Value(String),
-    /// A value in which this regular expression is found is the canary; all else decides nothing.
+    /// A value that matches this unanchored regex selects the canary.
     Pattern(String),
 }
 
-/// A copy of each request that was let in. Nothing waits for it; copies are dropped when the mirror is slow.
+/// Copies each admitted request. The original never waits; copies are dropped if the mirror is slow.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Mirror {
-    /// Where it goes.
+    /// The pool that receives the copies.
     pub pool: PoolName,
-    /// Its Host.
+    /// The `Host` header of the copy.
     pub host: Template,
-    /// Its path and query.
+    /// The path and query of the copy.
     pub target: Template,
-    /// It has no body.
+    /// Omits the request body.
     #[serde(default, skip_serializing_if = "is_default")]
     pub without_body: bool,
 }
 
-/// A backend that answers instead. It is told `X-Code`, `X-Format` and `X-Original-URI`. Never for what a policy answers.
+/// A backend for error pages. It receives `X-Code`, `X-Format` and `X-Original-URI`. Policy responses are never
+/// replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ErrorPages {
-    /// The backend. If it fails too, the first status is answered.
+    /// The backend. If it also fails, the original status is returned.
     pub pool: PoolName,
-    /// Answers with these statuses, 400 to 599, are replaced by its answer to `GET /`.
+    /// Responses with these statuses (400 to 599) are replaced by the backend's response to `GET /`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statuses: Vec<u16>,
-    /// Only when the proxy made the status, not the upstream.
+    /// Replaces only responses generated by the proxy.
     #[serde(default, skip_serializing_if = "is_default")]
     pub only_own: bool,
-    /// It gets the request itself, with `X-Code: 503`, while the share has no member or is the status 503.
+    /// Forwards the original request, with `X-Code: 503`, if the share has no members or is a fixed 503.
     #[serde(default, skip_serializing_if = "is_default")]
     pub when_empty: bool,
-    /// More headers for it.
+    /// Additional request headers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<(String, String)>,
 }

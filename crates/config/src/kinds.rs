@@ -12,51 +12,51 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// What speaks on a port.
+/// The protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ListenerProtocol {
     /// HTTP/1.1 and HTTP/2 by prior knowledge, without TLS.
     Http,
-    /// TLS; each host says whether it is terminated to HTTP, to a stream, or passed through.
+    /// TLS. Each host terminates it, for HTTP or a byte stream, or passes it through.
     Tls,
-    /// Bytes, forwarded to one pool.
+    /// A byte stream, forwarded to one pool.
     Raw,
 }
 
-/// What a handshake for a name that no host covers gets.
+/// How a TLS handshake is handled when no host matches the server name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum UnknownName {
-    /// The default certificate; the request then answers 404.
+    /// Serves the default certificate. Requests return 404.
     #[default]
     Default,
-    /// The handshake is refused (alert `unrecognized_name`, RFC 6066 section 3).
+    /// Rejects the handshake with `unrecognized_name` (RFC 6066 section 3).
     Refuse,
 }
 
-/// A port that is open.
+/// A listening port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ListenerBody {
-    /// What speaks on it.
+    /// The protocol.
     pub protocol: ListenerProtocol,
-    /// For TLS: what an unknown name gets.
+    /// TLS only: how unknown server names are handled.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unknown_name: UnknownName,
-    /// For TLS: the certificate for names without one; the proxy makes one for itself when this is not given.
+    /// TLS only: the certificate for hosts without one. Defaults to a self-signed certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_certificate: Option<CertificateName>,
-    /// For raw listeners: where the bytes go.
+    /// Raw only: the destination pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolName>,
-    /// How it treats connections and requests.
+    /// Options for all connections and requests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: ListenerOptions,
 }
 
 impl ListenerBody {
-    /// A listener with everything else at its default.
+    /// Returns a listener with default settings.
     pub fn of(protocol: ListenerProtocol) -> ListenerBody {
         let options = ListenerOptions::default();
         ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, pool: None, options }
@@ -69,7 +69,7 @@ impl ListenerBody {
 pub struct HostBody {
     /// The namespace that owns the domain on this listener.
     pub owner: String,
-    /// How TLS is handled; not given on listeners without TLS.
+    /// The TLS mode. Unset on listeners without TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<HostTls>,
 }
@@ -78,98 +78,100 @@ pub struct HostBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub enum HostTls {
-    /// TLS ends here and HTTP is routed.
+    /// Terminates TLS and routes HTTP requests.
     Terminate {
-        /// Candidates; the first that is live and that the client can use is served. Empty: the fallback.
+        /// The first live certificate that the client supports is served. If empty, `fallback` applies.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         certificates: Vec<CertificateName>,
-        /// What is served when no certificate is live.
+        /// The behavior when no certificate is live.
         #[serde(default, skip_serializing_if = "is_default")]
         fallback: UnknownName,
-        /// Client certificates, if they are asked for.
+        /// Client certificate authentication.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client_auth: Option<ClientAuth>,
     },
-    /// TLS ends here and the bytes go to a pool.
+    /// Terminates TLS and forwards the byte stream.
     Stream {
         /// As in `terminate`.
         certificates: Vec<CertificateName>,
-        /// Where the bytes go.
+        /// The destination pool.
         pool: PoolName,
     },
-    /// The bytes go to a pool as they are; only the ClientHello is read.
+    /// Forwards the connection without decrypting it. Only the ClientHello is parsed.
     Passthrough {
-        /// Where the bytes go.
+        /// The destination pool.
         pool: PoolName,
-        /// Policies whose `deny` and `allow` a connection must pass. One that is not live, or asks for credentials, lets none in.
+        /// Policies whose `deny` and `allow` apply. One that is not live or requires credentials rejects all
+        /// connections.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         policies: Vec<PolicyName>,
     },
 }
 
-/// Client certificates. A request without a good one gets 400; backends are told `ssl-client-verify`, `-subject-dn` and `-issuer-dn`.
+/// Client certificate authentication. Failures return 400. Backends receive `ssl-client-verify`,
+/// `ssl-client-subject-dn` and `ssl-client-issuer-dn`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClientAuth {
-    /// The digest of the PEM file with the authorities and, if there are any, their revocation lists.
+    /// The digest of the PEM file with CA certificates and optional CRLs.
     pub ca_bundle: SecretDigest,
-    /// Who is let in.
+    /// The verification mode.
     #[serde(default, skip_serializing_if = "is_default")]
     pub verify: ClientVerify,
-    /// The most certificates between the client's and an authority (default 1).
+    /// The maximum number of intermediate certificates. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<u8>,
-    /// A regular expression that must be found in the subject (RFC 4514) of a verified certificate, or the answer is 403.
+    /// An unanchored regex for the subject (RFC 4514) of the verified certificate. A mismatch returns 403.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
 }
 
-/// Which clients a host with client certificates lets in.
+/// The verification mode for client certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum ClientVerify {
-    /// Those with a certificate of an authority.
+    /// Requires a certificate signed by a trusted CA.
     #[default]
     Required,
-    /// Those, and those without any.
+    /// Also accepts clients that present no certificate.
     Optional,
-    /// All. The backend is told what came of the check.
+    /// Accepts all clients and reports the verification result to the backend.
     ReportOnly,
 }
 
-/// What the routes of a fragment do: one entry for each match of the claims, in the same order.
+/// The actions of a fragment's routes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FragmentBody {
-    /// By the number of the match.
+    /// One action for each match in the claims, in the same order.
     pub actions: Vec<RouteAction>,
 }
 
-/// What happens to a request that a match won.
+/// How a route handles a matching request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RouteAction {
-    /// Forward, redirect or answer.
+    /// Forward, redirect or respond.
     pub action: Action,
-    /// On a connection without TLS: redirect to https before anything else.
+    /// Redirects plain HTTP to HTTPS before any other processing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_https: Option<ToHttps>,
-    /// Policies that must all be live and agree.
+    /// Policies that must all be live and admit the request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<PolicyName>,
-    /// Changes to the headers of the answer.
+    /// Changes to the response headers.
     #[serde(default, skip_serializing_if = "is_default")]
     pub response_headers: HeaderChanges,
-    /// On a connection without TLS the answer is 403, unless `toHttps` redirects: no client certificate can be shown there.
+    /// Returns 403 on plain HTTP, which cannot carry a client certificate, unless `toHttps` redirects.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls_only: bool,
-    /// What is recorded of the request.
+    /// Access log and tracing options.
     #[serde(default, skip_serializing_if = "is_default")]
     pub recording: Recording,
 }
 
 impl RouteAction {
-    /// This action and nothing else.
+    /// Returns a route with this action and default settings.
     pub fn of(action: Action) -> RouteAction {
         RouteAction {
             action,
@@ -182,35 +184,35 @@ impl RouteAction {
     }
 }
 
-/// The redirect from http to https: the same host and path-and-query.
+/// A redirect from HTTP to HTTPS that preserves host, path and query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ToHttps {
     /// 301, 302, 303, 307 or 308.
     pub status: u16,
-    /// The port of the https listener; 443 is not written into the location.
+    /// The HTTPS port. 443 is omitted from `Location`.
     pub port: u16,
-    /// A path other than `/` loses one `/` at its end, unless a query follows.
+    /// Removes one trailing `/`, unless the path is `/` or has a query.
     #[serde(default, skip_serializing_if = "is_default")]
     pub trim_slash: bool,
 }
 
-/// The main thing that a route does.
+/// The action of a route.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Action {
-    /// To a pool.
+    /// Forwards to a pool.
     Forward(ForwardAction),
-    /// To another address.
+    /// Redirects to a modified request URL.
     Redirect(Redirect),
-    /// To a URL that has of the request only what its template says.
+    /// Redirects to a templated URL.
     RedirectTo {
         /// 301, 302, 303, 307 or 308.
         status: u16,
         /// The location.
         url: UrlTemplate,
     },
-    /// A fixed answer with this status and no body of ours but its reason.
+    /// Returns this status, with its reason phrase as the body.
     Respond(u16),
 }
 
@@ -218,30 +220,30 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ForwardAction {
-    /// At least one. A weight of 0 gets nothing; if all are 0 the answer is 500 (Gateway API, HTTPBackendRef.weight).
+    /// At least one. Weight 0 receives no traffic; if all are 0, requests get 500 (Gateway API, HTTPBackendRef.weight).
     pub shares: Vec<Share>,
-    /// A changed path for the upstream.
+    /// Rewrites the path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
-    /// Another Host for the upstream.
+    /// Overrides the `Host` header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// Changes to the headers of the request.
+    /// Changes to the request headers.
     #[serde(default, skip_serializing_if = "is_default")]
     pub request_headers: HeaderChanges,
-    /// How long things may take.
+    /// The upstream timeouts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub timeouts: Timeouts,
-    /// How often a request that is safe to repeat is tried again; 2 is not written.
+    /// The maximum number of retries. Defaults to 2.
     #[serde(default = "two", skip_serializing_if = "is_two")]
     pub retries: u8,
-    /// All else.
+    /// Additional options.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: Box<ForwardOptions>,
 }
 
 impl ForwardAction {
-    /// Forwarding to these shares, with nothing changed and everything else at its default.
+    /// Returns an action that forwards to `shares` with default settings.
     pub fn to(shares: Vec<Share>) -> ForwardAction {
         ForwardAction {
             shares,
@@ -267,35 +269,35 @@ fn is_two(n: &u8) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Share {
-    /// To a pool.
+    /// Forwards to a pool.
     Pool {
-        /// Its name. If it is not live, this share answers 503.
+        /// The pool. If it is not live, this share returns 503.
         name: PoolName,
-        /// Its weight among the shares, 0 to 1,000,000 (Gateway API, BackendRef.weight).
+        /// The relative weight, 0 to 1,000,000 (Gateway API, BackendRef.weight).
         weight: u32,
     },
-    /// A fixed answer.
+    /// Returns a fixed status.
     Status {
         /// The status.
         status: u16,
-        /// Its weight among the shares.
+        /// The relative weight.
         weight: u32,
     },
 }
 
-/// How the path changes before it is forwarded. The query stays.
+/// A rewrite of the upstream path. The query is preserved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum PathRewrite {
-    /// The whole path.
+    /// Replaces the whole path.
     Full(String),
-    /// The part that the prefix match covered.
+    /// Replaces the matched prefix.
     Prefix(String),
-    /// The whole path, filled from the request.
+    /// Replaces the whole path with a template.
     Template(Template),
 }
 
-/// A redirect. Parts that are not given stay as in the request.
+/// A redirect. Unset parts are taken from the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Redirect {
@@ -319,9 +321,9 @@ pub struct Redirect {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum RedirectPath {
-    /// The whole path; the query is kept.
+    /// Replaces the whole path and preserves the query.
     Full(String),
-    /// The part that the prefix match covered; the query is kept.
+    /// Replaces the matched prefix and preserves the query.
     Prefix(String),
 }
 
@@ -332,33 +334,33 @@ pub struct HeaderChanges {
     /// Names to remove.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<String>,
-    /// Names and the one value they have afterwards.
+    /// Headers to set, replacing existing values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub set: Vec<(String, String)>,
-    /// Names and a value to add to those that are there.
+    /// Headers to append.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub add: Vec<(String, String)>,
 }
 
-/// Times in milliseconds; 0 means without limit, not given means the proxy's default.
+/// Timeouts in milliseconds. 0 means unlimited.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Timeouts {
-    /// To a connection with the upstream (default 5,000).
+    /// The timeout for connecting to the upstream. Defaults to 5,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connect_ms: Option<u64>,
-    /// Between two reads or writes while a request is under way (default 60,000).
+    /// The timeout between two reads or writes during a request. Defaults to 60,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_ms: Option<u64>,
-    /// Between two writes of the request's body to the upstream (default: as `idleMs`).
+    /// The timeout between two writes of the request body. Defaults to `idleMs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send_ms: Option<u64>,
-    /// From the whole request head to the whole answer (default: without limit).
+    /// The timeout from the end of the request head to the end of the response. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_ms: Option<u64>,
 }
 
-/// What is spoken to the members of a pool.
+/// The protocol used with the members of a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum UpstreamProtocol {
@@ -367,7 +369,7 @@ pub enum UpstreamProtocol {
     Http1,
     /// HTTP/2, without TLS by prior knowledge (RFC 9113 section 3.3).
     H2,
-    /// Bytes.
+    /// A byte stream.
     Raw,
 }
 
@@ -375,9 +377,9 @@ pub enum UpstreamProtocol {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum MemberSource {
-    /// A member set of the member lane.
+    /// A member set, which is pushed separately from the configuration.
     Set(MemberSetName),
-    /// A name that `scalwsd` resolves (ExternalName); the resolved addresses pass its deny list.
+    /// A DNS name (ExternalName). `scalwsd` filters the resolved addresses through its deny list.
     Dns {
         /// The name.
         host: String,
@@ -386,42 +388,42 @@ pub enum MemberSource {
     },
 }
 
-/// TLS towards the members of a pool.
+/// TLS settings for upstream connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BackendTls {
-    /// The name or IP address that the certificate must cover, and the SNI.
+    /// The name or IP address to verify, also sent as SNI.
     pub server_name: String,
-    /// The digest of the PEM file with the authorities and their revocation lists; the system's when not given.
+    /// The digest of the PEM file with CA certificates and CRLs. Defaults to the system CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_bundle: Option<SecretDigest>,
-    /// The most certificates between the member's and an authority.
+    /// The maximum number of intermediate certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<u8>,
-    /// Any certificate is taken.
+    /// Disables certificate verification.
     #[serde(default, skip_serializing_if = "is_default")]
     pub insecure_skip_verify: bool,
     /// No SNI is sent.
     #[serde(default, skip_serializing_if = "is_default")]
     pub without_sni: bool,
-    /// The certificate that the proxy shows. If it is not live, neither is the pool.
+    /// The client certificate to present. If it is not live, neither is the pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<CertificateName>,
-    /// The versions.
+    /// The allowed TLS versions.
     #[serde(default, skip_serializing_if = "is_default")]
     pub versions: TlsVersions,
 }
 
-/// A policy over a member set.
+/// A set of upstream servers and how to connect to them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PoolBody {
     /// Where the members come from.
     pub members: MemberSource,
-    /// What is spoken to them.
+    /// The upstream protocol.
     #[serde(default, skip_serializing_if = "is_default")]
     pub protocol: UpstreamProtocol,
-    /// TLS towards them.
+    /// The upstream TLS settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<BackendTls>,
 }

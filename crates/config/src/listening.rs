@@ -1,4 +1,4 @@
-//! What holds for everything on a listener: whom it believes, what it adds, and what it records.
+//! Defines listeners and their options: trusted proxies, headers, access logs and tracing.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,85 +6,85 @@ use serde::{Deserialize, Serialize};
 use crate::kinds::is_default;
 use crate::{HeaderChanges, Network, PoolName};
 
-/// How a listener treats connections and requests.
+/// Options for all connections and requests of a listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ListenerOptions {
-    /// Peers that must begin with a header of the PROXY protocol, version 1 or 2. Of no other is one read.
+    /// Peers that must send a PROXY protocol header (version 1 or 2). It is not accepted from other peers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proxy_protocol: Vec<Network>,
-    /// Peers whose word about the client counts.
+    /// Proxies whose forwarding headers are trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forwarded: Option<Forwarded>,
-    /// The port by which clients reach the listener, for `X-Forwarded-Port`; its own when not given.
+    /// The external port, for `X-Forwarded-Port`. Defaults to the listener's port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_port: Option<u16>,
-    /// For TLS: the versions.
+    /// TLS only: the allowed versions.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls_versions: TlsVersions,
-    /// For TLS: HTTP/2 is not offered.
+    /// TLS only: disables HTTP/2.
     #[serde(default, skip_serializing_if = "is_default")]
     pub http1_only: bool,
-    /// Headers with `_` in their names are passed on, unless they read as one that the proxy sets.
+    /// Forwards headers with `_` in their names, unless they could be mistaken for a header that the proxy sets.
     #[serde(default, skip_serializing_if = "is_default")]
     pub underscores_in_headers: bool,
-    /// Changes to the headers of every request that is forwarded, before those of its route.
+    /// Changes to the headers of every forwarded request, applied before the route's.
     #[serde(default, skip_serializing_if = "is_default")]
     pub request_headers: HeaderChanges,
-    /// Changes to the headers of every answer, before those of its route.
+    /// Changes to the headers of every response, applied before the route's.
     #[serde(default, skip_serializing_if = "is_default")]
     pub response_headers: HeaderChanges,
-    /// The value of `Strict-Transport-Security` (RFC 6797 section 6.1) in answers to https that have none.
+    /// The `Strict-Transport-Security` value (RFC 6797 section 6.1) for HTTPS responses that have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hsts: Option<String>,
-    /// The form of access log lines.
+    /// The access log format.
     #[serde(default, skip_serializing_if = "is_default")]
     pub access_log: AccessLogFormat,
-    /// Where the spans of traced routes go.
+    /// The collector for traced routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<Traces>,
 }
 
-/// Proxies in front of this one.
+/// Trusted proxies in front of this one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Forwarded {
-    /// Their addresses. The client is the last address of the header that is not one of these.
+    /// The trusted networks. The client is the last address in the header that is outside them.
     pub trusted: Vec<Network>,
-    /// The header with the addresses, in lower case (default `x-forwarded-for`).
+    /// The lowercase name of the address header. Defaults to `x-forwarded-for`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
-    /// Only the address is believed, not `X-Forwarded-Proto`, `-Host` and `-Port`.
+    /// Trusts only the address, not `X-Forwarded-Proto`, `-Host` or `-Port`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub address_only: bool,
-    /// Backends get the list of a trusted peer with the peer added, not the client alone.
+    /// Appends a trusted peer to the address list it sent, instead of forwarding only the client address.
     #[serde(default, skip_serializing_if = "is_default")]
     pub append: bool,
 }
 
-/// Versions of TLS.
+/// The allowed TLS versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum TlsVersions {
     /// 1.2 and 1.3.
     #[default]
     Both,
-    /// 1.2 alone.
+    /// 1.2 only.
     Tls12,
-    /// 1.3 alone.
+    /// 1.3 only.
     Tls13,
 }
 
-/// The form of access log lines.
+/// The access log format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum AccessLogFormat {
     /// One JSON object.
     #[default]
     Json,
-    /// The fields of the default line of ingress-nginx, in their order.
+    /// The default log format of ingress-nginx.
     IngressNginx,
-    /// No line.
+    /// Disables the access log.
     Off,
 }
 
@@ -92,22 +92,22 @@ pub enum AccessLogFormat {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Traces {
-    /// It takes OTLP/HTTP at `/v1/traces`.
+    /// The collector, which must accept OTLP/HTTP at `/v1/traces`.
     pub pool: PoolName,
     /// The `service.name` of the spans.
     pub service_name: String,
-    /// Of a million traces that begin here, how many are recorded.
+    /// The sampling rate of new traces, in parts per million.
     pub sampled_per_million: u32,
 }
 
-/// What is recorded of a route's requests.
+/// The access log and tracing options of a route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Recording {
-    /// They have no line in the access log.
+    /// Omits requests from the access log.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unlogged: bool,
-    /// Each is a span (W3C Trace Context), if the listener has a collector.
+    /// Records a span per request (W3C Trace Context) if the listener has a collector.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub span: Option<Span>,
 }
@@ -116,10 +116,10 @@ pub struct Recording {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Span {
-    /// Its name; the method when not given.
+    /// The span name. Defaults to the method.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// It begins a trace, whatever `traceparent` the client sent.
+    /// Ignores the client's `traceparent` and starts a new trace.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ignore_incoming: bool,
 }

@@ -1,4 +1,4 @@
-//! Loading a resource: the one validation, which the translator runs before it sends and `scalwsd` before it serves.
+//! Decodes and validates a resource. Translation runs this before sending, and `scalwsd` before serving.
 
 use crate::check_body::check_body;
 use crate::check_claims::check_envelope;
@@ -6,16 +6,16 @@ use crate::limits::{BODY_BYTES_MAX, MESSAGE_CHARS_MAX, RESOURCE_BYTES_MAX, SCHEM
 use crate::text::sanitize;
 use crate::{Body, Claims, Disabled, Envelope, EnvelopeError, ObjectRef, ResourceId, TypedName};
 
-/// A resource that was read. Its claims hold whatever its state is.
+/// A decoded resource. Its claims apply in every state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Loaded {
     /// Kind and name.
     pub id: ResourceId,
-    /// The name in its parts.
+    /// The parsed name.
     pub name: TypedName,
     /// The objects it came from.
     pub origin: Vec<ObjectRef>,
-    /// What it claims; on every fragment and on nothing else.
+    /// The claims, if this is a fragment.
     pub claims: Option<Claims>,
     /// Whether it can be used.
     pub state: State,
@@ -25,29 +25,28 @@ pub struct Loaded {
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are live, and none is kept")]
 pub enum State {
-    /// The body is valid by itself. What it names may still be missing.
+    /// The body is valid. Resources that it references may still be missing.
     Live(Body),
-    /// The body cannot be used by this version; requests that it claims answer 503.
+    /// The body is invalid or unsupported. Matching requests return 503.
     NotLive {
         /// [`CODE_INVALID`] or [`CODE_UNSUPPORTED`].
         code: &'static str,
-        /// A sentence for people, bounded and without control characters.
+        /// A human-readable explanation, truncated and free of control characters.
         message: String,
     },
-    /// The translator sent claims only; requests that they win answer 503.
+    /// The controller sent only the claims. Matching requests return 503.
     Disabled(Disabled),
 }
 
-/// The body is against a rule.
+/// The body failed validation.
 pub const CODE_INVALID: &str = "invalid";
-/// The body holds a schema version, field or word that this version does not know.
+/// The body uses an unknown schema version, field or variant.
 pub const CODE_UNSUPPORTED: &str = "unsupported";
 
-/// Reads and checks one resource as it travelled.
+/// Decodes and validates a resource. An invalid body is not an error; it results in [`State::NotLive`].
 ///
 /// # Errors
-/// When the name or the envelope breaks the frozen grammar: a controller's bug. Faults of the body are no errors but make
-/// the resource not live.
+/// Fails if the name or envelope is invalid, which indicates a controller bug.
 pub fn load(id: ResourceId, bytes: &[u8]) -> Result<Loaded, EnvelopeError> {
     let (name, envelope) = match read_envelope(&id, bytes) {
         Ok(read) => read,
@@ -57,7 +56,7 @@ pub fn load(id: ResourceId, bytes: &[u8]) -> Result<Loaded, EnvelopeError> {
     let state = match (disabled, body) {
         (Some(disabled), _) => State::Disabled(disabled),
         (None, Some(body)) => read_body(&name, claims.as_ref(), v, body.get()),
-        // `Envelope::decode` lets exactly one of the two through.
+        // Unreachable: `Envelope::decode` requires exactly one of the two.
         (None, None) => not_live(CODE_INVALID, "the body is missing"),
     };
     Ok(Loaded { id, name, origin, claims, state })
@@ -71,7 +70,7 @@ fn read_envelope(id: &ResourceId, bytes: &[u8]) -> Result<(TypedName, Envelope),
     if let Some(at) = bytes.iter().position(|b| *b < 0x20) {
         return Err(format!("a control byte at offset {at}; one line of compact JSON is expected"));
     }
-    // The JSON library would read a list as an object's fields in their order. There is one form only.
+    // serde would also accept an array of the fields in order.
     if bytes.first() != Some(&b'{') {
         return Err("it is not a JSON object".to_owned());
     }
@@ -96,7 +95,7 @@ fn read_body(name: &TypedName, claims: Option<&Claims>, v: u32, text: &str) -> S
     let body = match Body::from_json(name.kind(), text) {
         Ok(body) => body,
         Err(why) => {
-            // These two beginnings are serde's own, for a field or a word that the types do not have.
+            // serde exposes these cases only through its message.
             let unknown = why.starts_with("unknown field") || why.starts_with("unknown variant");
             return not_live(if unknown { CODE_UNSUPPORTED } else { CODE_INVALID }, &why);
         }

@@ -1,26 +1,26 @@
-//! Which requests a route claims: the frozen grammar of matches, and the key that orders them.
+//! Defines request matches and their precedence. The format is the same in every schema version.
 
 use std::cmp::Ordering;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One way to match a request. All parts that are given must hold.
+/// The conditions that a request must all meet to match a route.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Match {
-    /// What the path must be.
+    /// The path condition.
     pub path: PathMatch,
     /// The HTTP method, if only one is matched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<Method>,
-    /// Headers that must be there. Names are lower case and occur once.
+    /// Header conditions. Names are lowercase and unique.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<HeaderMatch>,
-    /// Query parameters that must be there. Names occur once.
+    /// Query parameter conditions. Names are unique.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub query: Vec<QueryMatch>,
-    /// Where this match stands among all that share the host.
+    /// The precedence among the host's matches.
     pub key: OrderKey,
 }
 
@@ -30,9 +30,9 @@ pub struct Match {
 pub enum PathMatch {
     /// Equal, byte for byte.
     Exact(String),
-    /// Equal or below, element by element (`/a` covers `/a`, `/a/` and `/a/b`, not `/ab`). No trailing slash but in `/`.
+    /// A prefix of whole segments: `/a` matches `/a`, `/a/` and `/a/b`, not `/ab`. Only `/` may end in a slash.
     Prefix(String),
-    /// A regular expression, anchored at the start of the path; open at its end. `(?i)` if case does not matter.
+    /// A regex anchored at the start of the path only. Use `(?i)` to ignore case.
     Regex(String),
 }
 
@@ -49,32 +49,32 @@ pub enum ValueMatch {
     Exact(String),
     /// The whole value matches this regular expression.
     Regex(String),
-    /// It is there, whatever it says.
+    /// Present with any value.
     Present,
 }
 
-/// A header that must be there.
+/// A condition on a header.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HeaderMatch {
     /// The name in lower case.
     pub name: String,
-    /// What its value must be.
+    /// The condition on the value.
     pub value: ValueMatch,
 }
 
-/// A query parameter that must be there.
+/// A condition on a query parameter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct QueryMatch {
     /// The name, compared after percent-decoding, case-sensitive.
     pub name: String,
-    /// What its value must be.
+    /// The condition on the value.
     pub value: ValueMatch,
 }
 
-/// The place of a match in the total order of its host: the greatest rank is tried first, then the oldest, then the
-/// smallest tie. The translator decides what a rank means, so the router never has to know it.
+/// The precedence of a match within its host: highest rank first, then oldest, then smallest tie-breaker. Translation
+/// assigns ranks; the router only compares them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OrderKey {
@@ -82,11 +82,11 @@ pub struct OrderKey {
     pub rank: Vec<u32>,
     /// Creation time of the source object in seconds since 1970; smaller comes first.
     pub created: i64,
-    /// Last resort, unique in a host: namespace, name, then number of the rule; smaller comes first.
+    /// The tie-breaker, unique within a host: namespace, name and rule index. Smaller comes first.
     pub tie: (String, String, u32),
 }
 
-/// An [`OrderKey`] whose parts are kept elsewhere. Compares as it does.
+/// A borrowed [`OrderKey`] with the same ordering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OrderParts<'a> {
     /// As in [`OrderKey::rank`].
@@ -98,7 +98,7 @@ pub struct OrderParts<'a> {
 }
 
 impl OrderKey {
-    /// Its parts.
+    /// Borrows the key.
     pub fn parts(&self) -> OrderParts<'_> {
         let (namespace, name, number) = &self.tie;
         OrderParts { rank: &self.rank, created: self.created, tie: (namespace, name, *number) }

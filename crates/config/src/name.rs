@@ -1,6 +1,6 @@
-//! Names of resources: typed tuples, encoded so that two different tuples never give the same text.
+//! Encodes resource names, which are typed tuples, so that different tuples never collide.
 //!
-//! Parts are joined with `/`; in each part every byte except letters, digits and `-._*:` is written `%XX`.
+//! Parts are joined with `/`. Every byte except letters, digits and `-._*:` is percent-encoded.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,13 +15,13 @@ use crate::{Domain, ObjectRef};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// A port that is open. Named by [`ListenerName`].
+    /// A listening port. Named by [`ListenerName`].
     Listener,
     /// One domain on one listener: its owner and its TLS. Named by [`HostName`].
     Host,
     /// The routes of one source object for one domain. Named by [`FragmentName`].
     Fragment,
-    /// Where requests go: a policy plus the name of a member set. Named by [`PoolName`].
+    /// A member set and how to connect to it. Named by [`PoolName`].
     Pool,
     /// A certificate chain and the digest of its key. Named by [`CertificateName`].
     Certificate,
@@ -30,12 +30,11 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Every kind, in the order in which they load: what is named comes before what names it. A listener names the
-    /// certificate for names that nobody serves, and a pool when it forwards connections.
+    /// All kinds in load order: a resource references only resources of earlier kinds.
     pub const ALL: [Kind; 6] =
         [Kind::Certificate, Kind::Pool, Kind::Policy, Kind::Listener, Kind::Host, Kind::Fragment];
 
-    /// The kind as it travels: lower case.
+    /// Returns the lowercase wire name.
     pub fn as_str(self) -> &'static str {
         match self {
             Kind::Listener => "listener",
@@ -61,28 +60,28 @@ impl FromStr for Kind {
     }
 }
 
-/// A name that cannot be read back into its parts.
+/// The error for a name that cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct NameError(pub(crate) String);
 
-/// The name of a resource as it travels: an encoded tuple. Only the typed names make one. Copies share one text.
+/// An encoded resource name, produced by the typed names. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Name(Arc<str>);
 
 impl Name {
-    /// The encoded text.
+    /// Returns the encoded name.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Takes a name that came over the wire. It is checked when it is read as a typed name.
+    /// Wraps a received name. It is validated when converted to a typed name.
     pub fn from_wire(text: impl Into<Arc<str>>) -> Name {
         Name(text.into())
     }
 
-    /// The encoded text, shared.
+    /// Returns the encoded name without copying it.
     pub fn shared(&self) -> Arc<str> {
         Arc::clone(&self.0)
     }
@@ -152,7 +151,7 @@ pub enum Transport {
 }
 
 impl Transport {
-    /// `tcp` or `udp`.
+    /// Returns `tcp` or `udp`.
     pub fn as_str(self) -> &'static str {
         match self {
             Transport::Tcp => "tcp",
@@ -182,7 +181,7 @@ pub struct HostName {
 /// Names a fragment: the object it came from and the domain, `Ingress/demo/shop/shop.example.com`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct FragmentName {
-    /// The object whose routes these are.
+    /// The object that defines the routes.
     pub source: ObjectRef,
     /// The domain, wildcards included.
     pub domain: Domain,
@@ -197,7 +196,7 @@ pub struct PoolName {
     pub service: String,
     /// The Service's port.
     pub port: u16,
-    /// Tells pools apart that draw on one Service port with different policies; empty for the plain one.
+    /// Distinguishes pools with different settings for one Service port. Empty for the default settings.
     pub variant: String,
 }
 
@@ -217,7 +216,7 @@ pub struct PolicyName {
     pub namespace: String,
     /// The name of the object.
     pub name: String,
-    /// Tells several policies of one object apart.
+    /// Distinguishes the policies of one object.
     pub variant: String,
 }
 
@@ -287,24 +286,24 @@ fn parse_port(text: &str) -> Result<u16, NameError> {
         .ok_or_else(|| NameError(format!("{text:?} is not a port")))
 }
 
-/// Reads a domain that must be in its normal form already, so that one host has one name.
+/// Parses a domain that must already be normalized, so that each host has exactly one name.
 fn parse_domain(text: &str) -> Result<Domain, NameError> {
     let domain: Domain = text.parse().map_err(|e| NameError(format!("{e}")))?;
     if domain.as_str() == text { Ok(domain) } else { Err(NameError(format!("{text:?} is not in its normal form"))) }
 }
 
 impl ListenerName {
-    /// A TCP listener.
+    /// Returns the name of a TCP listener.
     pub fn tcp(port: u16) -> ListenerName {
         ListenerName { transport: Transport::Tcp, port }
     }
 
-    /// The encoded name.
+    /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[self.transport.as_str(), &self.port.to_string()])
     }
 
-    /// Reads the encoded name.
+    /// Decodes the name.
     pub fn from_name(name: &Name) -> Result<ListenerName, NameError> {
         let [transport, port] = name.decode()?;
         Ok(ListenerName { transport: parse_transport(&transport)?, port: parse_port(&port)? })
@@ -312,12 +311,12 @@ impl ListenerName {
 }
 
 impl HostName {
-    /// The encoded name.
+    /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[self.listener.transport.as_str(), &self.listener.port.to_string(), self.domain.as_str()])
     }
 
-    /// Reads the encoded name.
+    /// Decodes the name.
     pub fn from_name(name: &Name) -> Result<HostName, NameError> {
         let [transport, port, domain] = name.decode()?;
         let listener = ListenerName { transport: parse_transport(&transport)?, port: parse_port(&port)? };
@@ -326,12 +325,12 @@ impl HostName {
 }
 
 impl FragmentName {
-    /// The encoded name.
+    /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[&self.source.kind, &self.source.namespace, &self.source.name, self.domain.as_str()])
     }
 
-    /// Reads the encoded name.
+    /// Decodes the name.
     pub fn from_name(name: &Name) -> Result<FragmentName, NameError> {
         let [kind, namespace, object, domain] = name.decode()?;
         let source = ObjectRef { kind, namespace, name: object };
@@ -340,12 +339,12 @@ impl FragmentName {
 }
 
 impl PoolName {
-    /// The encoded name.
+    /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[&self.namespace, &self.service, &self.port.to_string(), &self.variant])
     }
 
-    /// Reads the encoded name.
+    /// Decodes the name.
     pub fn from_name(name: &Name) -> Result<PoolName, NameError> {
         let [namespace, service, port, variant] = name.decode()?;
         Ok(PoolName { namespace, service, port: parse_port(&port)?, variant })
@@ -353,12 +352,12 @@ impl PoolName {
 }
 
 impl CertificateName {
-    /// The encoded name.
+    /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[&self.namespace, &self.name])
     }
 
-    /// Reads the encoded name.
+    /// Decodes the name.
     pub fn from_name(name: &Name) -> Result<CertificateName, NameError> {
         let [namespace, secret] = name.decode()?;
         Ok(CertificateName { namespace, name: secret })
@@ -366,12 +365,12 @@ impl CertificateName {
 }
 
 impl PolicyName {
-    /// The encoded name.
+    /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[&self.namespace, &self.name, &self.variant])
     }
 
-    /// Reads the encoded name.
+    /// Decodes the name.
     pub fn from_name(name: &Name) -> Result<PolicyName, NameError> {
         let [namespace, object, variant] = name.decode()?;
         Ok(PolicyName { namespace, name: object, variant })
@@ -379,12 +378,12 @@ impl PolicyName {
 }
 
 impl MemberSetName {
-    /// The encoded name.
+    /// Encodes the name.
     pub fn to_name(&self) -> Name {
         Name::encode(&[&self.namespace, &format!("{}:{}", self.service, self.port), self.transport.as_str()])
     }
 
-    /// Reads the encoded name.
+    /// Decodes the name.
     pub fn from_name(name: &Name) -> Result<MemberSetName, NameError> {
         let [namespace, service_port, transport] = name.decode()?;
         let (service, port) =

@@ -1,4 +1,4 @@
-//! A network of IP addresses in CIDR notation (RFC 4632 section 3.1, RFC 4291 section 2.3).
+//! Parses IP networks in CIDR notation (RFC 4632 section 3.1, RFC 4291 section 2.3).
 
 use std::fmt;
 use std::net::IpAddr;
@@ -10,18 +10,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::sanitize;
 
-/// A network without host bits. IPv4 addresses written as IPv6 (RFC 4291 section 2.5.5.2) are IPv4 addresses.
+/// An IP network with its host bits cleared. IPv4-mapped addresses (RFC 4291 section 2.5.5.2) are treated as IPv4.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Network(IpNet);
 
 impl Network {
-    /// Its first and its last address.
+    /// Returns the range of addresses.
     pub fn addresses(&self) -> RangeInclusive<IpAddr> {
         self.0.network()..=self.0.broadcast()
     }
 
-    /// Whether it is every address of its family.
+    /// Returns whether the prefix length is 0.
     pub fn is_all(&self) -> bool {
         self.0.prefix_len() == 0
     }
@@ -30,7 +30,7 @@ impl Network {
 impl FromStr for Network {
     type Err = String;
 
-    /// Reads a network or one address.
+    /// Parses a CIDR or a single address.
     fn from_str(text: &str) -> Result<Network, String> {
         let read = || {
             let (address, length) = text.split_once('/').map_or((text, None), |(a, l)| (a, Some(l)));

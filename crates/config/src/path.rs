@@ -1,11 +1,10 @@
-//! The one form of a path, the text that paths are compared in, and which spellings are refused.
+//! Normalizes request paths and rejects ambiguous ones.
 
 use std::borrow::Cow;
 
-/// Why a path is refused. The request then gets 400.
+/// The reason a request path is rejected with 400.
 ///
-/// Each is a spelling that two servers may read differently, so that what was authorised here would not be what is
-/// served there.
+/// Servers interpret these paths differently, so the backend could serve a path other than the authorized one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
     /// It does not start with `/`.
@@ -14,7 +13,7 @@ pub enum PathError {
     /// A `%` without two hexadecimal digits (RFC 3986 section 2.1).
     #[error("the path holds a broken percent escape")]
     BrokenEscape,
-    /// A control character or space, written out or escaped.
+    /// A literal or percent-encoded control character, or a literal space.
     #[error("the path holds a control character")]
     Control,
     /// A backslash, which some servers read as `/`; or `?` or `#`, which end a path.
@@ -28,12 +27,10 @@ pub enum PathError {
     AmbiguousDots,
 }
 
-/// The normal form of a request's path, without its query (RFC 3986 section 6.2.2).
+/// Normalizes a request path without its query (RFC 3986 section 6.2.2). This is idempotent.
 ///
-/// Escapes of unreserved characters are decoded, the others are written in upper case, and characters that no URI may
-/// hold are escaped; `.` and `..` segments are resolved. `%2F`, `%5C` and `//` stay: they mean what the backend makes of
-/// them. The router refuses them where they would lead around a more specific route. The normal form of a normal form is
-/// itself.
+/// Decodes unreserved characters, uppercases other escapes, encodes characters that are invalid in a URI, and resolves
+/// dot segments. `%2F`, `%5C` and `//` are preserved; the router rejects them if they could bypass another route.
 ///
 /// # Errors
 /// See [`PathError`].
@@ -48,12 +45,11 @@ pub fn normalize(path: &str) -> Result<Cow<'_, str>, PathError> {
     Ok(Cow::Owned(resolve_dots(&spelled)?))
 }
 
-/// The text in which claimed paths and normal forms are compared.
+/// Returns the form in which route paths and request paths are compared.
 ///
-/// It is the normal form with the escapes of those reserved characters decoded that a path may hold as they are
-/// (RFC 3986 section 3.3), for nearly every backend decodes them: `/a%3Ab` is `/a:b`. Dots are left alone, and nothing is
-/// refused: a claim that no request can spell stays and matches nothing, and a broken escape is a `%` itself. The
-/// compared text of a compared text is itself, and every `/` of the path stays one.
+/// Reserved characters that are valid in a path (RFC 3986 section 3.3) are decoded, as most backends do: `/a%3Ab`
+/// becomes `/a:b`. Dot segments are preserved, and an invalid escape is treated as a literal `%`. This is idempotent
+/// and never adds or removes a `/`.
 pub fn compared(path: &str) -> Cow<'_, str> {
     let bytes = path.as_bytes();
     if bytes.iter().all(|byte| is_path_byte(*byte)) {
@@ -66,7 +62,7 @@ pub fn compared(path: &str) -> Cow<'_, str> {
             Some(value) => (value, 3),
             None => (byte, 1),
         };
-        // An escaped slash separates nothing.
+        // An encoded slash is not a separator.
         if is_path_byte(value) && !(value == b'/' && length == 3) {
             out.push(char::from(value));
         } else {
@@ -77,7 +73,7 @@ pub fn compared(path: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// The bytes that a path stands for. `%2F` and `%25` stay, so that it gains no separator and no escape.
+/// Percent-decodes a path, except for `%2F` and `%25`, which would introduce separators and escapes.
 pub fn decoded(path: &str) -> Vec<u8> {
     let bytes = path.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
@@ -90,27 +86,27 @@ pub fn decoded(path: &str) -> Vec<u8> {
     out
 }
 
-/// Why a claimed path matches nothing.
+/// The reason no request can match a route path.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnmatchablePath {
-    /// A `?` ends a path, and what follows is a query.
+    /// The path contains `?`, which starts the query.
     #[error("a path ends before '?'; claim the part before it, or write %3F if the character is meant")]
     Query,
-    /// A `#` ends a path, and no request holds what follows.
+    /// The path contains `#`, which clients do not send.
     #[error("no request holds '#'; claim the part before it, or write %23 if the character is meant")]
     Fragment,
-    /// Dots lead elsewhere.
+    /// The path contains dot segments. Holds the resolved path.
     #[error("dots in the path of a request are resolved before it is matched; write {0:?}")]
     Dots(String),
-    /// Requests like it are refused.
+    /// Requests for the path are rejected.
     #[error("every request like it is refused: {0}; claim another path")]
     Refused(#[from] PathError),
 }
 
-/// Whether a request can have this path, so that a claim of it can match.
+/// Checks that a request can match this route path.
 ///
 /// # Errors
-/// What no request has, and what the owner of the claim can write instead.
+/// The error suggests a path to use instead.
 pub fn check_matchable(claimed: &str) -> Result<(), UnmatchablePath> {
     match claimed.bytes().find(|byte| matches!(byte, b'?' | b'#')) {
         Some(b'?') => return Err(UnmatchablePath::Query),
@@ -122,8 +118,7 @@ pub fn check_matchable(claimed: &str) -> Result<(), UnmatchablePath> {
     if normal == wanted { Ok(()) } else { Err(UnmatchablePath::Dots(normal.into_owned())) }
 }
 
-/// The longest path above one that no request can have: what is claimed in its place. It ends before the first element
-/// that stands in no request.
+/// Returns the longest prefix of whole segments that a request can match, to be claimed instead of the full path.
 pub fn matchable_prefix(claimed: &str) -> &str {
     let end = claimed.find(['?', '#']).unwrap_or(claimed.len());
     let path = claimed.get(..end).unwrap_or_default();
@@ -141,7 +136,7 @@ pub fn matchable_prefix(claimed: &str) -> &str {
     }
 }
 
-/// True if a path is its own normal form by a glance: no escapes, and no segment that starts with a dot.
+/// The fast path: no escapes, and no segment that starts with a dot.
 fn is_plain(path: &[u8]) -> bool {
     let mut before = 0;
     path.iter().all(|&byte| {
@@ -151,7 +146,7 @@ fn is_plain(path: &[u8]) -> bool {
     })
 }
 
-/// Bytes that may stand in a path as they are (RFC 3986 section 3.3: `pchar` and `/`).
+/// Returns whether a byte is valid unencoded in a path (RFC 3986 section 3.3: `pchar` and `/`).
 fn is_path_byte(byte: u8) -> bool {
     is_unreserved(byte) || b"!$&'()*+,;=:@/".contains(&byte)
 }
@@ -161,7 +156,7 @@ fn is_unreserved(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)
 }
 
-/// The byte that an escape at this place stands for.
+/// Decodes the percent escape at `at`.
 fn escape_at(bytes: &[u8], at: usize) -> Option<u8> {
     let digit = |offset: usize| char::from(*bytes.get(at + offset)?).to_digit(16);
     if bytes.get(at) != Some(&b'%') {
@@ -179,7 +174,6 @@ fn push_escaped(out: &mut String, byte: u8) {
     out.extend(['%', HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]]);
 }
 
-/// One spelling for every character.
 fn spell(path: &str) -> Result<String, PathError> {
     let bytes = path.as_bytes();
     let mut out = String::with_capacity(path.len() + 16);
@@ -205,7 +199,7 @@ fn spell(path: &str) -> Result<String, PathError> {
     Ok(out)
 }
 
-/// RFC 3986 section 5.2.4, but nothing is popped that a server may not have seen as a segment.
+/// Implements RFC 3986 section 5.2.4, but rejects `..` after anything that a server may not treat as one segment.
 fn resolve_dots(path: &str) -> Result<String, PathError> {
     let mut kept: Vec<&str> = Vec::new();
     let mut ends_in_dots = false;
@@ -236,13 +230,13 @@ fn resolve_dots(path: &str) -> Result<String, PathError> {
     Ok(out)
 }
 
-/// Whether a server that cuts parameters off or decodes separators sees `.` or `..` in a segment that is neither.
+/// Returns whether stripping parameters or decoding separators would reveal a dot segment.
 fn has_hidden_dots(segment: &str) -> bool {
     let is_dots = |piece: &str| matches!(before_parameters(piece), "." | "..");
     segment.split("%2F").flat_map(|piece| piece.split("%5C")).any(is_dots)
 }
 
-/// Whether a server may see no segment here, or several, so that `..` behind it takes something else away.
+/// Returns whether a server may treat this as zero or several segments, which changes what a following `..` removes.
 fn is_not_one_segment(segment: &str) -> bool {
     before_parameters(segment).is_empty() || segment.contains("%2F") || segment.contains("%5C")
 }

@@ -1,4 +1,4 @@
-//! Regular expressions with bounds, in linear time: of paths (anchored at the start) and of values (anchored at both ends).
+//! Compiles size-limited, linear-time regular expressions for paths and values.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use regex_syntax::hir::{Hir, Look};
 
 use crate::limits::MATCH_TEXT_BYTES_MAX;
 
-/// The most memory of one compiled expression, in bytes.
+/// The memory limit of one compiled regex.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 /// How deep groups may nest.
 const NESTING_MAX: u32 = 64;
@@ -19,35 +19,35 @@ const NESTING_MAX: u32 = 64;
 #[derive(Clone, Debug)]
 pub struct Pattern(Regex);
 
-/// The parts of a path that the groups of an expression took. Group 0 is the whole match.
+/// The capture groups of a path match. Group 0 is the whole match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Captures(Vec<Option<Range<usize>>>);
 
 impl Captures {
-    /// The text of a group in the path that was matched; empty when the group took no part or does not exist.
+    /// Returns the text of a group, or `""` if the group does not exist or did not participate.
     pub fn text<'p>(&self, path: &'p str, group: usize) -> &'p str {
         self.0.get(group).cloned().flatten().and_then(|range| path.get(range)).unwrap_or("")
     }
 }
 
 impl Pattern {
-    /// An expression for paths: it must match from the first character on, and may end anywhere. It reads bytes, and its classes
-    /// are those of ASCII: a path holds nothing else, and `\w{3,40}` of all scripts would take a megabyte.
+    /// Compiles a path regex, anchored at the start. Classes are ASCII-only, like normalized paths: a Unicode
+    /// `\w{3,40}` would take a megabyte.
     pub fn of_path(text: &str) -> Result<Pattern, String> {
         Pattern::build(text, false, |hir| vec![Hir::look(Look::Start), hir])
     }
 
-    /// An expression for values: it must match the whole value.
+    /// Compiles a regex that must match a whole value.
     pub fn of_value(text: &str) -> Result<Pattern, String> {
         Pattern::build(text, true, |hir| vec![Hir::look(Look::Start), hir, Hir::look(Look::End)])
     }
 
-    /// An expression that is searched for: it may begin and end anywhere.
+    /// Compiles an unanchored regex.
     pub fn anywhere(text: &str) -> Result<Pattern, String> {
         Pattern::build(text, true, |hir| vec![hir])
     }
 
-    // The anchors are put around the parsed expression, so no text can reach out of them.
+    // Anchors are added after parsing so that the pattern cannot escape them.
     fn build(text: &str, unicode: bool, anchor: impl FnOnce(Hir) -> Vec<Hir>) -> Result<Pattern, String> {
         if text.len() > MATCH_TEXT_BYTES_MAX {
             return Err(format!("the expression is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
@@ -72,17 +72,17 @@ impl Pattern {
         Ok(Pattern(regex))
     }
 
-    /// The memory it holds, in bytes.
+    /// Returns the memory usage in bytes.
     pub fn bytes(&self) -> usize {
         self.0.memory_usage()
     }
 
-    /// Whether it matches.
+    /// Returns whether the regex matches `text`.
     pub fn is_match(&self, text: &[u8]) -> bool {
         self.0.is_match(text)
     }
 
-    /// What its groups take of a path.
+    /// Returns the capture groups for `path`.
     pub fn captures(&self, path: &str) -> Captures {
         let mut slots: Slots = self.0.create_captures();
         self.0.search_captures(&Input::new(path).anchored(Anchored::Yes), &mut slots);
@@ -90,7 +90,7 @@ impl Pattern {
     }
 }
 
-/// What is wrong with an expression, without the drawing that the parser adds.
+/// Returns the parser's error without its multi-line source excerpt.
 fn reason(error: &regex_syntax::Error) -> String {
     match error {
         regex_syntax::Error::Parse(e) => e.kind().to_string(),
@@ -99,31 +99,31 @@ fn reason(error: &regex_syntax::Error) -> String {
     }
 }
 
-/// A text that every match of an expression of paths begins with, at worst `/`. It spares most searches, and stands in for
-/// an expression that cannot be built; so it may be too short but never too long.
+/// A prefix of every path that a regex matches, at worst `/`. It avoids most regex searches and replaces a regex that
+/// fails to compile, so it may be too short but never too long.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LiteralPrefix {
     /// The text.
     pub text: String,
-    /// Its case does not matter.
+    /// Whether matching is case-insensitive.
     pub any_case: bool,
-    /// What the expression asks of the rest of the path.
+    /// The condition on the rest of the path.
     pub rest: Rest,
 }
 
-/// What an expression asks for behind its [`LiteralPrefix`].
+/// What a regex requires after its [`LiteralPrefix`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rest {
     /// Anything may follow.
     Anything,
     /// The path must end.
     Nothing,
-    /// Only the built expression can tell.
+    /// The compiled regex must be evaluated.
     Expression,
 }
 
 impl LiteralPrefix {
-    /// That of an expression, which need not be a valid one.
+    /// Extracts the prefix of a regex, which may be invalid.
     pub fn of(expression: &str) -> LiteralPrefix {
         let folded = expression.strip_prefix("(?i)");
         let (any_case, body) = (folded.is_some(), folded.unwrap_or(expression));
@@ -144,7 +144,7 @@ impl LiteralPrefix {
         LiteralPrefix { text, any_case, rest }
     }
 
-    /// Whether the expression may match a path; unless the rest is an expression, whether it does.
+    /// Returns whether the regex can match `path`. The result is exact unless the rest is [`Rest::Expression`].
     pub fn admits(&self, path: &[u8]) -> bool {
         let text = self.text.as_bytes();
         path.split_at_checked(text.len()).is_some_and(|(start, rest)| {
@@ -154,7 +154,7 @@ impl LiteralPrefix {
     }
 }
 
-/// The character that must come first, and what is left of the expression.
+/// Splits off a required leading literal character.
 fn next_literal(expression: &[u8]) -> Option<(u8, &[u8])> {
     let is_plain = |byte: &u8| b"-_~/:@!&',;=%".contains(byte);
     let (literal, rest) = match expression {
@@ -166,7 +166,7 @@ fn next_literal(expression: &[u8]) -> Option<(u8, &[u8])> {
     (!matches!(rest.first(), Some(b'*' | b'+' | b'?' | b'{'))).then_some((literal, rest))
 }
 
-/// Whether a `|` may stand outside all groups. In doubt it does.
+/// Returns whether there may be a `|` outside all groups, erring toward true.
 fn may_begin_otherwise(mut rest: &[u8]) -> bool {
     let (mut groups, mut in_class) = (0_usize, false);
     loop {

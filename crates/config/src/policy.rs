@@ -1,4 +1,4 @@
-//! Policies: who may use a route, how often, and from which origins.
+//! Defines policies: access control, rate limits and CORS.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,28 +6,28 @@ use serde::{Deserialize, Serialize};
 use crate::kinds::is_default;
 use crate::{Network, PoolName, SecretDigest, Template, UrlTemplate};
 
-/// What a request must pass. Routes that name one policy share its counters.
+/// The checks that a request must pass. Routes that reference the same policy share its counters.
 ///
-/// The order is: `deny`, `limits`, the preflight of `cors`, then `allow`, `basic` and `external` as `satisfy` says.
+/// The order is `deny`, `limits`, the `cors` preflight, then `allow`, `basic` and `external` according to `satisfy`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PolicyBody {
-    /// Clients that get 403, whatever else they show.
+    /// Clients that get 403 regardless of their credentials.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deny: Vec<Network>,
-    /// Clients that are let in; all others get 403. An empty list lets nobody in.
+    /// Allowed clients; all others get 403. An empty list denies all clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow: Option<Vec<Network>>,
-    /// Users with passwords.
+    /// Basic authentication.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub basic: Option<BasicAuth>,
-    /// A service that decides.
+    /// External authentication.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external: Option<ExternalAuth>,
-    /// How many of `allow`, `basic` and `external` must agree.
+    /// Whether all or any of `allow`, `basic` and `external` must pass.
     #[serde(default, skip_serializing_if = "is_default")]
     pub satisfy: Satisfy,
-    /// Limits for each client address, counted by each proxy for itself.
+    /// Limits per client address, enforced separately by each proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
     /// Cross-origin requests.
@@ -39,10 +39,10 @@ pub struct PolicyBody {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Satisfy {
-    /// Each that is given.
+    /// Every configured check must pass.
     #[default]
     All,
-    /// One of those that are given.
+    /// One configured check must pass.
     Any,
 }
 
@@ -53,36 +53,36 @@ pub struct BasicAuth {
     /// The realm of the challenge.
     #[serde(default, skip_serializing_if = "is_default")]
     pub realm: String,
-    /// The digest of an htpasswd file. A user whose hash is not bcrypt, apr1, md5-crypt, SHA or sha-crypt never passes.
+    /// The digest of an htpasswd file. Users are denied unless their hash is bcrypt, apr1, md5-crypt, SHA or sha-crypt.
     pub users: SecretDigest,
 }
 
-/// A request without body to a service, with the client's headers. 2xx lets the client in, 401 and 403 are passed on, and any other
-/// status or any error is 500.
+/// A subrequest with the client's headers and no body. 2xx admits the request, 401 and 403 are returned to the client,
+/// and any other status or error returns 500.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExternalAuth {
-    /// The service. Not given: whatever the request's own host routes `target` to, asked without leaving the proxy.
+    /// The authentication service. If unset, `target` is routed internally on the request's host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolName>,
-    /// The Host that it is asked with; the request's own when not given.
+    /// The `Host` of the subrequest. Defaults to the request's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// The path and query that it is asked with.
+    /// The path and query of the subrequest.
     pub target: Template,
-    /// The method that it is asked with.
+    /// The method of the subrequest.
     #[serde(default, skip_serializing_if = "is_default")]
     pub method: AuthMethod,
-    /// More headers for it; they replace those of the client and of the proxy.
+    /// Additional subrequest headers, which override those of the client and the proxy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub request_headers: Vec<(String, Template)>,
-    /// Headers of its answer that go to the backend. What the client sent under these names never does.
+    /// Response headers to copy to the backend request. Client headers with these names are always removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub response_headers: Vec<String>,
-    /// Where a 401 leads instead, with 302.
+    /// Turns a 401 into a 302 redirect to this URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signin: Option<UrlTemplate>,
-    /// Its `Set-Cookie` reaches the client with every status, not only below 400.
+    /// Passes the service's `Set-Cookie` to the client for every status, not only below 400.
     #[serde(default, skip_serializing_if = "is_default")]
     pub always_set_cookie: bool,
 }
@@ -102,10 +102,10 @@ pub enum AuthMethod {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Limits {
-    /// Rates that must all hold.
+    /// Rate limits, all of which apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rates: Vec<Rate>,
-    /// The most requests under way, each until its answer is over.
+    /// The maximum number of requests in flight, counted until the response is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrent: Option<u32>,
     /// Clients without limits.
@@ -119,19 +119,19 @@ pub struct Limits {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Rate {
-    /// So many, at least 1.
+    /// The number of requests per period, at least 1.
     pub requests: u32,
-    /// In so many seconds, at least 1.
+    /// The period in seconds, at least 1.
     pub seconds: u32,
-    /// How many pass at once beyond the first.
+    /// The number of additional requests allowed at once.
     pub burst: u32,
 }
 
-/// Cross-origin resource sharing (WHATWG Fetch, "CORS protocol"). The headers are on every answer, the proxy's own too.
+/// Cross-origin resource sharing (WHATWG Fetch, "CORS protocol"). It also applies to proxy-generated responses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Cors {
-    /// `*` alone, or origins in lower case: `null` and `scheme://host[:port]`, where a first label `*` is any one label.
+    /// `*`, or lowercase origins: `null` or `scheme://host[:port]`. A leading `*` label matches one label.
     pub origins: Vec<String>,
     /// The value of `Access-Control-Allow-Methods`.
     pub methods: String,

@@ -1,4 +1,4 @@
-//! The reference of the configuration, generated from the types, so that it cannot differ from what is read.
+//! Generates the configuration reference and JSON Schema from the types.
 
 use std::fmt::Write;
 
@@ -31,12 +31,12 @@ Without an agent, `scalwsd --config scalws.yaml` reads a [StandaloneFile](#stand
 
 ";
 
-/// `docs/reference/configuration.schema.json`.
+/// Renders `docs/reference/configuration.schema.json`.
 pub fn schema_json() -> String {
     format!("{:#}\n", sorted(&document()))
 }
 
-/// `docs/reference/configuration.md`.
+/// Renders `docs/reference/configuration.md`.
 pub fn reference_markdown() -> String {
     let document = sorted(&document());
     let mut out = INTRODUCTION.to_owned();
@@ -100,7 +100,7 @@ fn write_fields(out: &mut String, properties: &Map<String, Value>, required: &Va
 
 fn write_form(out: &mut String, form: &Value) {
     let Some(properties) = form["properties"].as_object() else {
-        // Words without a sentence of their own come as one list.
+        // Undocumented variants are grouped into one list.
         let _ = writeln!(out, "- {} {}", type_text(form), sentence(form));
         return;
     };
@@ -134,7 +134,7 @@ fn sentence(schema: &Value) -> String {
     plain(&text.split_whitespace().collect::<Vec<_>>().join(" ")).replace('|', "\\|")
 }
 
-/// Links into the code say nothing here.
+/// Strips rustdoc links.
 fn plain(text: &str) -> String {
     text.replace("[`", "`").replace("`]", "`")
 }

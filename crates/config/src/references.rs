@@ -1,11 +1,11 @@
-//! Which other resources a body names.
+//! Collects the resources that a body references.
 
 use std::collections::BTreeSet;
 
 use crate::{Action, Body, ForwardAction, HostTls, Kind, Name, PoolName, ResourceId, Share};
 
 impl Body {
-    /// The resources that this body names. Each is of a kind that stands before its own in [`Kind::ALL`].
+    /// Returns the referenced resources. Their kinds precede this body's kind in [`Kind::ALL`].
     pub fn references(&self) -> BTreeSet<ResourceId> {
         let mut named = Named::default();
         match self {
@@ -43,7 +43,7 @@ impl Body {
 }
 
 impl ForwardAction {
-    /// Every pool that it may send to.
+    /// Returns every pool that the action can send to.
     pub fn pools(&self) -> impl Iterator<Item = &PoolName> {
         let shares = self.shares.iter().filter_map(|share| match share {
             Share::Pool { name, .. } => Some(name),

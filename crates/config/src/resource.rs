@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Kind, Name};
 
-/// What tells one resource from all others in a fleet.
+/// The unique identifier of a resource within a fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ResourceId {
-    /// Its kind.
+    /// The kind.
     pub kind: Kind,
-    /// Its name within the kind.
+    /// The name, unique within the kind.
     pub name: Name,
 }
 
@@ -29,7 +29,7 @@ impl fmt::Display for ResourceId {
 pub struct SecretDigest(pub Arc<str>);
 
 impl SecretDigest {
-    /// Whether the text has the form of a digest: 64 lower-case hexadecimal digits. Nothing else may become a file name.
+    /// Returns whether this is 64 lowercase hexadecimal digits, and therefore safe as a file name.
     pub fn is_well_formed(&self) -> bool {
         self.0.len() == 64 && self.0.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
     }
@@ -41,13 +41,13 @@ impl fmt::Display for SecretDigest {
     }
 }
 
-/// One resource: the bytes are one compact JSON [`crate::Envelope`], exactly as they travel and are hashed.
+/// An encoded resource, exactly as it is sent and hashed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resource {
     /// Kind and name.
     pub id: ResourceId,
     /// The encoded envelope.
     pub bytes: Bytes,
-    /// The secrets that the body names, sorted, each once.
+    /// The referenced secret files, sorted and deduplicated.
     pub secrets: Vec<SecretDigest>,
 }

@@ -1,4 +1,4 @@
-//! JSON Schema of the texts that have a form of their own, and of everything together.
+//! Builds the JSON Schema of the configuration.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use crate::{
     ListenerName, MemberSetName, Network, PolicyBody, PolicyName, PoolBody, PoolName, SecretDigest, StandaloneFile,
 };
 
-/// Schemas of texts: a name, a sentence, and a pattern.
+/// Implements `JsonSchema` for string types from a description and a pattern.
 macro_rules! text_schema {
     ($($name:ident: $description:literal, $pattern:literal;)+) => {$(
         impl JsonSchema for $name {
@@ -63,7 +63,7 @@ pub(crate) fn document() -> Value {
     })
 }
 
-/// The same value with sorted keys, whatever order the JSON library keeps.
+/// Sorts object keys, so that the output does not depend on `serde_json` features.
 pub(crate) fn sorted(value: &Value) -> Value {
     match value {
         Value::Object(map) => {

@@ -1,4 +1,4 @@
-//! `scalws.yaml`: a whole configuration in one file, for a proxy without an agent.
+//! Defines `scalws.yaml`, the configuration file of a proxy without an agent.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,55 +8,55 @@ use crate::{
     Timeouts, ToHttps, Transport, UnknownName,
 };
 
-/// Everything that a proxy serves. One error anywhere refuses the whole file.
+/// The complete configuration of a proxy. Any error rejects the whole file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StandaloneFile {
-    /// The ports that are open.
+    /// The listening ports.
     pub listeners: Vec<FileListener>,
     /// Certificates, by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<FileCertificate>,
-    /// Where requests go, by name.
+    /// Upstream pools, by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<FilePool>,
-    /// What is served.
+    /// The hosts and their routes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<FileHost>,
 }
 
-/// A port that is open.
+/// A listening port.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FileListener {
     /// The port number.
     #[schemars(range(min = 1))]
     pub port: u16,
-    /// TCP when not given.
+    /// Defaults to `tcp`.
     #[serde(default = "tcp")]
     pub transport: Transport,
-    /// `http` when not given.
+    /// Defaults to `http`.
     #[serde(default = "http")]
     pub protocol: ListenerProtocol,
-    /// For `tls`: what a name gets that no host covers.
+    /// For `tls`: how unknown server names are handled.
     #[serde(default)]
     pub unknown_name: UnknownName,
-    /// For `tls`: the name of the certificate for names without one.
+    /// For `tls`: the name of the certificate for hosts without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_certificate: Option<String>,
     /// For `raw`: the name of the pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<String>,
-    /// How it treats connections and requests.
+    /// Options for all connections and requests.
     #[serde(default)]
     pub options: ListenerOptions,
 }
 
-/// A certificate and where its key lies.
+/// A certificate and its private key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FileCertificate {
-    /// What hosts call it.
+    /// The name that hosts reference.
     pub name: String,
     /// The chain in PEM, leaf first: the path of a file, or the text itself.
     pub chain: String,
@@ -64,11 +64,11 @@ pub struct FileCertificate {
     pub key: String,
 }
 
-/// Servers that share requests. Either `members` or `dns` is given.
+/// A set of upstream servers. Set either `members` or `dns`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FilePool {
-    /// What routes call it.
+    /// The name that routes reference.
     pub name: String,
     /// `address:port`, IPv6 in brackets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,7 +76,7 @@ pub struct FilePool {
     /// A name that the proxy resolves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<FileDns>,
-    /// What they speak; `http1` when not given.
+    /// The upstream protocol. Defaults to `http1`.
     #[serde(default)]
     pub protocol: crate::UpstreamProtocol,
 }
@@ -98,13 +98,13 @@ pub struct FileDns {
 pub struct FileHost {
     /// The domain; `*` for every name that no other host covers.
     pub domain: String,
-    /// The ports it is served on; every `http` and `tls` listener when not given.
+    /// The ports to serve on. Defaults to every `http` and `tls` listener.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listeners: Option<Vec<u16>>,
     /// Names of certificates; the first that a client can use is served.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<String>,
-    /// The name of a pool that gets the TLS connection as it is. Then there are no routes.
+    /// The pool for TLS passthrough. Cannot be combined with routes or certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passthrough: Option<String>,
     /// Whether requests without TLS are redirected to the first `tls` listener.
@@ -115,50 +115,50 @@ pub struct FileHost {
     pub routes: Vec<FileRoute>,
 }
 
-/// A route: which requests, and what happens to them. Exactly one of `forward`, `redirect` and `respond` is given.
+/// A route. Set exactly one of `forward`, `redirect` and `respond`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FileRoute {
-    /// Which paths; all when not given.
+    /// The path condition. Defaults to all paths.
     #[serde(default)]
     pub path: FilePath,
     /// The method.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
-    /// Headers that must be there.
+    /// Header conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<HeaderMatch>,
-    /// Query parameters that must be there.
+    /// Query parameter conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub query: Vec<QueryMatch>,
-    /// The pool that answers, or several.
+    /// One or more pools to forward to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forward: Option<FileForward>,
-    /// Another address.
+    /// A redirect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redirect: Option<Redirect>,
     /// A fixed status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub respond: Option<u16>,
-    /// On a connection without TLS: redirect to https before anything else. Set for all routes by `redirectToHttps`.
+    /// Redirects plain HTTP to HTTPS before any other processing. `redirectToHttps` sets this for all routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_https: Option<ToHttps>,
-    /// A changed path for the pool.
+    /// Rewrites the upstream path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewrite: Option<PathRewrite>,
-    /// Another Host for the pool.
+    /// Overrides the upstream `Host` header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// Changes to the headers of the request.
+    /// Changes to the request headers.
     #[serde(default)]
     pub request_headers: HeaderChanges,
-    /// Changes to the headers of the answer.
+    /// Changes to the response headers.
     #[serde(default)]
     pub response_headers: HeaderChanges,
-    /// How long things may take.
+    /// The upstream timeouts.
     #[serde(default)]
     pub timeouts: Timeouts,
-    /// How often a request that is safe to repeat is tried again; 2 when not given.
+    /// The maximum number of retries. Defaults to 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retries: Option<u8>,
 }
@@ -167,7 +167,7 @@ pub struct FileRoute {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum FilePath {
-    /// A path and all below it, by element.
+    /// A prefix of whole path segments.
     Prefix(String),
     /// Any form of match.
     Match(PathMatch),
@@ -195,7 +195,7 @@ pub enum FileForward {
 pub struct FileShare {
     /// The name of the pool.
     pub pool: String,
-    /// Its weight among the shares.
+    /// The relative weight.
     pub weight: u32,
 }
 

@@ -1,4 +1,4 @@
-//! From `scalws.yaml` to the resources that it stands for.
+//! Converts `scalws.yaml` to resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,40 +14,40 @@ use crate::{
     check_matchable, compared, load,
 };
 
-/// The namespace in the names of all that a file declares.
+/// The namespace used in the names of all resources from a file.
 const NAMESPACE: &str = "file";
-/// The port in the names of pools and member sets; a file's pools have none of their own.
+/// A placeholder for the Service port in pool and member set names.
 const NAME_PORT: u16 = 1;
 
-/// How the paths in a file are read. The reader knows what relative paths are relative to.
+/// Reads the files that `scalws.yaml` references, resolving relative paths.
 pub trait StandaloneFiles {
-    /// The text of a file that is no secret.
+    /// Reads a file that is not secret.
     ///
     /// # Errors
-    /// A sentence that names the path.
+    /// The error must name the path.
     fn text(&mut self, path: &str) -> Result<String, String>;
 
-    /// Reads and keeps a secret file, and gives its digest.
+    /// Reads and stores a secret file, and returns its digest.
     ///
     /// # Errors
-    /// A sentence that names the path and shows nothing of the content.
+    /// The error must name the path and must not quote the content.
     fn secret(&mut self, path: &str) -> Result<SecretDigest, String>;
 }
 
-/// What a file stands for.
+/// The resources and member sets that a file defines.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Standalone {
     /// Every resource, sorted.
     pub resources: Vec<Resource>,
-    /// The members of every set that the file declares: `address:port`, sorted, each once.
+    /// The members of each set as `address:port`, sorted and deduplicated.
     pub members: BTreeMap<MemberSetName, Vec<String>>,
 }
 
 impl StandaloneFile {
-    /// The resources of the file. All of them are live.
+    /// Converts the file to valid resources.
     ///
     /// # Errors
-    /// Every fault of the file, each with the place where it is, such as `hosts[0].routes[2].pool`.
+    /// Returns every error with its field path, such as `hosts[0].routes[2].forward`.
     pub fn resources(&self, files: &mut dyn StandaloneFiles) -> Result<Standalone, Vec<String>> {
         let mut reader = Reader { file: self, out: Standalone::default(), seen: BTreeSet::new(), errors: Vec::new() };
         for (i, listener) in self.listeners.iter().enumerate() {
@@ -68,7 +68,6 @@ impl StandaloneFile {
     }
 }
 
-/// The work under way.
 struct Reader<'f> {
     file: &'f StandaloneFile,
     out: Standalone,
@@ -83,7 +82,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Adds a resource, after the validation that every resource passes.
+    /// Validates and adds a resource.
     fn put(&mut self, kind: Kind, name: Name, claims: Option<Claims>, body: &Body) -> Result<(), String> {
         let id = ResourceId { kind, name };
         if !self.seen.insert(id.clone()) {
@@ -317,7 +316,7 @@ fn member_set(pool: &str) -> MemberSetName {
     MemberSetName { namespace, service, port: NAME_PORT, transport: Transport::Tcp }
 }
 
-/// The match of a route: exact paths first, then expressions as they stand, then the longest prefix; then whoever asks more.
+/// Ranks exact paths first, then regexes in file order, then the longest prefix, then the most conditions.
 fn claim(domain: &Domain, place: usize, route: &FileRoute) -> Match {
     let path = match &route.path {
         FilePath::Prefix(path) | FilePath::Match(PathMatch::Prefix(path)) => {
@@ -342,10 +341,10 @@ fn claim(domain: &Domain, place: usize, route: &FileRoute) -> Match {
     }
 }
 
-/// A path that no request can have is a fault of the file.
+/// Rejects a path that no request can match.
 fn spelled(path: &PathMatch) -> Result<(), String> {
     match path {
-        // The check of the match tells what does not begin with '/'.
+        // `check_match` reports a missing leading slash.
         PathMatch::Exact(path) | PathMatch::Prefix(path) if path.starts_with('/') => {
             check_matchable(path).map_err(|why| format!("no request can match {path:?}: {why}"))
         }

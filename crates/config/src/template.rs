@@ -1,38 +1,38 @@
-//! Texts that are filled from a request: lists of typed pieces, so that no text can become anything but text.
+//! Defines templates as lists of typed pieces, so that literal text is never interpreted.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kinds::is_default;
 
-/// A text with places for parts of the request.
+/// A string with placeholders for parts of the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Template(pub Vec<Piece>);
 
-/// One piece of a template. What the request does not have is empty.
+/// One piece of a template. A value that is missing from the request expands to nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Piece {
-    /// This text.
+    /// Literal text.
     Text(String),
     /// This text, if the request has a query.
     IfQuery(String),
-    /// A group, 1 to 9, of the expression that matched the path.
+    /// A capture group (1 to 9) of the path regex.
     Group(u8),
     /// `http` or `https`, as the client used it.
     Scheme,
     /// The host, in lower case and without port.
     Host,
-    /// `:` and the port, if the client wrote one.
+    /// `:` and the port, if the client sent one.
     Port,
     /// The method.
     Method,
-    /// The path in normal form.
+    /// The normalized path.
     Path,
     /// The query, without its `?`.
     Query,
-    /// Path and query as the client wrote them.
+    /// The original path and query.
     Target,
     /// The address of the client.
     ClientAddress,
@@ -40,17 +40,17 @@ pub enum Piece {
     Header(String),
     /// The first value of this cookie.
     Cookie(String),
-    /// The first value of this query parameter, as it is written.
+    /// The first value of this query parameter, not decoded.
     Parameter(String),
     /// These pieces, percent-encoded to be the value of a query parameter (RFC 3986 section 2.1).
     Escaped(Template),
 }
 
-/// A URL in two parts, so that nothing that fills the second can change the server that the first names.
+/// A URL template, split so that request data in the target cannot change the origin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UrlTemplate {
-    /// Scheme, `://` and authority, of text, `scheme`, `host` and `port` alone. Empty: a relative reference.
+    /// `scheme://authority`, using only text, `scheme`, `host` and `port`. Empty for a relative reference.
     #[serde(default, skip_serializing_if = "is_default")]
     pub origin: Template,
     /// Path, query and fragment.
@@ -59,12 +59,12 @@ pub struct UrlTemplate {
 }
 
 impl Template {
-    /// A text without places.
+    /// Returns a template without placeholders.
     pub fn text(text: impl Into<String>) -> Template {
         Template(vec![Piece::Text(text.into())])
     }
 
-    /// The text, if no request changes it.
+    /// Returns the text if the template has no placeholders.
     pub fn literal(&self) -> Option<&str> {
         match self.0.as_slice() {
             [] => Some(""),
@@ -73,7 +73,7 @@ impl Template {
         }
     }
 
-    /// Adds a piece; texts that follow each other become one.
+    /// Appends a piece, merging adjacent literals.
     pub fn push(&mut self, piece: Piece) {
         match (self.0.last_mut(), piece) {
             (_, Piece::Text(more)) if more.is_empty() => {}
@@ -82,7 +82,7 @@ impl Template {
         }
     }
 
-    /// Scheme and authority of the request itself.
+    /// Returns a template for the request's scheme and authority.
     pub fn own_origin() -> Template {
         Template(vec![Piece::Scheme, Piece::Text("://".to_owned()), Piece::Host, Piece::Port])
     }

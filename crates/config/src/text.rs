@@ -1,12 +1,12 @@
-//! Rules for single texts: tokens, header fields, paths, hosts. Each says why a text is refused.
+//! Validates HTTP tokens, header fields, paths and hosts.
 
 use std::net::IpAddr;
 
 use crate::Domain;
 use crate::limits::{HEADER_NAME_BYTES_MAX, HEADER_VALUE_BYTES_MAX};
 
-/// Fields that frame a message, name its target, or belong to one connection (RFC 9110 sections 6.6, 7.2 and 7.6, RFC 9113
-/// section 8.2.2). The proxy alone writes them, so no configuration may touch them.
+/// Framing, routing and hop-by-hop fields, which only the proxy may set (RFC 9110 sections 6.6, 7.2 and 7.6, RFC 9113
+/// section 8.2.2).
 const OWN_FIELDS: [&str; 11] = [
     "connection",
     "content-length",
@@ -21,12 +21,12 @@ const OWN_FIELDS: [&str; 11] = [
     "http2-settings",
 ];
 
-/// Whether the text is a token (RFC 9110 section 5.6.2).
+/// Returns whether `text` is a token (RFC 9110 section 5.6.2).
 pub fn is_token(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b))
 }
 
-/// Checks a header name in its normal form: a token in lower case.
+/// Checks that a header name is a lowercase token.
 pub fn header_name(name: &str) -> Result<(), String> {
     if name.len() > HEADER_NAME_BYTES_MAX {
         return Err(format!("a header name is longer than {HEADER_NAME_BYTES_MAX} bytes"));
@@ -37,7 +37,7 @@ pub fn header_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks the name of a header that a configuration wants to change.
+/// Checks that a header name is valid and not reserved for the proxy.
 pub fn changeable_header(name: &str) -> Result<(), String> {
     header_name(name)?;
     if OWN_FIELDS.contains(&name) {
@@ -46,7 +46,7 @@ pub fn changeable_header(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks a header value (RFC 9110 section 5.5): no control bytes but tabs inside, no space at its ends.
+/// Checks a header value (RFC 9110 section 5.5): no control characters except tabs, and no surrounding whitespace.
 pub fn header_value(value: &str) -> Result<(), String> {
     if value.len() > HEADER_VALUE_BYTES_MAX {
         return Err(format!("a header value is longer than {HEADER_VALUE_BYTES_MAX} bytes"));
@@ -60,7 +60,7 @@ pub fn header_value(value: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks a path that is sent on: it starts with `/` and holds only what a path may hold (RFC 3986 section 3.3).
+/// Checks that an outgoing path is absolute and correctly percent-encoded (RFC 3986 section 3.3).
 pub fn sent_path(path: &str) -> Result<(), String> {
     if !path.starts_with('/') {
         return Err(format!("the path {path:?} does not start with '/'"));
@@ -83,7 +83,7 @@ pub fn sent_path(path: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks the name of a server: an exact domain.
+/// Checks that a server name is a normalized domain without a wildcard.
 pub fn server_name(name: &str) -> Result<(), String> {
     let domain: Domain = name.parse().map_err(|e| format!("{e}"))?;
     if domain.is_wildcard() {
@@ -95,7 +95,7 @@ pub fn server_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks a host as it may stand in a location: an exact domain or an IP address, IPv6 in brackets.
+/// Checks the host of a URL: an exact domain or an IP address, with IPv6 in brackets.
 pub fn location_host(host: &str) -> Result<(), String> {
     let address = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     match address {
@@ -105,7 +105,7 @@ pub fn location_host(host: &str) -> Result<(), String> {
     }
 }
 
-/// Checks an authority that is sent as Host: a host with or without a port.
+/// Checks an outgoing `Host` value: a host with an optional port.
 pub fn sent_authority(text: &str) -> Result<(), String> {
     let (host, port) = match text.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
@@ -120,7 +120,7 @@ pub fn sent_authority(text: &str) -> Result<(), String> {
     }
 }
 
-/// A text that is safe in a message: bounded, and without control characters.
+/// Truncates `text` and replaces control characters, making it safe to include in a message.
 pub fn sanitize(text: &str, chars_max: usize) -> String {
     let mut out: String =
         text.chars().take(chars_max).map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect();

@@ -1,4 +1,4 @@
-//! The name of any resource, read back into its parts.
+//! Decodes the name of a resource according to its kind.
 
 use crate::{
     CertificateName, FragmentName, HostName, Kind, ListenerName, NameError, PolicyName, PoolName, ResourceId,
@@ -8,25 +8,25 @@ use crate::{
 /// The typed name of a resource, by kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum TypedName {
-    /// Of a listener.
+    /// A listener.
     Listener(ListenerName),
-    /// Of a host.
+    /// A host.
     Host(HostName),
-    /// Of a fragment.
+    /// A fragment.
     Fragment(FragmentName),
-    /// Of a pool.
+    /// A pool.
     Pool(PoolName),
-    /// Of a certificate.
+    /// A certificate.
     Certificate(CertificateName),
-    /// Of a policy.
+    /// A policy.
     Policy(PolicyName),
 }
 
 impl TypedName {
-    /// Reads the name of a resource.
+    /// Decodes the name of a resource.
     ///
     /// # Errors
-    /// When the name is not one of its kind in its canonical form, or is longer than [`NAME_BYTES_MAX`].
+    /// Fails if the name is not canonical for its kind or exceeds [`NAME_BYTES_MAX`].
     pub fn of(id: &ResourceId) -> Result<TypedName, NameError> {
         let name = &id.name;
         if name.as_str().len() > NAME_BYTES_MAX {
@@ -42,7 +42,7 @@ impl TypedName {
         })
     }
 
-    /// The kind that it names.
+    /// Returns the resource kind.
     pub fn kind(&self) -> Kind {
         match self {
             TypedName::Listener(_) => Kind::Listener,

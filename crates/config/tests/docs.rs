@@ -1,4 +1,4 @@
-//! The generated reference in `docs/reference/` is what the types say now.
+//! Checks that the generated reference in `docs/reference/` is up to date.
 
 use std::path::Path;
 

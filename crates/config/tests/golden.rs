@@ -1,4 +1,4 @@
-//! The bytes of every kind, as they travel and are hashed. A change here is a change of the schema.
+//! Pins the encoded bytes of every kind. A change here is a schema change.
 
 use config::*;
 

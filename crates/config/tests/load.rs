@@ -1,4 +1,4 @@
-//! Loading: which faults break an envelope, which only make a resource not live, and that nothing panics.
+//! Tests which errors reject an envelope and which only make a resource not live, and that loading never panics.
 
 use config::*;
 use proptest::prelude::*;
@@ -414,7 +414,7 @@ proptest! {
         if let Some(raw) = envelope.body {
             prop_assert_eq!(Body::from_json(id.kind, raw.get()), Ok(body));
         }
-        // Loading decides, and never panics, whatever the texts hold.
+        // Loading must not panic.
         let _ = load(id, &resource.bytes);
     }
 

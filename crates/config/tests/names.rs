@@ -1,4 +1,4 @@
-//! Names and domains: two different tuples never share a text, and no text has two readings.
+//! Tests that names and domains are encoded without collisions or ambiguity.
 
 use config::*;
 use proptest::prelude::*;

@@ -1,10 +1,10 @@
-//! `scalws.yaml`: what a file stands for, and that a fault names its place.
+//! Tests the conversion of `scalws.yaml` and the field paths in its errors.
 
 use std::collections::BTreeMap;
 
 use config::*;
 
-/// Files in memory. Secrets get a digest that shows their path.
+/// In-memory files.
 struct Files;
 
 impl StandaloneFiles for Files {

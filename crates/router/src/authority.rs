@@ -1,15 +1,15 @@
-//! Reading Host and `:authority`: strictly, into the one form that is compared.
+//! Parses and normalizes `Host` and `:authority`.
 
 use std::borrow::Cow;
 use std::net::Ipv6Addr;
 
-/// Why an authority is refused. The request then gets 400 (RFC 9112 section 3.2).
+/// The reason an authority is rejected with 400 (RFC 9112 section 3.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthorityError {
     /// There is no host.
     #[error("the host is empty")]
     Empty,
-    /// It names a user, which a request never may (RFC 9110 section 4.2.4).
+    /// It contains userinfo, which is forbidden (RFC 9110 section 4.2.4).
     #[error("the host holds user information")]
     UserInfo,
     /// The host is neither a name nor an IP address.
@@ -20,13 +20,13 @@ pub enum AuthorityError {
     Port,
 }
 
-/// Splits an authority into its host, in lower case and without a trailing dot, and its port (RFC 3986 section 3.2).
+/// Splits an authority into a lowercase host without a trailing dot, and a port (RFC 3986 section 3.2).
 ///
-/// An IPv6 address keeps its brackets and gets its canonical spelling (RFC 5952). Names in other scripts come as A-labels,
-/// and nothing is percent-decoded: whatever is not a letter, digit, `-` or `_` is refused.
+/// IPv6 addresses are canonicalized (RFC 5952) and keep their brackets. Labels are not percent-decoded and may contain
+/// only ASCII letters, digits, `-` and `_`.
 ///
 /// # Errors
-/// When the text is not `host [":" port]`.
+/// Fails if the text is not `host [":" port]`.
 pub fn authority(text: &str) -> Result<(Cow<'_, str>, Option<u16>), AuthorityError> {
     if text.contains('@') {
         return Err(AuthorityError::UserInfo);

@@ -1,26 +1,26 @@
-//! Which requests go to a canary, as far as the request says: header, cookie, weight.
+//! Selects the requests for a canary by header, cookie and weight.
 
 use config::{CanaryHeader, Pattern};
 
 use crate::RequestInfo;
 
-/// Where a request goes.
+/// The destination of a request on a route with a canary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CanaryDecision {
     /// To the shares of the route.
     Main,
     /// To the canary.
     Canary,
-    /// Chance decides, and both are possible.
+    /// The caller chooses at random.
     Weighted {
-        /// So many requests go to the canary,
+        /// The numerator of the canary's probability.
         weight: u32,
-        /// of so many.
+        /// The denominator.
         total: u32,
     },
 }
 
-/// A [`config::CanaryRule`], built. A cookie of affinity, which counts before it, is the caller's part.
+/// A compiled [`config::CanaryRule`]. The caller handles the affinity cookie, which takes precedence.
 #[derive(Clone, Debug)]
 pub struct CanaryRule {
     rule: config::CanaryRule,
@@ -28,10 +28,10 @@ pub struct CanaryRule {
 }
 
 impl CanaryRule {
-    /// Builds it.
+    /// Compiles the rule.
     ///
     /// # Errors
-    /// When its expression cannot be built.
+    /// Fails if the header regex is invalid.
     pub fn new(rule: &config::CanaryRule) -> Result<CanaryRule, String> {
         let pattern = match &rule.header {
             Some((_, CanaryHeader::Pattern(text))) => Some(Pattern::anywhere(text)?),
@@ -40,7 +40,7 @@ impl CanaryRule {
         Ok(CanaryRule { rule: rule.clone(), pattern })
     }
 
-    /// The first of header, cookie and weight that decides.
+    /// Evaluates the header, the cookie and the weight, in that order.
     pub fn decide(&self, facts: &RequestInfo<'_>) -> CanaryDecision {
         let by_cookie = || always_or_never(facts.cookies(self.rule.cookie.as_ref()?).next()?.as_bytes());
         self.by_header(facts).or_else(by_cookie).unwrap_or(match (self.rule.weight, self.rule.total) {

@@ -1,10 +1,10 @@
-//! Which origins may read an answer, and which requests are preflights (WHATWG Fetch, "CORS protocol").
+//! Matches CORS origins and detects preflight requests (WHATWG Fetch, "CORS protocol").
 
 use http::header::{ACCESS_CONTROL_REQUEST_METHOD, ORIGIN};
 use http::{HeaderMap, HeaderValue};
 
-/// The value of `Access-Control-Allow-Origin` for a request, if it gets one. `origins` are those of [`config::Cors`]; `*` is answered
-/// to every request, so that a cache needs only one copy.
+/// Returns the `Access-Control-Allow-Origin` value for a request, given [`config::Cors::origins`]. `*` is returned for
+/// every request, so that a cache needs only one variant.
 pub fn allowed_origin(origins: &[String], headers: &HeaderMap) -> Option<HeaderValue> {
     if is_any(origins) {
         return Some(HeaderValue::from_static("*"));
@@ -15,8 +15,7 @@ pub fn allowed_origin(origins: &[String], headers: &HeaderMap) -> Option<HeaderV
     origins.iter().any(|allowed| covers(allowed, text)).then(|| origin.clone())
 }
 
-/// Whether the proxy answers a request by itself, with 204 and without asking for credentials. Any other `OPTIONS` is a request
-/// like all others.
+/// Returns whether this is a preflight from an allowed origin, which gets 204 without authentication.
 pub fn is_preflight(origins: &[String], method: &str, headers: &HeaderMap) -> bool {
     method == "OPTIONS"
         && headers.contains_key(ORIGIN)
@@ -24,7 +23,7 @@ pub fn is_preflight(origins: &[String], method: &str, headers: &HeaderMap) -> bo
         && allowed_origin(origins, headers).is_some()
 }
 
-/// Whether every origin is allowed, so that answers do not vary with it.
+/// Returns whether every origin is allowed, in which case responses do not vary by origin.
 pub fn is_any(origins: &[String]) -> bool {
     matches!(origins, [only] if only == "*")
 }

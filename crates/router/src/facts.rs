@@ -1,4 +1,4 @@
-//! What is known of a routed request, and the texts that templates make of it.
+//! Expands templates with the attributes of a routed request.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -10,12 +10,12 @@ use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode
 
 /// All but the unreserved characters (RFC 3986 section 2.3).
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-/// What may stand nowhere in a path or query.
+/// Characters that are invalid anywhere in a path or query.
 const ILLEGAL: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'<').add(b'>').add(b'\\').add(b'`');
-/// That, and what would end the value of a parameter.
+/// Those, plus the delimiters of a query parameter value.
 const ENDS_VALUE: &AsciiSet = &ILLEGAL.add(b'&').add(b'+').add(b';');
 
-/// A request, as far as it is believed.
+/// The attributes of a request, after trusted forwarding headers are applied.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestInfo<'a> {
     /// The client's address.
@@ -26,47 +26,47 @@ pub struct RequestInfo<'a> {
     pub method: &'a str,
     /// The host, in lower case and without port.
     pub host: &'a str,
-    /// Host and port as the client wrote them.
+    /// The original host and port.
     pub authority: &'a str,
-    /// Path and query as the client wrote them.
+    /// The original path and query.
     pub target: &'a str,
-    /// The path in normal form.
+    /// The normalized path.
     pub path: &'a str,
     /// The headers.
     pub headers: &'a HeaderMap,
-    /// The groups of the expression that matched the path.
+    /// The capture groups of the path regex.
     pub captures: Option<&'a Captures>,
 }
 
 impl<'a> RequestInfo<'a> {
-    /// The query, without its `?`; an empty one is none.
+    /// Returns the query without its `?`, or `None` if it is empty.
     pub fn query(&self) -> Option<&'a str> {
         self.target.split_once('?').map(|(_, query)| query).filter(|query| !query.is_empty())
     }
 
-    /// Every value of a cookie, in the order in which they were sent (RFC 6265 section 5.4).
+    /// Returns every value of a cookie in request order (RFC 6265 section 5.4).
     pub fn cookies(&self, name: &str) -> impl Iterator<Item = &'a str> {
         let pairs = self.headers.get_all(COOKIE).into_iter().flat_map(|line| line.as_bytes().split(|b| *b == b';'));
         pairs.filter_map(move |pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
     }
 
-    /// A template as plain text: for a header, or a key to hash.
+    /// Expands a template without escaping, for a header value or hash key.
     pub fn text(&self, template: &Template) -> String {
         template.0.iter().map(|piece| self.piece(piece)).collect()
     }
 
-    /// A template as a path, with its query if it has one. It begins with `/`.
+    /// Expands a template to an absolute path with an optional query.
     pub fn target(&self, template: &Template) -> String {
         let filled = self.in_url(template, false);
         if filled.starts_with('/') { filled } else { format!("/{filled}") }
     }
 
-    /// A template as a query.
+    /// Expands a template to a query string.
     pub fn filled_query(&self, template: &Template) -> String {
         self.in_url(template, true)
     }
 
-    /// A template as a URL. Whatever the request says, it names the server of the template's origin.
+    /// Expands a URL template. Request data in the target cannot change the origin.
     pub fn url(&self, url: &UrlTemplate) -> String {
         let (origin, target) = (self.text(&url.origin), self.in_url(&url.target, false));
         if origin.is_empty() {
@@ -77,7 +77,7 @@ impl<'a> RequestInfo<'a> {
         format!("{origin}{}{target}", if apart { "" } else { "/" })
     }
 
-    /// Fills a part of a URL. What the client chose adds no parameter to the query, unless it is the query.
+    /// Escapes client input so that it cannot inject query parameters, unless the piece is the query itself.
     fn in_url(&self, template: &Template, mut in_query: bool) -> String {
         let mut out = String::new();
         for piece in &template.0 {

@@ -1,4 +1,4 @@
-//! A fragment made ready for matching: its paths as they are compared, its expressions built once.
+//! Compiles the claims of a fragment into matching rules.
 
 use std::sync::Arc;
 
@@ -11,24 +11,24 @@ use http::HeaderName;
 
 use crate::request::Request;
 
-/// The routes of one source object for one domain, with what the caller keeps beside them.
+/// The compiled routes of one source object for one domain, with a caller-defined payload.
 ///
-/// There are as many of them as there are objects, so what they keep is packed: each text once.
+/// There is at least one per object, so the layout is optimized for size.
 #[derive(Debug)]
 pub struct Fragment<F> {
     name: Name,
     listeners: Box<[ListenerName]>,
     domain: Domain,
-    /// What the keys of the matches have in common, each once: mostly there is one.
+    /// The deduplicated sources of the order keys; usually one.
     sources: Box<[Source]>,
-    /// The ranks of all matches, one behind the other.
+    /// The concatenated ranks of all matches.
     ranks: Box<[u32]>,
     rules: Box<[Rule]>,
     unbuilt: Box<[Unbuilt]>,
     payload: F,
 }
 
-/// The part of an order key that says which object a match is from.
+/// The part of an order key that identifies the source object.
 #[derive(Debug, PartialEq, Eq)]
 struct Source {
     created: i64,
@@ -36,30 +36,30 @@ struct Source {
     name: Box<str>,
 }
 
-/// A match that could not be built. It is claimed more widely, with the same key, and must answer 503.
+/// A match that failed to compile. A broader match with the same key replaces it and must return 503.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unbuilt {
-    /// The number of the match in the claims.
+    /// The index of the match in the claims.
     pub claim: usize,
-    /// What is wrong, for the owner of the object.
+    /// The error to report on the source object.
     pub why: String,
 }
 
-/// One match, built.
+/// A compiled match.
 #[derive(Debug)]
 pub(crate) struct Rule {
     pub(crate) path: PathRule,
     conditions: Option<Box<Conditions>>,
-    /// Where its rank ends among the ranks; it begins where the one before ends.
+    /// The end offset in `ranks`. The start is the previous rule's end.
     rank_end: u32,
-    /// Its place among the sources.
+    /// The index in `sources`.
     source: u32,
-    /// The number in the tie of its key.
+    /// The rule index in the order key's tie-breaker.
     number: u32,
     pub(crate) built: bool,
 }
 
-/// What a match asks for beside its path.
+/// The conditions of a match other than the path.
 #[derive(Debug, Default)]
 struct Conditions {
     method: Option<String>,
@@ -67,14 +67,14 @@ struct Conditions {
     query: Vec<(Vec<u8>, ValueRule)>,
 }
 
-/// A path, as the text that is compared.
+/// A compiled path condition.
 #[derive(Debug)]
 pub(crate) enum PathRule {
     Exact(Arc<str>),
     Prefix(Arc<str>),
-    /// An expression, and a text that whatever it matches begins with.
+    /// A regex and its literal prefix.
     Regex(Box<(Pattern, LiteralPrefix)>),
-    /// An expression that is plain text and needs no automaton, or what stands in for one that cannot be built.
+    /// A regex that is a plain literal, or the replacement for one that failed to compile.
     Literal(Box<LiteralPrefix>),
 }
 
@@ -86,9 +86,9 @@ enum ValueRule {
 }
 
 impl<F> Fragment<F> {
-    /// Builds the matches. What cannot be built is listed in [`Fragment::unbuilt`] and claimed more widely.
+    /// Compiles the matches. Those that fail are broadened and listed in [`Fragment::unbuilt`].
     ///
-    /// The name is that of a [`FragmentName`].
+    /// `name` must be an encoded [`FragmentName`].
     pub fn new(name: impl Into<Name>, claims: Claims, payload: F) -> Fragment<F> {
         let mut builder = Builder { budget: FRAGMENT_PATTERN_BYTES_MAX, unbuilt: Vec::new() };
         let Claims { listeners, host, matches } = claims;
@@ -119,27 +119,27 @@ impl<F> Fragment<F> {
         }
     }
 
-    /// Its encoded name.
+    /// Returns the encoded name.
     pub fn name(&self) -> &Name {
         &self.name
     }
 
-    /// The listeners it is served on.
+    /// Returns the listeners that serve the fragment.
     pub fn listeners(&self) -> &[ListenerName] {
         &self.listeners
     }
 
-    /// The domain that it claims paths of.
+    /// Returns the domain.
     pub fn domain(&self) -> &Domain {
         &self.domain
     }
 
-    /// What the caller keeps beside it.
+    /// Returns the caller's payload.
     pub fn payload(&self) -> &F {
         &self.payload
     }
 
-    /// The matches that could not be built, in order; at most one entry each.
+    /// Returns the matches that failed to compile, in order, with one error each.
     pub fn unbuilt(&self) -> &[Unbuilt] {
         &self.unbuilt
     }
@@ -148,7 +148,6 @@ impl<F> Fragment<F> {
         &self.rules
     }
 
-    /// The key of a match.
     pub(crate) fn key(&self, claim: usize) -> OrderParts<'_> {
         let rule = &self.rules[claim];
         let from = claim.checked_sub(1).map_or(0, |before| self.rules[before].rank_end);
@@ -160,18 +159,18 @@ impl<F> Fragment<F> {
         }
     }
 
-    /// Its name in its parts, which is how names are ordered.
+    /// Decodes the name. Names are ordered by their decoded parts.
     pub(crate) fn parts_of_name(&self) -> Option<FragmentName> {
         FragmentName::from_name(&self.name).ok()
     }
 
-    /// The domain is one that others keep too.
+    /// Replaces the domain with an equal, interned one.
     pub(crate) fn share_domain(&mut self, domain: Domain) {
         self.domain = domain;
     }
 }
 
-/// Builds rules within one budget of memory.
+/// Compiles rules within a shared memory budget.
 struct Builder {
     budget: usize,
     unbuilt: Vec<Unbuilt>,
@@ -186,7 +185,7 @@ impl Builder {
             PathMatch::Prefix(path) => PathRule::Prefix(compared(path).into()),
             PathMatch::Regex(text) => self.expression(claim, text),
         };
-        // A condition that cannot be built is dropped: the claim becomes wider, never narrower.
+        // Dropping an invalid condition broadens the claim, so that its requests cannot reach another route.
         let headers: Vec<_> = one.headers.iter().filter_map(|header| self.header(claim, header)).collect();
         let query: Vec<_> = one.query.iter().filter_map(|parameter| self.parameter(claim, parameter)).collect();
         let method = one.method.as_ref().map(|method| method.0.clone());
@@ -255,7 +254,7 @@ impl Builder {
 }
 
 impl Rule {
-    /// Whether everything but an exact or prefix path fits; those two are found by their index.
+    /// Evaluates the method, header and query conditions.
     pub(crate) fn fits_beside_path(&self, request: &Request<'_>) -> bool {
         let Some(conditions) = &self.conditions else { return true };
         conditions.method.as_ref().is_none_or(|method| method == request.method)
@@ -263,7 +262,7 @@ impl Rule {
             && conditions.query.iter().all(|(name, rule)| request.parameter(name).is_some_and(|value| rule.fits(value)))
     }
 
-    /// Whether a path fits that no index finds.
+    /// Evaluates a regex path. Exact and prefix paths are looked up in the index instead.
     pub(crate) fn fits_unindexed_path(&self, path: &[u8]) -> bool {
         match &self.path {
             PathRule::Regex(expression) => {
@@ -302,7 +301,7 @@ mod tests {
         assert!((1..32 << 10).contains(&cost(r"(?i)/\w{3,40}")));
     }
 
-    /// There are as many of these as a fleet has routes; a field more is a megabyte more in every proxy.
+    /// These exist per route, so one more field costs about a megabyte per proxy in a large fleet.
     #[test]
     fn what_there_is_for_each_route_stays_small() {
         assert!(size_of::<Rule>() <= 56, "a rule has {} bytes", size_of::<Rule>());

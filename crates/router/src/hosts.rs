@@ -1,4 +1,4 @@
-//! The domains of one listener, and which of them a name falls under.
+//! Looks up a host name among the domains of one listener.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use config::Domain;
 use crate::shared_map::SharedMap;
 use crate::table::HostTable;
 
-/// The tables of one listener. Wildcards are kept by what follows their first dot.
+/// The route tables of one listener. Wildcards are keyed by the suffix after their first dot.
 #[derive(Debug)]
 pub(crate) struct Hosts<F, H> {
     exact: SharedMap<Arc<HostTable<F, H>>>,
@@ -39,7 +39,7 @@ impl<F, H> Default for Hosts<F, H> {
 }
 
 impl<F, H> Hosts<F, H> {
-    /// The table of exactly this domain.
+    /// Returns the table of exactly this domain.
     pub(crate) fn get(&self, domain: &Domain) -> Option<&Arc<HostTable<F, H>>> {
         match Form::of(domain) {
             Form::CatchAll => self.catch_all.as_ref(),
@@ -61,22 +61,21 @@ impl<F, H> Hosts<F, H> {
             Form::AnyLabels(rest) => (&mut self.any_labels, rest),
         };
         match table {
-            // The text of an exact name is that of its domain.
+            // An exact name can share the domain's allocation.
             Some(table) if text.len() == domain.as_str().len() => map.insert(domain.shared(), table),
             Some(table) => map.insert(text, table),
             None => map.remove(text),
         }
     }
 
-    /// The table that a lower-case name falls under: itself, then the longest wildcard (at equal length `*.x` before
-    /// `**.x`), then the catch-all.
+    /// Looks up a lowercase name: exact match, then the longest wildcard (`*.x` before `**.x`), then the catch-all.
     pub(crate) fn find(&self, name: &str) -> Option<&Arc<HostTable<F, H>>> {
         if let Some(table) = self.exact.get(name) {
             return Some(table);
         }
         let mut rest = name;
         let mut first = true;
-        // An empty label is none that a wildcard could stand for.
+        // A wildcard does not match an empty label.
         while let Some((_, shorter)) = rest.split_once('.').filter(|(label, _)| !label.is_empty()) {
             if first && let Some(table) = self.one_label.get(shorter) {
                 return Some(table);
@@ -101,7 +100,6 @@ impl<F, H> Hosts<F, H> {
     }
 }
 
-/// A domain by its form.
 enum Form<'a> {
     Exact(&'a str),
     OneLabel(&'a str),

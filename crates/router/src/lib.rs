@@ -1,12 +1,12 @@
-//! Fragments of routes in, request to route out; pure.
+//! Matches requests to routes, without I/O.
 //!
-//! A [`Router`] holds, for every listener and domain, one [`HostTable`] merged from the [`Fragment`]s that claim it.
-//! [`Router::update`] gives a new router that shares every table it did not touch, so a request keeps the router it
-//! started with. Within a table the match with the least [`config::OrderKey`] that fits the request wins; the table is
-//! only an index, and always agrees with trying all matches in that order.
+//! A [`Router`] has one [`HostTable`] per listener and domain, merged from the [`Fragment`]s that claim it. The match
+//! with the lowest [`config::OrderKey`] wins, even if its fragment's body is invalid. Callers first normalize the
+//! request with [`authority()`] and [`normalize`].
 //!
-//! Fragments compete by their claims whether their bodies can be used or not; what a claim answers is the caller's part.
-//! The caller also brings the two texts of a request into their one form first: [`authority`] and [`normalize`].
+//! - `authority`, `forwarded`, `networks`: identify the host and the client.
+//! - `routing`: finds the route.
+//! - `template`, `rewrite`, `redirect`, `canary`, `cors`: evaluate the route's settings for the request.
 
 mod authority;
 mod canary;

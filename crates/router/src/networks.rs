@@ -1,4 +1,4 @@
-//! A set of networks that answers in the time of a binary search.
+//! Tests IP addresses against a set of networks by binary search.
 
 use std::net::IpAddr;
 
@@ -12,21 +12,21 @@ pub struct Networks {
 }
 
 impl Networks {
-    /// The addresses of these networks.
+    /// Builds the set.
     pub fn new(networks: &[Network]) -> Networks {
         let (mut v4, mut v6) = (Vec::new(), Vec::new());
         for network in networks {
             match network.addresses().into_inner() {
                 (IpAddr::V4(first), IpAddr::V4(last)) => v4.push((first.to_bits(), last.to_bits())),
                 (IpAddr::V6(first), IpAddr::V6(last)) => v6.push((first.to_bits(), last.to_bits())),
-                // A network is of one family.
+                // Both ends always have the same address family.
                 _ => {}
             }
         }
         Networks { v4: merged(v4), v6: merged(v6) }
     }
 
-    /// Whether an address is in one of them. An IPv4 address is one however it is written.
+    /// Returns whether `address` is in the set. IPv4-mapped addresses are treated as IPv4.
     pub fn contains(&self, address: IpAddr) -> bool {
         match address.to_canonical() {
             IpAddr::V4(address) => within(&self.v4, address.to_bits()),

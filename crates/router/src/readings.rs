@@ -1,16 +1,15 @@
-//! How servers may read a path that is spelled oddly.
+//! Lists the ways in which backends may interpret an ambiguous path.
 
 /// Which escaped separators a server decodes before it looks for segments.
 const SEPARATORS: [&[&str]; 3] = [&[], &["%2F"], &["%2F", "%5C"]];
 
-/// What ends the name of a segment, for a server that cuts parameters off.
+/// The delimiters at which a server may strip path parameters.
 const PARAMETERS: [&[&str]; 3] = [&[], &[";"], &[";", "%3B"]];
 
-/// Every way in which a server may read a normal form other than as it is written, each once, as texts that are compared.
+/// Returns the distinct alternative interpretations of a normalized path, in [`config::compared`] form.
 ///
-/// A server decodes no separators, `%2F`, or `%2F` and `%5C`; it cuts off what follows `;`, or `%3B` too; it merges empty
-/// segments or keeps them; and in the end it decodes what is left. Each of these is taken with each, for a path that one
-/// server reads as `/g;v/admin` is for another `/g/admin`.
+/// A server may decode `%2F` and `%5C`, strip parameters after `;` or `%3B`, and merge slashes. Every combination is
+/// included, because `/g;v/admin` on one server is `/g/admin` on another.
 pub(crate) fn readings(normal: &str, compared: &str) -> Vec<String> {
     let mut out = Vec::new();
     if normal != compared {
@@ -50,7 +49,7 @@ fn read(decoded: &str, parameters: &[&str], merges: bool) -> String {
             out.push_str(name);
         }
     }
-    // A path that ends in a slash still does.
+    // Preserve a trailing slash.
     if merges && (decoded.ends_with('/') || out.is_empty()) {
         out.push('/');
     }

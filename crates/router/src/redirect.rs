@@ -1,20 +1,20 @@
-//! Where redirects lead (RFC 9110 section 10.2.2; Gateway API, HTTPRequestRedirectFilter).
+//! Builds redirect locations (RFC 9110 section 10.2.2; Gateway API, HTTPRequestRedirectFilter).
 
 use config::{Redirect, RedirectPath};
 
 use crate::RequestInfo;
 use crate::rewrite::replace_prefix;
 
-/// The same host, path and query on https, as [`config::ToHttps`] says. Port 443 is not written.
+/// Returns the location for a [`config::ToHttps`] redirect. Port 443 is omitted.
 pub fn to_https(at: &RequestInfo<'_>, port: u16, trim_slash: bool) -> String {
     let trimmed = at.target.strip_suffix('/').filter(|rest| trim_slash && !rest.is_empty() && !rest.contains('?'));
     let (host, path) = (at.host, trimmed.unwrap_or(at.target));
     if port == 443 { format!("https://{host}{path}") } else { format!("https://{host}:{port}{path}") }
 }
 
-/// The target of a redirect; what it does not change stays.
+/// Returns the location of a redirect. Unset parts are taken from the request.
 ///
-/// Without a port, a given scheme brings its well-known one, and otherwise the listener's stays (Gateway API,
+/// The port defaults to the well-known port of an explicit scheme, otherwise to the listener's (Gateway API,
 /// HTTPRequestRedirectFilter.port).
 pub fn location(change: &Redirect, at: &RequestInfo<'_>, covered: usize, listener_port: u16) -> String {
     let own = if at.https { "https" } else { "http" };

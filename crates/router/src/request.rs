@@ -1,4 +1,4 @@
-//! What a request shows to conditions, each part read once and only when a condition asks.
+//! Gives match conditions access to a request, parsing the query lazily.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use http::header::COOKIE;
 use http::{HeaderMap, HeaderName};
 
-/// A request while its route is looked for.
+/// A request being matched.
 pub(crate) struct Request<'r> {
     pub(crate) method: &'r str,
-    /// The normal form, which expressions look at.
+    /// The normalized path, used for regexes.
     pub(crate) path: &'r str,
-    /// The text in which paths are compared.
+    /// The [`config::compared`] form, used for exact and prefix matches.
     pub(crate) compared: &'r str,
     headers: &'r HeaderMap,
     query: Option<&'r str>,
@@ -30,7 +30,7 @@ impl<'r> Request<'r> {
         Request { method, path, compared, headers, query, parameters: OnceCell::new() }
     }
 
-    /// The same request with its path read otherwise.
+    /// Returns the same request with another interpretation of its path.
     pub(crate) fn with_reading<'s>(&self, reading: &'s str) -> Request<'s>
     where
         'r: 's,
@@ -66,7 +66,7 @@ fn read_query(query: &str) -> BTreeMap<Vec<u8>, Vec<u8>> {
     out
 }
 
-/// Decodes escapes and `+` as forms write them (WHATWG URL, application/x-www-form-urlencoded); broken escapes stay.
+/// Decodes `application/x-www-form-urlencoded` to bytes, preserving invalid escapes and invalid UTF-8.
 fn decode(text: &str) -> Vec<u8> {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());

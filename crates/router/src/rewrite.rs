@@ -1,14 +1,14 @@
-//! The path and query that an upstream gets.
+//! Builds the path and query of the upstream request.
 
 use config::{PathError, PathRewrite, Template, normalize};
 
 use crate::RequestInfo;
 
-/// Path and query for the upstream; none: as the client wrote them. What was matched must be what is served, so dot segments are
-/// resolved. `covered` is how many bytes of the path a prefix match covered.
+/// Returns the upstream path and query, or `None` if they are unchanged. Dot segments are resolved so that the backend
+/// serves the path that was matched. `covered` is the length of the matched prefix in bytes.
 ///
 /// # Errors
-/// When the result is spelled so that two servers may read it differently, or the request makes it leave the path that a rewrite names.
+/// Fails if the result is ambiguous or traverses out of the rewrite target.
 pub fn upstream_target(
     path: Option<&PathRewrite>,
     query: Option<&Template>,
@@ -34,7 +34,7 @@ fn rewritten(rewrite: &PathRewrite, facts: &RequestInfo<'_>, covered: usize) -> 
     match rewrite {
         PathRewrite::Full(path) => Ok(path.clone()),
         PathRewrite::Prefix(replacement) => Ok(replace_prefix(facts.path, covered, replacement)),
-        // `/a(.*)` to `/public/$1` must not make `/admin` of `/a../admin`.
+        // Rewriting `/a(.*)` to `/public/$1` must not turn `/a../admin` into `/admin`.
         PathRewrite::Template(template) => {
             Some(facts.target(template)).filter(|path| !has_dot_segment(path)).ok_or(PathError::AmbiguousDots)
         }
@@ -51,7 +51,7 @@ pub(crate) fn replace_prefix(path: &str, covered: usize, replacement: &str) -> S
     if rest.starts_with('/') { format!("{front}{rest}") } else { format!("{front}/{rest}") }
 }
 
-/// Whether a path has a segment that means "here" or "above" (RFC 3986 section 5.2.4), in any spelling.
+/// Returns whether a path has a `.` or `..` segment (RFC 3986 section 5.2.4), percent-encoded or not.
 fn has_dot_segment(path: &str) -> bool {
     let dots = |segment: &str| {
         let mut rest = segment;

@@ -1,4 +1,4 @@
-//! All tables of a proxy, and how a few changes make the next ones.
+//! Holds the route tables of a proxy and updates them incrementally.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,9 +11,9 @@ use crate::hosts::Hosts;
 use crate::shared_map::SharedMap;
 use crate::table::{HostTable, Index};
 
-/// Every listener's tables. `F` is what the caller keeps beside a fragment, `H` beside a host.
+/// The route tables of all listeners. `F` and `H` are the caller's payloads for fragments and hosts.
 ///
-/// A router never changes; [`Router::update`] makes another, which shares all tables that no change touched.
+/// A router is immutable. [`Router::update`] returns a new one that shares all unchanged tables.
 #[derive(Debug)]
 pub struct Router<F, H> {
     listeners: BTreeMap<ListenerName, Hosts<F, H>>,
@@ -23,24 +23,24 @@ pub struct Router<F, H> {
 /// One change of a router.
 #[derive(Debug)]
 pub enum Change<F, H> {
-    /// A host is there from now on, with or without fragments.
+    /// Adds or replaces a host.
     Host(HostName, H),
-    /// A host is gone. Fragments that claim it keep their table.
+    /// Removes a host. Its table remains while fragments claim it.
     NoHost(HostName),
-    /// A fragment is there from now on, in place of one of the same name.
+    /// Adds or replaces a fragment.
     Fragment(Fragment<F>),
-    /// A fragment is gone.
+    /// Removes a fragment.
     NoFragment(FragmentName),
 }
 
-/// What happens to one table.
+/// The pending changes to one table.
 struct Edit<F, H> {
     host: Option<Option<Arc<H>>>,
     removed: Vec<Arc<Fragment<F>>>,
     added: Vec<Arc<Fragment<F>>>,
 }
 
-/// What one index became in an update.
+/// A cached index update, reused for other listeners.
 struct Indexed<F> {
     old: Option<Arc<Index<F>>>,
     removed: Vec<Arc<Fragment<F>>>,
@@ -49,7 +49,7 @@ struct Indexed<F> {
 }
 
 impl<F> Indexed<F> {
-    /// Whether it is what these changes make of that index.
+    /// Returns whether this update had the same inputs.
     fn is(&self, old: &Option<Arc<Index<F>>>, removed: &[Arc<Fragment<F>>], added: &[Arc<Fragment<F>>]) -> bool {
         let same = |a: &[Arc<Fragment<F>>], b: &[Arc<Fragment<F>>]| {
             a.len() == b.len() && a.iter().zip(b).all(|(a, b)| Arc::ptr_eq(a, b))
@@ -63,7 +63,7 @@ impl<F> Indexed<F> {
     }
 }
 
-/// The one copy of a domain.
+/// Interns a domain.
 fn shared(domains: &mut BTreeSet<Domain>, domain: &Domain) -> Domain {
     match domains.get(domain) {
         Some(known) => known.clone(),
@@ -93,13 +93,11 @@ impl<F, H> Default for Edit<F, H> {
 }
 
 impl<F, H> Router<F, H> {
-    /// The router after these changes, in their order. The cost is that of the changes and of the lists they stand in,
-    /// not of all that is there.
+    /// Returns a router with `changes` applied in order. Only the affected match lists are rebuilt.
     pub fn update(&self, changes: impl IntoIterator<Item = Change<F, H>>) -> Router<F, H> {
         let mut next = self.clone();
         let mut edits: BTreeMap<HostName, Edit<F, H>> = BTreeMap::new();
         let mut fragments: BTreeMap<Name, Option<Fragment<F>>> = BTreeMap::new();
-        // Each domain once, whatever names it.
         let mut domains: BTreeSet<Domain> = BTreeSet::new();
         for change in changes {
             match change {
@@ -148,7 +146,7 @@ impl<F, H> Router<F, H> {
             table.set_host(host);
         }
         if !edit.removed.is_empty() || !edit.added.is_empty() {
-            // A domain is mostly served on several listeners with the same routes: these share one index.
+            // Listeners usually serve a domain with the same routes, and can then share one index.
             let old = old.map(|table| Arc::clone(table.index()));
             let others = indexed.entry(name.domain.clone()).or_default();
             let same = others.iter().find(|other| other.is(&old, &edit.removed, &edit.added));
@@ -169,10 +167,10 @@ impl<F, H> Router<F, H> {
         }
     }
 
-    /// The table that serves a name on a listener: that of the name itself, else of the longest wildcard that covers it
-    /// (`*.x` is one label, `**.x` one or more), else of `*`. A table owns all paths of its names.
+    /// Returns the table for a host name: the exact match, else the longest wildcard, else `*`. Unmatched paths do not
+    /// fall through to another table.
     ///
-    /// The name is compared without regard to case (RFC 4343) and without its port.
+    /// `name` is case-insensitive (RFC 4343) and must not include a port.
     pub fn find_host(&self, listener: ListenerName, name: &str) -> Option<&Arc<HostTable<F, H>>> {
         let lower = if name.bytes().any(|b| b.is_ascii_uppercase()) {
             Cow::Owned(name.to_ascii_lowercase())
@@ -182,22 +180,22 @@ impl<F, H> Router<F, H> {
         self.listeners.get(&listener)?.find(&lower)
     }
 
-    /// The table of exactly this host.
+    /// Returns the table of exactly this host.
     pub fn host(&self, name: &HostName) -> Option<&Arc<HostTable<F, H>>> {
         self.listeners.get(&name.listener)?.get(&name.domain)
     }
 
-    /// A fragment by its name.
+    /// Returns the fragment with this name.
     pub fn fragment(&self, name: &FragmentName) -> Option<&Arc<Fragment<F>>> {
         self.fragments.get(name.to_name().as_str())
     }
 
-    /// How many fragments there are.
+    /// Returns the number of fragments.
     pub fn fragments(&self) -> usize {
         self.fragments.len()
     }
 
-    /// Every table, sorted by name. For views and explanations, not for requests.
+    /// Returns all tables, sorted by name. Too slow for the request path.
     pub fn hosts(&self) -> Vec<Arc<HostTable<F, H>>> {
         let mut out = Vec::new();
         self.listeners.values().for_each(|hosts| hosts.for_each(&mut |table| out.push(Arc::clone(table))));
@@ -206,7 +204,7 @@ impl<F, H> Router<F, H> {
     }
 }
 
-/// The tables that a fragment stands in. A listener that is named twice counts once.
+/// Returns the distinct hosts that a fragment claims.
 fn hosts_of<F>(fragment: &Fragment<F>) -> impl Iterator<Item = HostName> {
     let mut listeners = fragment.listeners().to_vec();
     listeners.sort_unstable();

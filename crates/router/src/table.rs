@@ -1,4 +1,4 @@
-//! The merged routes of one domain on one listener.
+//! Merges and searches the routes of one domain on one listener.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use crate::readings::readings;
 use crate::request::Request;
 use crate::shared_map::{Hasher, SharedMap};
 
-/// One domain on one listener: all matches of all fragments that claim it, in their order.
+/// The ordered matches of all fragments that claim one domain on one listener.
 #[derive(Debug)]
 pub struct HostTable<F, H> {
     name: HostName,
@@ -21,18 +21,18 @@ pub struct HostTable<F, H> {
     index: Arc<Index<F>>,
 }
 
-/// The matches of a table, by how they are found.
+/// The matches of a table, indexed by path.
 #[derive(Debug)]
 pub(crate) struct Index<F> {
     fragments: usize,
-    /// By the text in which paths are compared; each list in order.
+    /// Keyed by the [`compared`] form of the path.
     exact: SharedMap<List<F>>,
     prefix: SharedMap<List<F>>,
-    /// Those that no path finds, in order.
+    /// The regex matches.
     unindexed: Option<List<F>>,
 }
 
-/// Matches in order, never none. Mostly there is one.
+/// A non-empty, ordered list of matches; usually one.
 #[derive(Debug)]
 enum List<F> {
     One(Entry<F>),
@@ -46,26 +46,25 @@ struct Entry<F> {
     claim: u32,
 }
 
-/// The match that won a request.
+/// The match selected for a request.
 #[derive(Debug)]
 pub struct Found<'t, F> {
     /// The fragment that it belongs to.
     pub fragment: &'t Arc<Fragment<F>>,
-    /// Its number in the claims of that fragment, and in the actions of its body.
+    /// The index in the fragment's claims and actions.
     pub claim: usize,
-    /// False if the match could not be built and only stands in for itself: the answer is 503.
+    /// False if the match failed to compile. The request must then get 503.
     pub built: bool,
-    /// How many bytes of the normal form a prefix match covered; 0 for the prefix `/` and for other forms of match. It is
-    /// what a new prefix stands for.
+    /// The length of the matched prefix in the normalized path, in bytes. 0 for `/` and for other match types.
     pub covered: usize,
-    /// The groups of the regular expression, if the match is one and is not plain text.
+    /// The capture groups, if the match is a non-literal regex.
     pub captures: Option<Captures>,
 }
 
-/// A path that a lenient backend would read as one that an earlier route claims. The answer is 400.
+/// The error for a path that a lenient backend could interpret as another route's. The request gets 400.
 ///
-/// The spellings are `%2F`, `%5C`, `//`, `;` and `%3B`; readings are compared with claims as these are written. Without
-/// this, `/x%2Fadmin` would reach the handler behind `/x/admin` on the terms of `/x`.
+/// This concerns `%2F`, `%5C`, `//`, `;` and `%3B`. Otherwise `/x%2Fadmin` could reach the handler for `/x/admin` under
+/// the policies of `/x`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the path can be read as one that another route claims")]
 pub struct Ambiguous;
@@ -111,7 +110,7 @@ impl<F> Entry<F> {
         self.claim as usize
     }
 
-    /// Keys are unique in a host; should they not be, the names decide, so that every proxy decides alike.
+    /// Keys should be unique within a host. If not, names break the tie so that all proxies agree.
     fn order(&self, other: &Entry<F>) -> Ordering {
         let keys = self.fragment.key(self.claim()).cmp(&other.fragment.key(other.claim()));
         keys.then_with(|| match Arc::ptr_eq(&self.fragment, &other.fragment) {
@@ -142,26 +141,25 @@ impl<F, H> HostTable<F, H> {
         }
     }
 
-    /// The listener and the domain.
+    /// Returns the listener and domain.
     pub fn name(&self) -> &HostName {
         &self.name
     }
 
-    /// What the caller keeps for the host; nothing if only fragments name it.
+    /// Returns the host's payload, or `None` if only fragments reference the host.
     pub fn host(&self) -> Option<&Arc<H>> {
         self.host.as_ref()
     }
 
-    /// How many fragments claim it.
+    /// Returns the number of fragments.
     pub fn fragments(&self) -> usize {
         self.index.fragments
     }
 
-    /// The first match in the order of keys that fits the request. The path must be a result of [`crate::normalize`].
+    /// Returns the first matching route in key order. `path` must come from [`crate::normalize`].
     ///
     /// # Errors
-    /// When the path is spelled so that a backend may take it for one that an earlier match claims, or, if an expression won,
-    /// any other match.
+    /// Fails if a backend could interpret the path as that of an earlier route or, if a regex matched, of any other.
     pub fn route(
         &self,
         method: &str,
@@ -177,7 +175,7 @@ impl<F, H> HostTable<F, H> {
         }
         for reading in readings(path, &compared) {
             let other = self.index.first(&request.with_reading(&reading));
-            // An expression may fit only because of the spelling, and so lead around a later route: `/[^/]+\.png` and `/admin;.png`.
+            // A regex may match only because of the encoding and bypass a later route: `/[^/]+\.png` and `/admin;.png`.
             let by_spelling = reading != compared && matches!(winner.rule().path, PathRule::Regex(_));
             if other
                 .map(|other| other.order(winner))
@@ -203,7 +201,6 @@ impl<F, H> HostTable<F, H> {
         self.host = host;
     }
 
-    /// True if nothing is left of it.
     pub(crate) fn is_empty(&self) -> bool {
         self.host.is_none() && self.index.fragments == 0
     }
@@ -238,21 +235,21 @@ impl<F> Index<F> {
         self.unindexed_before(best, request.path.as_bytes(), request).or(best)
     }
 
-    /// The first match that no path finds, that fits, and that comes before `best`.
+    /// Returns the first matching regex route that precedes `best`.
     fn unindexed_before(&self, best: Option<&Entry<F>>, path: &[u8], request: &Request<'_>) -> Option<&Entry<F>> {
         let all = self.unindexed.as_ref()?.iter().as_slice();
         let end = best.map_or(all.len(), |best| all.partition_point(|entry| entry.order(best) == Ordering::Less));
         all[..end].iter().find(|entry| entry.rule().fits_unindexed_path(path) && entry.rule().fits_beside_path(request))
     }
 
-    /// Whether an earlier expression matches what the escapes of a path stand for: `/a.b` is meant for `/a%20b` too.
+    /// Returns whether an earlier regex matches the decoded path: `/a.b` is meant to match `/a%20b` too.
     fn is_claimed_decoded(&self, winner: &Entry<F>, path: &str, request: &Request<'_>) -> bool {
         self.unindexed.is_some()
             && path.contains('%')
             && self.unindexed_before(Some(winner), &decoded(path), request).is_some()
     }
 
-    /// The index without some fragments and with others. Each list that changes is written once.
+    /// Returns the index with fragments removed and added. Each affected list is rebuilt once.
     pub(crate) fn after(&self, removed: &[Arc<Fragment<F>>], added: &[Arc<Fragment<F>>]) -> Index<F> {
         let mut index = Index {
             fragments: self.fragments + added.len() - removed.len(),
@@ -291,7 +288,7 @@ impl<F> Index<F> {
     }
 }
 
-/// The list that a match stands in.
+/// Identifies the list that a match belongs to.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Place<'a> {
     Exact(&'a Arc<str>),
@@ -309,7 +306,7 @@ impl<'a> Place<'a> {
     }
 }
 
-/// Where the elements of a path end that stand for those of a prefix, whatever their spelling: no spelling adds a slash.
+/// Returns where `prefix` ends in `path`. Counts segments, because the two may be encoded differently.
 fn elements_end(path: &str, prefix: &str) -> usize {
     let elements = prefix.bytes().filter(|byte| *byte == b'/').count();
     path.match_indices('/').nth(elements).map_or(path.len(), |(at, _)| at)
@@ -322,7 +319,7 @@ fn put<F>(map: &mut SharedMap<List<F>>, path: &Arc<str>, merge: impl FnOnce(Opti
     }
 }
 
-/// The earlier of `best` and the first in a list that fits beside its path.
+/// Returns the earlier of `best` and the first entry whose conditions match.
 fn first_of<'t, F>(
     list: Option<&'t List<F>>,
     request: &Request<'_>,

@@ -1,4 +1,4 @@
-//! Who the client is, when proxies stand between it and this one.
+//! Determines the client from the forwarding headers of trusted proxies.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -7,18 +7,18 @@ use http::{HeaderMap, HeaderName};
 
 use crate::{Networks, authority};
 
-/// One connection on the way of a request.
+/// One connection between the client and this proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hop {
-    /// Who made it.
+    /// The source address.
     pub address: IpAddr,
     /// Whether it has TLS.
     pub https: bool,
-    /// The port that it was made to.
+    /// The destination port.
     pub port: u16,
 }
 
-/// The peers whose word about the client counts; by default none.
+/// The peers whose forwarding headers are trusted. The default trusts none.
 #[derive(Clone, Debug, Default)]
 pub struct TrustedProxies {
     proxies: Networks,
@@ -27,7 +27,7 @@ pub struct TrustedProxies {
 }
 
 impl TrustedProxies {
-    /// As a listener says it.
+    /// Builds the set from a listener's options.
     pub fn new(forwarded: Option<&Forwarded>) -> TrustedProxies {
         forwarded.map_or_else(TrustedProxies::default, |forwarded| TrustedProxies {
             proxies: Networks::new(&forwarded.trusted),
@@ -36,17 +36,17 @@ impl TrustedProxies {
         })
     }
 
-    /// The header in which this peer lists addresses, if it is believed in that.
+    /// Returns the header that lists client addresses, if `peer` is trusted.
     pub fn address_header(&self, peer: IpAddr) -> Option<&HeaderName> {
         self.header.as_ref().filter(|_| self.proxies.contains(peer))
     }
 
-    /// Whether this peer is believed in more than addresses.
+    /// Returns whether `peer` is also trusted for the scheme, host and port.
     pub fn trusts_all_headers(&self, peer: IpAddr) -> bool {
         !self.address_only && self.proxies.contains(peer)
     }
 
-    /// The client's own connection. What a trusted peer does not say, or says unreadably, is as in the peer's.
+    /// Returns the client's connection. Missing or invalid headers fall back to the peer's values.
     pub fn client(&self, peer: Hop, headers: &HeaderMap) -> Hop {
         let address = self.address(peer.address, headers).to_canonical();
         if !self.trusts_all_headers(peer.address) {
@@ -61,14 +61,14 @@ impl TrustedProxies {
         let port = match said {
             Some(port @ 1..) => port,
             _ if https == peer.https => peer.port,
-            // The peer's port is that of the other scheme.
+            // The peer's port belongs to the other scheme.
             _ if https => 443,
             _ => 80,
         };
         Hop { address, https, port }
     }
 
-    /// The authority that the client asked for, if a trusted peer names one. It is for backends to know; nothing is routed by it.
+    /// Returns `X-Forwarded-Host` if it is valid and `peer` is trusted. It is never used for routing.
     pub fn authority<'h>(&self, peer: IpAddr, headers: &'h HeaderMap) -> Option<&'h str> {
         if !self.trusts_all_headers(peer) {
             return None;
@@ -76,7 +76,7 @@ impl TrustedProxies {
         last_first(headers, "x-forwarded-host").next().filter(|said| authority(said).is_ok())
     }
 
-    /// Each proxy vouches for the entry before its own, so the list is worth nothing beyond a stranger or a fault.
+    /// Stops at the first untrusted or invalid entry, because all entries before it can be forged.
     fn address(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let Some(header) = self.address_header(peer) else { return peer };
         let mut client = peer;
@@ -90,7 +90,7 @@ impl TrustedProxies {
     }
 }
 
-/// The entries of a list (RFC 9110 section 5.6.1) from its end: the peer wrote the last, anybody the first.
+/// Iterates over a list header (RFC 9110 section 5.6.1) in reverse, starting with the entry that the peer added.
 fn last_first<'h>(headers: &'h HeaderMap, name: &str) -> impl Iterator<Item = &'h str> + use<'h> {
     let entries = headers.get_all(name).into_iter().rev().flat_map(|line| line.as_bytes().rsplit(|b| *b == b','));
     entries.map(|entry| str::from_utf8(entry.trim_ascii()).unwrap_or(""))

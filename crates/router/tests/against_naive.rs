@@ -1,4 +1,4 @@
-//! The router against its definition: sort all matches by key, take the first that fits.
+//! Compares the router with a naive implementation that tries all matches in key order.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use regex::Regex;
 use router::{Change, Fragment, Router, normalize};
 
-/// A request in a form that the oracle reads without help.
+/// A pre-parsed request.
 #[derive(Clone, Debug)]
 struct Asked {
     method: &'static str,
@@ -50,7 +50,7 @@ fn fits(rule: &Match, asked: &Asked) -> bool {
 
 type World = BTreeMap<FragmentName, Claims>;
 
-/// The domain that serves a name, by the words of the rule.
+/// Returns the domain that serves a name.
 fn naive_domain(world: &World, listener: ListenerName, name: &str) -> Option<Domain> {
     let mut domains: Vec<&Domain> =
         world.values().filter(|claims| claims.listeners.contains(&listener)).map(|claims| &claims.host).collect();
@@ -213,7 +213,7 @@ proptest! {
             router = router.update(changes);
             versions.push((world.clone(), router.clone()));
         }
-        // Older routers answer as they did: nothing that is shared was changed.
+        // Updates must not affect older routers.
         for (world, router) in &versions {
             prop_assert_eq!(router.fragments(), world.len());
             for asked in &requests {
@@ -224,7 +224,7 @@ proptest! {
                 }
             }
         }
-        // What grows by changes equals what is built at once.
+        // Incremental updates equal a full rebuild.
         let rebuilt = Router::<u32, ()>::default()
             .update(world.iter().map(|(name, claims)| Change::Fragment(Fragment::new(name.clone(), claims.clone(), 0))));
         let names = |router: &Router<u32, ()>| {

@@ -1,4 +1,4 @@
-//! Properties of path spellings: one normal form, and no spelling that a backend reads as a guarded path goes around the guard.
+//! Tests path normalization, and that no encoding of a protected path bypasses its route.
 
 use config::{Claims, FragmentName, ListenerName, Match, ObjectRef, OrderKey, PathMatch};
 use http::HeaderMap;
@@ -17,7 +17,7 @@ fn odd_path() -> impl Strategy<Value = String> {
     prop::collection::vec(piece(), 0..9).prop_map(|pieces| format!("/{}", pieces.concat()))
 }
 
-/// `/x/admin` with pieces put in between and separators spelled otherwise.
+/// `/x/admin` with inserted pieces and alternative separators.
 fn disguised_path() -> impl Strategy<Value = String> {
     let gap = || prop_oneof![3 => Just(""), 2 => piece()];
     let separator = || prop::sample::select(vec!["/", "/", "//", "%2F", "%5c", "\\", "/./", "/y/../", "/;/"]);
@@ -108,7 +108,7 @@ fn guard() -> impl Strategy<Value = String> {
         .prop_map(|elements| format!("/{}", elements.join("/")))
 }
 
-/// One character of a guard as somebody may spell it who wants to go around it.
+/// Encodes one character of a protected path as an attacker might.
 fn spelled(character: char, choice: u8) -> String {
     let escaped: String = character.to_string().bytes().map(|byte| format!("%{byte:02X}")).collect();
     match (character, choice) {
@@ -121,7 +121,7 @@ fn spelled(character: char, choice: u8) -> String {
         ('/', 6) => "/./".to_owned(),
         ('/', 7) => "/y/../".to_owned(),
         ('/', 8) => "/y%2Fy/../".to_owned(),
-        // What stands behind the `%` of a guard's own escape is spelled as it is, and so is what a path cannot hold.
+        // Preserve the protected path's own escapes.
         ('%', _) | ('/', _) => character.to_string(),
         (_, 0..4) => escaped,
         (_, 4) => escaped.to_lowercase(),
@@ -129,7 +129,7 @@ fn spelled(character: char, choice: u8) -> String {
     }
 }
 
-/// A guard and a path that may lead around it.
+/// A protected path and an attempt to bypass it.
 fn attack() -> impl Strategy<Value = (String, String)> {
     (guard(), prop::collection::vec(0u8..14, 40), piece()).prop_map(|(guard, choices, end)| {
         let mut escape = 0u8;
@@ -161,7 +161,7 @@ fn guarded(guard: &str) -> Router<&'static str, ()> {
     Router::default().update([fragment("guarded", guard, 0), fragment("open", below, 1), fragment("open2", "/", 2)])
 }
 
-/// That a path does not reach the handler of a guard on the terms of an open route.
+/// Asserts that `path` does not reach the protected handler through an open route.
 fn check(guard: &str, path: &str) -> Result<(), TestCaseError> {
     let router = guarded(guard);
     let table = router.find_host(ListenerName::tcp(80), "a.io").expect("the catch-all");
@@ -199,7 +199,7 @@ proptest! {
             let escapes = !inside && !"/%".contains(character) && picks >> (i % 64) & 1 == 1;
             if escapes { spelled(character, 1) } else { character.to_string() }
         }).collect();
-        // A written space is no path; everything else that a guard holds is.
+        // A literal space is invalid in a request path.
         let path = path.replace(' ', "%20");
         let router = guarded(&guard);
         let table = router.find_host(ListenerName::tcp(80), "a.io").expect("the catch-all");

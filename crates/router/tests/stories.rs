@@ -1,4 +1,4 @@
-//! Runs the stories in `stories/`: routes in the order in which they are tried, requests, and what answers them.
+//! Runs the stories in `stories/`, each a list of ordered routes and the expected result of requests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,7 +16,7 @@ use serde::Deserialize;
 struct Story {
     story: String,
     routes: Vec<Route>,
-    /// `METHOD authority/path?query` and the name of the route that answers, `NAME unbuilt`, or a status.
+    /// Maps `METHOD authority/path?query` to a route name, `NAME unbuilt`, or a status.
     requests: BTreeMap<String, String>,
     /// Headers of all requests.
     #[serde(default)]
