@@ -1,29 +1,21 @@
 //! Wraps each body in an envelope that always loads, so that a resource with an invalid body keeps its claims.
 
-use std::fmt;
-
+use bytes::Bytes;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::{Body, Domain, Kind, ListenerName, Match, Resource, ResourceId};
+use crate::{Body, Domain, Kind, ListenerName, Match, ObjectRef, ResourceId, SecretDigest};
 
-/// The object that a resource was translated from. Errors are reported on it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ObjectRef {
-    /// The object's kind, such as `Ingress`.
-    pub kind: String,
-    /// The namespace; empty for cluster-scoped kinds.
-    pub namespace: String,
-    /// The name.
-    pub name: String,
-}
-
-impl fmt::Display for ObjectRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}/{}", self.kind, self.namespace, self.name)
-    }
+/// An encoded resource, exactly as it is sent and hashed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Resource {
+    /// Kind and name.
+    pub id: ResourceId,
+    /// The encoded envelope.
+    pub bytes: Bytes,
+    /// The referenced secret files, sorted and deduplicated.
+    pub secrets: Vec<SecretDigest>,
 }
 
 /// The requests that a fragment handles. The format is the same in every schema version.
@@ -128,7 +120,7 @@ impl Envelope {
         Envelope { v: 1, origin, claims, disabled: Some(reason), body: None }.encode(id, Vec::new())
     }
 
-    fn encode(&self, id: ResourceId, secrets: Vec<crate::SecretDigest>) -> Resource {
+    fn encode(&self, id: ResourceId, secrets: Vec<SecretDigest>) -> Resource {
         let bytes = serde_json::to_vec(self).expect("an envelope has only string keys");
         // The buffer is long-lived, so drop its spare capacity.
         let bytes = bytes.into_boxed_slice().into();

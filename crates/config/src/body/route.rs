@@ -1,143 +1,10 @@
-//! The bodies: what each kind of resource says. Unknown fields are errors; fields at their default are not written.
+//! Defines the actions of routes: forward, redirect or respond.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    CertificateName, ForwardOptions, ListenerOptions, MemberSetName, PolicyName, PoolName, Recording, SecretDigest,
-    Template, TlsVersions, UrlTemplate,
-};
-
-pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
-}
-
-/// The protocol of a listener.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum ListenerProtocol {
-    /// HTTP/1.1 and HTTP/2 by prior knowledge, without TLS.
-    Http,
-    /// TLS. Each host terminates it, for HTTP or a byte stream, or passes it through.
-    Tls,
-    /// A byte stream, forwarded to one pool.
-    Raw,
-}
-
-/// How a TLS handshake is handled when no host matches the server name.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum UnknownName {
-    /// Serves the default certificate. Requests return 404.
-    #[default]
-    Default,
-    /// Rejects the handshake with `unrecognized_name` (RFC 6066 section 3).
-    Refuse,
-}
-
-/// A listening port.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ListenerBody {
-    /// The protocol.
-    pub protocol: ListenerProtocol,
-    /// TLS only: how unknown server names are handled.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub unknown_name: UnknownName,
-    /// TLS only: the certificate for hosts without one. Defaults to a self-signed certificate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub default_certificate: Option<CertificateName>,
-    /// Raw only: the destination pool.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pool: Option<PoolName>,
-    /// Options for all connections and requests.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub options: ListenerOptions,
-}
-
-impl ListenerBody {
-    /// Returns a listener with default settings.
-    pub fn of(protocol: ListenerProtocol) -> ListenerBody {
-        let options = ListenerOptions::default();
-        ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, pool: None, options }
-    }
-}
-
-/// One domain on one listener.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct HostBody {
-    /// The namespace that owns the domain on this listener.
-    pub owner: String,
-    /// The TLS mode. Unset on listeners without TLS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls: Option<HostTls>,
-}
-
-/// How a host handles TLS.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
-pub enum HostTls {
-    /// Terminates TLS and routes HTTP requests.
-    Terminate {
-        /// The first live certificate that the client supports is served. If empty, `fallback` applies.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        certificates: Vec<CertificateName>,
-        /// The behavior when no certificate is live.
-        #[serde(default, skip_serializing_if = "is_default")]
-        fallback: UnknownName,
-        /// Client certificate authentication.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        client_auth: Option<ClientAuth>,
-    },
-    /// Terminates TLS and forwards the byte stream.
-    Stream {
-        /// As in `terminate`.
-        certificates: Vec<CertificateName>,
-        /// The destination pool.
-        pool: PoolName,
-    },
-    /// Forwards the connection without decrypting it. Only the ClientHello is parsed.
-    Passthrough {
-        /// The destination pool.
-        pool: PoolName,
-        /// Policies whose `deny` and `allow` apply. One that is not live or requires credentials rejects all
-        /// connections.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        policies: Vec<PolicyName>,
-    },
-}
-
-/// Client certificate authentication. Failures return 400. Backends receive `ssl-client-verify`,
-/// `ssl-client-subject-dn` and `ssl-client-issuer-dn`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ClientAuth {
-    /// The digest of the PEM file with CA certificates and optional CRLs.
-    pub ca_bundle: SecretDigest,
-    /// The verification mode.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub verify: ClientVerify,
-    /// The maximum number of intermediate certificates. Defaults to 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub depth: Option<u8>,
-    /// An unanchored regex for the subject (RFC 4514) of the verified certificate. A mismatch returns 403.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub subject: Option<String>,
-}
-
-/// The verification mode for client certificates.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum ClientVerify {
-    /// Requires a certificate signed by a trusted CA.
-    #[default]
-    Required,
-    /// Also accepts clients that present no certificate.
-    Optional,
-    /// Accepts all clients and reports the verification result to the backend.
-    ReportOnly,
-}
+use super::is_default;
+use crate::{ForwardOptions, PolicyName, PoolName, Template, UrlTemplate};
 
 /// The actions of a fragment's routes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -360,80 +227,26 @@ pub struct Timeouts {
     pub request_ms: Option<u64>,
 }
 
-/// The protocol used with the members of a pool.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum UpstreamProtocol {
-    /// HTTP/1.1.
-    #[default]
-    Http1,
-    /// HTTP/2, without TLS by prior knowledge (RFC 9113 section 3.3).
-    H2,
-    /// A byte stream.
-    Raw,
-}
-
-/// Where the members of a pool come from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum MemberSource {
-    /// A member set, which is pushed separately from the configuration.
-    Set(MemberSetName),
-    /// A DNS name (ExternalName). `scalwsd` filters the resolved addresses through its deny list.
-    Dns {
-        /// The name.
-        host: String,
-        /// The port.
-        port: u16,
-    },
-}
-
-/// TLS settings for upstream connections.
+/// The access log and tracing options of a route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct BackendTls {
-    /// The name or IP address to verify, also sent as SNI.
-    pub server_name: String,
-    /// The digest of the PEM file with CA certificates and CRLs. Defaults to the system CAs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ca_bundle: Option<SecretDigest>,
-    /// The maximum number of intermediate certificates.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub depth: Option<u8>,
-    /// Disables certificate verification.
+pub struct Recording {
+    /// Omits requests from the access log.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub insecure_skip_verify: bool,
-    /// No SNI is sent.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub without_sni: bool,
-    /// The client certificate to present. If it is not live, neither is the pool.
+    pub unlogged: bool,
+    /// Records a span per request (W3C Trace Context) if the listener has a collector.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub client_certificate: Option<CertificateName>,
-    /// The allowed TLS versions.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub versions: TlsVersions,
+    pub span: Option<Span>,
 }
 
-/// A set of upstream servers and how to connect to them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// The span of a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct PoolBody {
-    /// Where the members come from.
-    pub members: MemberSource,
-    /// The upstream protocol.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub protocol: UpstreamProtocol,
-    /// The upstream TLS settings.
+pub struct Span {
+    /// The span name. Defaults to the method.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls: Option<BackendTls>,
-}
-
-/// A certificate and the digest of its private key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct CertificateBody {
-    /// The chain in PEM, leaf first.
-    pub chain: String,
-    /// The digest of the PEM file with the private key.
-    pub key: SecretDigest,
+    pub name: Option<String>,
+    /// Ignores the client's `traceparent` and starts a new trace.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub ignore_incoming: bool,
 }

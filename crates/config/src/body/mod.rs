@@ -1,5 +1,14 @@
 //! Defines the body of each resource kind. Unknown fields are errors; default values are not serialized.
 
+pub(crate) mod forwarding;
+pub(crate) mod host;
+pub(crate) mod listener;
+pub(crate) mod policy;
+pub(crate) mod pool;
+mod references;
+pub(crate) mod route;
+pub(crate) mod template;
+
 use crate::{
     BackendTls, CertificateBody, FragmentBody, HostBody, HostTls, Kind, ListenerBody, PolicyBody, PoolBody,
     SecretDigest,
@@ -83,4 +92,8 @@ impl Body {
             _ => Vec::new(),
         }
     }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }

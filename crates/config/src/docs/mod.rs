@@ -1,11 +1,13 @@
 //! Generates the configuration reference and JSON Schema from the types.
 
+mod schema;
+
 use std::fmt::Write;
 
 use serde_json::{Map, Value};
 
+use self::schema::{document, sorted};
 use crate::limits;
-use crate::schema::{document, sorted};
 
 const INTRODUCTION: &str = "\
 # Configuration

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::kinds::is_default;
+use super::is_default;
 use crate::{PoolName, Template};
 
 /// The default size limit of a request body, in bytes.

@@ -9,7 +9,7 @@ use config::{
 };
 use http::HeaderName;
 
-use crate::request::Request;
+use super::request::Request;
 
 /// The compiled routes of one source object for one domain, with a caller-defined payload.
 ///

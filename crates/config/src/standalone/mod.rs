@@ -1,5 +1,7 @@
 //! Defines `scalws.yaml`, the configuration file of a proxy without an agent.
 
+pub(crate) mod convert;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use config::Domain;
 
+use super::table::HostTable;
 use crate::shared_map::SharedMap;
-use crate::table::HostTable;
 
 /// The route tables of one listener. Wildcards are keyed by the suffix after their first dot.
 #[derive(Debug)]

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use config::{Captures, HostName, compared, decoded};
 use http::HeaderMap;
 
-use crate::fragment::{Fragment, PathRule, Rule};
-use crate::readings::readings;
-use crate::request::Request;
+use super::ambiguity::readings;
+use super::fragment::{Fragment, PathRule, Rule};
+use super::request::Request;
 use crate::shared_map::{Hasher, SharedMap};
 
 /// The ordered matches of all fragments that claim one domain on one listener.

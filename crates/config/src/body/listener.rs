@@ -3,8 +3,59 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::kinds::is_default;
-use crate::{HeaderChanges, Network, PoolName};
+use super::is_default;
+use crate::{CertificateName, HeaderChanges, Network, PoolName};
+
+/// The protocol of a listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ListenerProtocol {
+    /// HTTP/1.1 and HTTP/2 by prior knowledge, without TLS.
+    Http,
+    /// TLS. Each host terminates it, for HTTP or a byte stream, or passes it through.
+    Tls,
+    /// A byte stream, forwarded to one pool.
+    Raw,
+}
+
+/// How a TLS handshake is handled when no host matches the server name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum UnknownName {
+    /// Serves the default certificate. Requests return 404.
+    #[default]
+    Default,
+    /// Rejects the handshake with `unrecognized_name` (RFC 6066 section 3).
+    Refuse,
+}
+
+/// A listening port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ListenerBody {
+    /// The protocol.
+    pub protocol: ListenerProtocol,
+    /// TLS only: how unknown server names are handled.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub unknown_name: UnknownName,
+    /// TLS only: the certificate for hosts without one. Defaults to a self-signed certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_certificate: Option<CertificateName>,
+    /// Raw only: the destination pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<PoolName>,
+    /// Options for all connections and requests.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: ListenerOptions,
+}
+
+impl ListenerBody {
+    /// Returns a listener with default settings.
+    pub fn of(protocol: ListenerProtocol) -> ListenerBody {
+        let options = ListenerOptions::default();
+        ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, pool: None, options }
+    }
+}
 
 /// Options for all connections and requests of a listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -98,28 +149,4 @@ pub struct Traces {
     pub service_name: String,
     /// The sampling rate of new traces, in parts per million.
     pub sampled_per_million: u32,
-}
-
-/// The access log and tracing options of a route.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Recording {
-    /// Omits requests from the access log.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub unlogged: bool,
-    /// Records a span per request (W3C Trace Context) if the listener has a collector.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub span: Option<Span>,
-}
-
-/// The span of a request.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Span {
-    /// The span name. Defaults to the method.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub name: Option<String>,
-    /// Ignores the client's `traceparent` and starts a new trace.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub ignore_incoming: bool,
 }

@@ -1,9 +1,8 @@
-//! A resource as it travels: identity, bytes, and the secrets that its bytes name.
+//! Identifies resources and secret files.
 
 use std::fmt;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::{Kind, Name};
@@ -39,15 +38,4 @@ impl fmt::Display for SecretDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
-}
-
-/// An encoded resource, exactly as it is sent and hashed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Resource {
-    /// Kind and name.
-    pub id: ResourceId,
-    /// The encoded envelope.
-    pub bytes: Bytes,
-    /// The referenced secret files, sorted and deduplicated.
-    pub secrets: Vec<SecretDigest>,
 }

@@ -1,16 +1,15 @@
 //! Validates resource bodies: ranges, syntax, and consistency with the resource's name and claims.
 
-use crate::check_options::{
-    check_client_auth, check_forwarding, check_listening, check_policy, check_template, check_url,
+use super::options::{
+    at_most, check_client_auth, check_forwarding, check_headers, check_listening, check_policy, check_template,
+    check_url, digest,
 };
-use crate::limits::{
-    CERTIFICATES_MAX, HEADER_CHANGES_MAX, POLICIES_MAX, RETRIES_MAX, SHARES_MAX, TIMEOUT_MS_MAX, WEIGHT_MAX,
-};
-use crate::text::{changeable_header, header_value, location_host, sent_authority, sent_path, server_name};
+use crate::limits::{CERTIFICATES_MAX, POLICIES_MAX, RETRIES_MAX, SHARES_MAX, TIMEOUT_MS_MAX, WEIGHT_MAX};
+use crate::text::{location_host, sent_authority, sent_path, server_name};
 use crate::{
-    Action, Body, CertificateBody, Claims, ForwardAction, FragmentBody, HeaderChanges, HostBody, HostTls, ListenerBody,
-    ListenerProtocol, MemberSource, PathMatch, PathRewrite, PoolBody, Redirect, RedirectPath, RouteAction,
-    SecretDigest, Share, Timeouts, Transport, TypedName, UnknownName,
+    Action, Body, CertificateBody, Claims, ForwardAction, FragmentBody, HostBody, HostTls, ListenerBody,
+    ListenerProtocol, MemberSource, PathMatch, PathRewrite, PoolBody, Redirect, RedirectPath, RouteAction, Share,
+    Timeouts, Transport, TypedName, UnknownName,
 };
 
 /// Validates a body. The error names the field, the value and the rule.
@@ -161,27 +160,6 @@ fn needs_prefix(matched: &PathMatch) -> Result<(), String> {
     }
 }
 
-pub(crate) fn check_headers(changes: &HeaderChanges) -> Result<(), String> {
-    let HeaderChanges { remove, set, add } = changes;
-    for (field, count) in [("remove", remove.len()), ("set", set.len()), ("add", add.len())] {
-        at_most(field, count, HEADER_CHANGES_MAX)?;
-    }
-    for (i, name) in remove.iter().enumerate() {
-        changeable_header(name).map_err(|why| format!("remove[{i}]: {why}"))?;
-    }
-    for (field, list) in [("set", set), ("add", add)] {
-        for (i, (name, value)) in list.iter().enumerate() {
-            changeable_header(name).and_then(|()| header_value(value)).map_err(|why| format!("{field}[{i}]: {why}"))?;
-        }
-    }
-    for (i, (name, _)) in set.iter().enumerate() {
-        if set[..i].iter().any(|(earlier, _)| earlier == name) {
-            return Err(format!("set[{i}]: {name:?} occurs twice"));
-        }
-    }
-    Ok(())
-}
-
 fn check_timeouts(timeouts: &Timeouts) -> Result<(), String> {
     let Timeouts { connect_ms, idle_ms, send_ms, request_ms } = timeouts;
     for (field, time) in
@@ -219,15 +197,6 @@ fn check_certificate(body: &CertificateBody) -> Result<(), String> {
         return Err("chain: it holds no certificate in PEM (RFC 7468 section 5)".to_owned());
     }
     digest("key", &body.key)
-}
-
-pub(crate) fn at_most(field: &str, count: usize, max: usize) -> Result<(), String> {
-    if count > max { Err(format!("{field}: {count} are more than {max}")) } else { Ok(()) }
-}
-
-pub(crate) fn digest(field: &str, digest: &SecretDigest) -> Result<(), String> {
-    // The digest becomes a file name, so anything else would allow path traversal.
-    if digest.is_well_formed() { Ok(()) } else { Err(format!("{field}: not 64 lower-case hexadecimal digits")) }
 }
 
 fn port(field: &str, port: u16) -> Result<(), String> {

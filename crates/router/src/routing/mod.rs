@@ -1,15 +1,21 @@
 //! Holds the route tables of a proxy and updates them incrementally.
 
+mod ambiguity;
+pub(crate) mod fragment;
+mod hosts;
+mod request;
+pub(crate) mod table;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use config::{Domain, FragmentName, HostName, ListenerName, Name};
 
-use crate::fragment::Fragment;
-use crate::hosts::Hosts;
+use self::fragment::Fragment;
+use self::hosts::Hosts;
+use self::table::{HostTable, Index};
 use crate::shared_map::SharedMap;
-use crate::table::{HostTable, Index};
 
 /// The route tables of all listeners. `F` and `H` are the caller's payloads for fragments and hosts.
 ///

@@ -1,7 +1,11 @@
 //! Decodes and validates a resource. Translation runs this before sending, and `scalwsd` before serving.
 
-use crate::check_body::check_body;
-use crate::check_claims::check_envelope;
+mod body;
+pub(crate) mod claims;
+mod options;
+
+use self::body::check_body;
+use self::claims::check_envelope;
 use crate::limits::{BODY_BYTES_MAX, MESSAGE_CHARS_MAX, RESOURCE_BYTES_MAX, SCHEMA_VERSION};
 use crate::text::sanitize;
 use crate::{Body, Claims, Disabled, Envelope, EnvelopeError, ObjectRef, ResourceId, TypedName};

@@ -1,11 +1,10 @@
 //! Validates policies, templates, and route and listener options.
 
-use crate::check_body::{at_most, check_headers, digest};
 use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, PIECES_MAX, RESPONSE_HEAD_BYTES_MAX, TIMEOUT_MS_MAX};
 use crate::text::{changeable_header, header_name, header_value, is_token, sent_authority};
 use crate::{
-    Balancing, Canary, CanaryHeader, ClientAuth, ClientVerify, Cors, ErrorPages, ExternalAuth, ForwardOptions, Limits,
-    ListenerOptions, Pattern, Piece, PolicyBody, Template, UrlTemplate,
+    Balancing, Canary, CanaryHeader, ClientAuth, ClientVerify, Cors, ErrorPages, ExternalAuth, ForwardOptions,
+    HeaderChanges, Limits, ListenerOptions, Pattern, Piece, PolicyBody, SecretDigest, Template, UrlTemplate,
 };
 
 type Checked = Result<(), String>;
@@ -166,4 +165,34 @@ pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
     each("responseHeaders", [&options.response_headers], check_headers)?;
     each("hsts", options.hsts.as_deref(), header_value)?;
     each("traces", &options.traces, |traces| must(traces.sampled_per_million <= 1_000_000, "more than all are sampled"))
+}
+
+pub(crate) fn check_headers(changes: &HeaderChanges) -> Result<(), String> {
+    let HeaderChanges { remove, set, add } = changes;
+    for (field, count) in [("remove", remove.len()), ("set", set.len()), ("add", add.len())] {
+        at_most(field, count, HEADER_CHANGES_MAX)?;
+    }
+    for (i, name) in remove.iter().enumerate() {
+        changeable_header(name).map_err(|why| format!("remove[{i}]: {why}"))?;
+    }
+    for (field, list) in [("set", set), ("add", add)] {
+        for (i, (name, value)) in list.iter().enumerate() {
+            changeable_header(name).and_then(|()| header_value(value)).map_err(|why| format!("{field}[{i}]: {why}"))?;
+        }
+    }
+    for (i, (name, _)) in set.iter().enumerate() {
+        if set[..i].iter().any(|(earlier, _)| earlier == name) {
+            return Err(format!("set[{i}]: {name:?} occurs twice"));
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn at_most(field: &str, count: usize, max: usize) -> Result<(), String> {
+    if count > max { Err(format!("{field}: {count} are more than {max}")) } else { Ok(()) }
+}
+
+pub(crate) fn digest(field: &str, digest: &SecretDigest) -> Result<(), String> {
+    // The digest becomes a file name, so anything else would allow path traversal.
+    if digest.is_well_formed() { Ok(()) } else { Err(format!("{field}: not 64 lower-case hexadecimal digits")) }
 }

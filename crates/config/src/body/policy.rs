@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::kinds::is_default;
+use super::is_default;
 use crate::{Network, PoolName, SecretDigest, Template, UrlTemplate};
 
 /// The checks that a request must pass. Routes that reference the same policy share its counters.

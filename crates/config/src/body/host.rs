@@ -1,0 +1,93 @@
+//! Defines hosts, their TLS modes and their certificates.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::is_default;
+use crate::{CertificateName, PolicyName, PoolName, SecretDigest, UnknownName};
+
+/// One domain on one listener.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct HostBody {
+    /// The namespace that owns the domain on this listener.
+    pub owner: String,
+    /// The TLS mode. Unset on listeners without TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<HostTls>,
+}
+
+/// How a host handles TLS.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
+pub enum HostTls {
+    /// Terminates TLS and routes HTTP requests.
+    Terminate {
+        /// The first live certificate that the client supports is served. If empty, `fallback` applies.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        certificates: Vec<CertificateName>,
+        /// The behavior when no certificate is live.
+        #[serde(default, skip_serializing_if = "is_default")]
+        fallback: UnknownName,
+        /// Client certificate authentication.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        client_auth: Option<ClientAuth>,
+    },
+    /// Terminates TLS and forwards the byte stream.
+    Stream {
+        /// As in `terminate`.
+        certificates: Vec<CertificateName>,
+        /// The destination pool.
+        pool: PoolName,
+    },
+    /// Forwards the connection without decrypting it. Only the ClientHello is parsed.
+    Passthrough {
+        /// The destination pool.
+        pool: PoolName,
+        /// Policies whose `deny` and `allow` apply. One that is not live or requires credentials rejects all
+        /// connections.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        policies: Vec<PolicyName>,
+    },
+}
+
+/// Client certificate authentication. Failures return 400. Backends receive `ssl-client-verify`,
+/// `ssl-client-subject-dn` and `ssl-client-issuer-dn`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClientAuth {
+    /// The digest of the PEM file with CA certificates and optional CRLs.
+    pub ca_bundle: SecretDigest,
+    /// The verification mode.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub verify: ClientVerify,
+    /// The maximum number of intermediate certificates. Defaults to 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub depth: Option<u8>,
+    /// An unanchored regex for the subject (RFC 4514) of the verified certificate. A mismatch returns 403.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+}
+
+/// The verification mode for client certificates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum ClientVerify {
+    /// Requires a certificate signed by a trusted CA.
+    #[default]
+    Required,
+    /// Also accepts clients that present no certificate.
+    Optional,
+    /// Accepts all clients and reports the verification result to the backend.
+    ReportOnly,
+}
+
+/// A certificate and the digest of its private key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CertificateBody {
+    /// The chain in PEM, leaf first.
+    pub chain: String,
+    /// The digest of the PEM file with the private key.
+    pub key: SecretDigest,
+}

@@ -1,0 +1,75 @@
+//! Defines upstream pools.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::is_default;
+use crate::{CertificateName, MemberSetName, SecretDigest, TlsVersions};
+
+/// The protocol used with the members of a pool.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum UpstreamProtocol {
+    /// HTTP/1.1.
+    #[default]
+    Http1,
+    /// HTTP/2, without TLS by prior knowledge (RFC 9113 section 3.3).
+    H2,
+    /// A byte stream.
+    Raw,
+}
+
+/// Where the members of a pool come from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum MemberSource {
+    /// A member set, which is pushed separately from the configuration.
+    Set(MemberSetName),
+    /// A DNS name (ExternalName). `scalwsd` filters the resolved addresses through its deny list.
+    Dns {
+        /// The name.
+        host: String,
+        /// The port.
+        port: u16,
+    },
+}
+
+/// TLS settings for upstream connections.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct BackendTls {
+    /// The name or IP address to verify, also sent as SNI.
+    pub server_name: String,
+    /// The digest of the PEM file with CA certificates and CRLs. Defaults to the system CAs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_bundle: Option<SecretDigest>,
+    /// The maximum number of intermediate certificates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub depth: Option<u8>,
+    /// Disables certificate verification.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub insecure_skip_verify: bool,
+    /// No SNI is sent.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub without_sni: bool,
+    /// The client certificate to present. If it is not live, neither is the pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_certificate: Option<CertificateName>,
+    /// The allowed TLS versions.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub versions: TlsVersions,
+}
+
+/// A set of upstream servers and how to connect to them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct PoolBody {
+    /// Where the members come from.
+    pub members: MemberSource,
+    /// The upstream protocol.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub protocol: UpstreamProtocol,
+    /// The upstream TLS settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<BackendTls>,
+}

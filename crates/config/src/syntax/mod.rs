@@ -1,0 +1,7 @@
+//! Parses and validates individual values.
+
+pub(crate) mod domain;
+pub(crate) mod network;
+pub(crate) mod path;
+pub(crate) mod pattern;
+pub mod text;
