@@ -89,10 +89,10 @@ impl Envelope {
         let fail = |why: String| EnvelopeError { id: id.clone(), why };
         let envelope: Envelope = serde_json::from_slice(bytes).map_err(|e| fail(e.to_string()))?;
         if envelope.claims.is_some() != (id.kind == Kind::Fragment) {
-            return Err(fail("exactly the fragments carry claims".to_owned()));
+            return Err(fail("claims are required on fragments and not allowed on other kinds".to_owned()));
         }
         if envelope.body.is_some() == envelope.disabled.is_some() {
-            return Err(fail("exactly one of body and disabled must be there".to_owned()));
+            return Err(fail("exactly one of body and disabled must be set".to_owned()));
         }
         Ok(envelope)
     }

@@ -10,7 +10,7 @@ pub enum AuthorityError {
     #[error("the host is empty")]
     Empty,
     /// It contains userinfo, which is forbidden (RFC 9110 section 4.2.4).
-    #[error("the host holds user information")]
+    #[error("the host contains userinfo")]
     UserInfo,
     /// The host is neither a name nor an IP address.
     #[error("the host is neither a name nor an address")]

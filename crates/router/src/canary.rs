@@ -41,18 +41,18 @@ impl CanaryRule {
     }
 
     /// Evaluates the header, the cookie and the weight, in that order.
-    pub fn decide(&self, facts: &RequestInfo<'_>) -> CanaryDecision {
-        let by_cookie = || always_or_never(facts.cookies(self.rule.cookie.as_ref()?).next()?.as_bytes());
-        self.by_header(facts).or_else(by_cookie).unwrap_or(match (self.rule.weight, self.rule.total) {
+    pub fn decide(&self, request: &RequestInfo<'_>) -> CanaryDecision {
+        let by_cookie = || always_or_never(request.cookies(self.rule.cookie.as_ref()?).next()?.as_bytes());
+        self.by_header(request).or_else(by_cookie).unwrap_or(match (self.rule.weight, self.rule.total) {
             (0, _) => CanaryDecision::Main,
             (weight, total) if weight >= total => CanaryDecision::Canary,
             (weight, total) => CanaryDecision::Weighted { weight, total },
         })
     }
 
-    fn by_header(&self, facts: &RequestInfo<'_>) -> Option<CanaryDecision> {
+    fn by_header(&self, request: &RequestInfo<'_>) -> Option<CanaryDecision> {
         let (name, wanted) = self.rule.header.as_ref()?;
-        let value = facts.headers.get(name)?.as_bytes();
+        let value = request.headers.get(name)?.as_bytes();
         match wanted {
             CanaryHeader::AlwaysOrNever => always_or_never(value),
             CanaryHeader::Value(wanted) => (value == wanted.as_bytes()).then_some(CanaryDecision::Canary),

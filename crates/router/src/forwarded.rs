@@ -52,13 +52,13 @@ impl TrustedProxies {
         if !self.trusts_all_headers(peer.address) {
             return Hop { address, ..peer };
         }
-        let https = match last_first(headers, "x-forwarded-proto").next() {
+        let https = match entries_reversed(headers, "x-forwarded-proto").next() {
             Some(scheme) if scheme.eq_ignore_ascii_case("https") => true,
             Some(scheme) if scheme.eq_ignore_ascii_case("http") => false,
             _ => peer.https,
         };
-        let said = last_first(headers, "x-forwarded-port").next().and_then(|port| port.parse().ok());
-        let port = match said {
+        let reported = entries_reversed(headers, "x-forwarded-port").next().and_then(|port| port.parse().ok());
+        let port = match reported {
             Some(port @ 1..) => port,
             _ if https == peer.https => peer.port,
             // The peer's port belongs to the other scheme.
@@ -73,14 +73,14 @@ impl TrustedProxies {
         if !self.trusts_all_headers(peer) {
             return None;
         }
-        last_first(headers, "x-forwarded-host").next().filter(|said| authority(said).is_ok())
+        entries_reversed(headers, "x-forwarded-host").next().filter(|reported| authority(reported).is_ok())
     }
 
     /// Stops at the first untrusted or invalid entry, because all entries before it can be forged.
     fn address(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let Some(header) = self.address_header(peer) else { return peer };
         let mut client = peer;
-        for address in last_first(headers, header.as_str()).map_while(read_address) {
+        for address in entries_reversed(headers, header.as_str()).map_while(read_address) {
             client = address;
             if !self.proxies.contains(address) {
                 break;
@@ -91,7 +91,7 @@ impl TrustedProxies {
 }
 
 /// Iterates over a list header (RFC 9110 section 5.6.1) in reverse, starting with the entry that the peer added.
-fn last_first<'h>(headers: &'h HeaderMap, name: &str) -> impl Iterator<Item = &'h str> + use<'h> {
+fn entries_reversed<'h>(headers: &'h HeaderMap, name: &str) -> impl Iterator<Item = &'h str> + use<'h> {
     let entries = headers.get_all(name).into_iter().rev().flat_map(|line| line.as_bytes().rsplit(|b| *b == b','));
     entries.map(|entry| str::from_utf8(entry.trim_ascii()).unwrap_or(""))
 }
@@ -112,7 +112,7 @@ mod tests {
     }
 
     /// Address, https, port and authority. The names of the headers are without `x-forwarded-`.
-    fn believed(forwarded: &Forwarded, peer: &str, lines: &[(&str, &str)]) -> String {
+    fn resolve(forwarded: &Forwarded, peer: &str, lines: &[(&str, &str)]) -> String {
         let line = |(name, value): &(&str, &str)| {
             (format!("x-forwarded-{name}").parse().unwrap(), HeaderValue::from_bytes(value.as_bytes()).unwrap())
         };
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_client_is_the_last_address_that_no_proxy_has() {
+    fn the_client_is_the_last_untrusted_address() {
         for (lines, wanted) in [
             (&["6.6.6.6, 1.1.1.1, 10.0.0.2"][..], "1.1.1.1"),
             (&["6.6.6.6", "1.1.1.1", "10.0.0.2"], "1.1.1.1"),
@@ -138,27 +138,27 @@ mod tests {
             (&[], "10.0.0.1"),
         ] {
             let lines: Vec<_> = lines.iter().map(|line| ("for", *line)).collect();
-            assert_eq!(believed(&proxies(), "10.0.0.1", &lines), format!("{wanted} false 81 -"), "{lines:?}");
+            assert_eq!(resolve(&proxies(), "10.0.0.1", &lines), format!("{wanted} false 81 -"), "{lines:?}");
         }
     }
 
     #[test]
-    fn a_peer_is_believed_as_far_as_it_is_trusted() {
+    fn only_trusted_headers_are_used() {
         let all = [("for", "1.1.1.1"), ("by", "2.2.2.2"), ("proto", "HTTPS"), ("port", "444"), ("host", "a.test")];
-        assert_eq!(believed(&proxies(), "10.0.0.1", &all), "1.1.1.1 true 444 a.test");
-        assert_eq!(believed(&proxies(), "6.6.6.6", &all), "6.6.6.6 false 81 -");
+        assert_eq!(resolve(&proxies(), "10.0.0.1", &all), "1.1.1.1 true 444 a.test");
+        assert_eq!(resolve(&proxies(), "6.6.6.6", &all), "6.6.6.6 false 81 -");
         let narrow = Forwarded { address_only: true, header: Some("x-forwarded-by".to_owned()), ..proxies() };
-        assert_eq!(believed(&narrow, "10.0.0.1", &all), "2.2.2.2 false 81 -");
+        assert_eq!(resolve(&narrow, "10.0.0.1", &all), "2.2.2.2 false 81 -");
     }
 
     #[test]
-    fn of_scheme_port_and_host_only_the_peers_own_readable_word_counts() {
+    fn scheme_port_and_host_use_only_a_valid_last_entry() {
         for (lines, wanted) in [
             (&[("proto", "https")][..], "true 443 -"),
             (&[("proto", "https, http"), ("port", "1, 2"), ("host", "evil.test, a.test")], "false 2 a.test"),
             (&[("proto", "ftp"), ("port", "0"), ("host", "a.test/@evil.test")], "false 81 -"),
         ] {
-            assert_eq!(believed(&proxies(), "10.0.0.1", lines), format!("10.0.0.1 {wanted}"), "{lines:?}");
+            assert_eq!(resolve(&proxies(), "10.0.0.1", lines), format!("10.0.0.1 {wanted}"), "{lines:?}");
         }
     }
 }

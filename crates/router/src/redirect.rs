@@ -48,7 +48,7 @@ mod tests {
         RequestInfo { client, https: false, method: "GET", host, authority, target, path, headers, captures: None }
     }
 
-    fn led(change: &Redirect, covered: usize) -> String {
+    fn redirected(change: &Redirect, covered: usize) -> String {
         location(change, &at("/foo/bar?q=1", &http::HeaderMap::new()), covered, 8080)
     }
 
@@ -58,26 +58,26 @@ mod tests {
 
     #[test]
     fn to_https_keeps_host_path_and_query_and_omits_the_usual_port() {
-        let led = |target, port, trim| to_https(&at(target, &http::HeaderMap::new()), port, trim);
-        assert_eq!(led("/a%2Fb?x=%20", 443, false), "https://a.example/a%2Fb?x=%20");
-        assert_eq!(led("/a/", 8443, false), "https://a.example:8443/a/");
+        let redirected = |target, port, trim| to_https(&at(target, &http::HeaderMap::new()), port, trim);
+        assert_eq!(redirected("/a%2Fb?x=%20", 443, false), "https://a.example/a%2Fb?x=%20");
+        assert_eq!(redirected("/a/", 8443, false), "https://a.example:8443/a/");
         for (target, trimmed) in [("/a/", "/a"), ("/", "/"), ("/a/?to=/", "/a/?to=/")] {
-            assert_eq!(led(target, 443, true), format!("https://a.example{trimmed}"));
+            assert_eq!(redirected(target, 443, true), format!("https://a.example{trimmed}"));
         }
     }
 
     #[test]
     fn a_redirect_changes_what_it_names_and_keeps_the_rest() {
-        assert_eq!(led(&plain(), 0), "http://a.example:8080/foo/bar?q=1");
+        assert_eq!(redirected(&plain(), 0), "http://a.example:8080/foo/bar?q=1");
         let scheme = Redirect { scheme: Some("https".to_owned()), ..plain() };
-        assert_eq!(led(&scheme, 0), "https://a.example/foo/bar?q=1");
+        assert_eq!(redirected(&scheme, 0), "https://a.example/foo/bar?q=1");
         let port = Redirect { port: Some(80), ..plain() };
-        assert_eq!(led(&port, 0), "http://a.example/foo/bar?q=1");
+        assert_eq!(redirected(&port, 0), "http://a.example/foo/bar?q=1");
         let host = Redirect { host: Some("b.example".to_owned()), port: Some(9000), ..plain() };
-        assert_eq!(led(&host, 0), "http://b.example:9000/foo/bar?q=1");
+        assert_eq!(redirected(&host, 0), "http://b.example:9000/foo/bar?q=1");
         let full = Redirect { path: Some(RedirectPath::Full("/new".to_owned())), ..plain() };
-        assert_eq!(led(&full, 0), "http://a.example:8080/new?q=1");
+        assert_eq!(redirected(&full, 0), "http://a.example:8080/new?q=1");
         let prefix = Redirect { path: Some(RedirectPath::Prefix("/x".to_owned())), ..plain() };
-        assert_eq!(led(&prefix, 4), "http://a.example:8080/x/bar?q=1");
+        assert_eq!(redirected(&prefix, 4), "http://a.example:8080/x/bar?q=1");
     }
 }

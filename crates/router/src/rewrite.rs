@@ -12,17 +12,17 @@ use crate::RequestInfo;
 pub fn upstream_target(
     path: Option<&PathRewrite>,
     query: Option<&Template>,
-    facts: &RequestInfo<'_>,
+    request: &RequestInfo<'_>,
     covered: usize,
 ) -> Result<Option<String>, PathError> {
-    let (written, written_query) = facts.target.split_at(facts.target.find('?').unwrap_or(facts.target.len()));
+    let (written, written_query) = request.target.split_at(request.target.find('?').unwrap_or(request.target.len()));
     let mut target = match path {
-        Some(rewrite) => normalize(&rewritten(rewrite, facts, covered)?)?.into_owned(),
-        None if has_dot_segment(written) => facts.path.to_owned(),
+        Some(rewrite) => normalize(&rewritten(rewrite, request, covered)?)?.into_owned(),
+        None if has_dot_segment(written) => request.path.to_owned(),
         None if query.is_none() => return Ok(None),
         None => written.to_owned(),
     };
-    match query.map(|query| facts.filled_query(query)) {
+    match query.map(|query| request.filled_query(query)) {
         None => target.push_str(written_query),
         Some(query) if query.is_empty() => {}
         Some(query) => target.extend(["?", &query]),
@@ -30,13 +30,13 @@ pub fn upstream_target(
     Ok(Some(target))
 }
 
-fn rewritten(rewrite: &PathRewrite, facts: &RequestInfo<'_>, covered: usize) -> Result<String, PathError> {
+fn rewritten(rewrite: &PathRewrite, request: &RequestInfo<'_>, covered: usize) -> Result<String, PathError> {
     match rewrite {
         PathRewrite::Full(path) => Ok(path.clone()),
-        PathRewrite::Prefix(replacement) => Ok(replace_prefix(facts.path, covered, replacement)),
+        PathRewrite::Prefix(replacement) => Ok(replace_prefix(request.path, covered, replacement)),
         // Rewriting `/a(.*)` to `/public/$1` must not turn `/a../admin` into `/admin`.
         PathRewrite::Template(template) => {
-            Some(facts.target(template)).filter(|path| !has_dot_segment(path)).ok_or(PathError::AmbiguousDots)
+            Some(request.target(template)).filter(|path| !has_dot_segment(path)).ok_or(PathError::AmbiguousDots)
         }
     }
 }
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_are_replaced_as_the_gateway_api_says() {
+    fn prefix_replacement_conforms_to_gateway_api() {
         for (path, prefix, replacement, wanted) in [
             ("/foo/bar", "/foo", "/xyz", "/xyz/bar"),
             ("/foo/bar", "/foo", "/xyz/", "/xyz/bar"),

@@ -135,7 +135,7 @@ mod tests {
         let captures = config::Pattern::of_path("/(.*)").unwrap().captures(path);
         let headers = HeaderMap::from_iter([(COOKIE, "xa=0; a=1&b/2".parse().unwrap())]);
         let (client, host, authority) = ([10, 0, 0, 1].into(), "a.test", "A.test:81");
-        let facts = RequestInfo {
+        let request = RequestInfo {
             client,
             https: false,
             method: "GET",
@@ -146,7 +146,7 @@ mod tests {
             headers: &headers,
             captures: Some(&captures),
         };
-        facts.url(&UrlTemplate { origin: Template::text(origin), target: Template(pieces.to_vec()) })
+        request.url(&UrlTemplate { origin: Template::text(origin), target: Template(pieces.to_vec()) })
     }
 
     #[test]
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn no_request_adds_a_parameter_where_one_value_is_meant() {
+    fn requests_cannot_inject_query_parameters() {
         let value = |piece, target| url("", &[Piece::Text("/?v=".into()), piece], target);
         assert_eq!(value(Piece::Group(1), "/x&admin=1"), "/?v=x%26admin=1");
         assert_eq!(value(Piece::Target, "/x?a&admin=1"), "/?v=/x?a%26admin=1");

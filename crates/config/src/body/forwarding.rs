@@ -153,7 +153,7 @@ pub struct Affinity {
 
 /// The `SameSite` attribute of a cookie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[allow(missing_docs, reason = "their names are those of the values")]
+#[allow(missing_docs, reason = "self-explanatory")]
 pub enum SameSite {
     None,
     Lax,

@@ -90,7 +90,7 @@ pub struct ExternalAuth {
 /// The method of a request to an authentication service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
-#[allow(missing_docs, reason = "their names are those of the methods")]
+#[allow(missing_docs, reason = "self-explanatory")]
 pub enum AuthMethod {
     #[default]
     Get,

@@ -30,10 +30,12 @@ impl CertificateBody {
             return Err(EMPTY.to_owned());
         }
         // The parser's error could quote the key.
-        let key = PrivateKeyDer::from_pem_slice(key)
-            .map_err(|_| "key: it is no private key in PEM (PKCS#8, PKCS#1 or SEC1)")?;
+        let key =
+            PrivateKeyDer::from_pem_slice(key).map_err(|_| "key: not a PEM private key (PKCS#8, PKCS#1 or SEC1)")?;
         CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()).map_err(|error| match error {
-            rustls::Error::InvalidCertificate(why) => format!("chain: the leaf cannot be used for TLS ({why})"),
+            rustls::Error::InvalidCertificate(why) => {
+                format!("chain: the leaf certificate cannot be used for TLS ({why})")
+            }
             other => format!("key: {other}"),
         })
     }
@@ -44,7 +46,7 @@ impl CertificateBody {
     /// Fails if it is missing or invalid.
     pub fn leaf(&self) -> Result<Leaf, String> {
         let der = self.certificates().next().ok_or(EMPTY)??;
-        let (_, leaf) = X509Certificate::from_der(&der).map_err(|_| "chain: the leaf cannot be read")?;
+        let (_, leaf) = X509Certificate::from_der(&der).map_err(|_| "chain: failed to parse the leaf certificate")?;
         let extension = leaf.subject_alternative_name().ok().flatten();
         let names = extension.iter().flat_map(|extension| &extension.value.general_names).filter_map(domain);
         let (not_before, not_after) = (leaf.validity().not_before.timestamp(), leaf.validity().not_after.timestamp());
@@ -56,7 +58,7 @@ impl CertificateBody {
     }
 }
 
-const EMPTY: &str = "chain: there is no certificate in it";
+const EMPTY: &str = "chain: no certificate found";
 
 /// Drops invalid names so that they never reach a message. `*` and `**.x` mean nothing to TLS clients.
 fn domain(name: &GeneralName<'_>) -> Option<Domain> {

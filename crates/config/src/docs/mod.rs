@@ -14,20 +14,20 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated from the types of the crate `config`. Change those, then run `UPDATE_DOCS=1 cargo test -p config docs`. -->
 
-A proxy runs from resources. Each has a kind, a name, and one [Envelope](#envelope): one line of compact JSON. The envelope always
-loads. Its `body` has the form of the kind; a body that cannot be used makes that one resource *not live*, and nothing else.
-Unknown fields are errors, fields at their default are not written.
+A configuration consists of resources. Each has a kind, a name and an [Envelope](#envelope), which is one line of compact JSON.
+The type of its `body` depends on the kind. An invalid body makes only that resource *not live*.
+Unknown fields are errors, and default values are omitted.
 
-The same as a JSON Schema: [configuration.schema.json](configuration.schema.json).
+JSON Schema: [configuration.schema.json](configuration.schema.json).
 
 | kind | its body | when it is not live |
 |---|---|---|
 | `listener` | [ListenerBody](#listenerbody) | its port is closed |
-| `host` | [HostBody](#hostbody) | its handshakes are refused, plain HTTP answers 503 |
-| `fragment` | [FragmentBody](#fragmentbody) | what it claims answers 503 |
-| `pool` | [PoolBody](#poolbody) | every share that names it answers 503 |
+| `host` | [HostBody](#hostbody) | its TLS handshakes are rejected and plain HTTP returns 503 |
+| `fragment` | [FragmentBody](#fragmentbody) | matching requests return 503 |
+| `pool` | [PoolBody](#poolbody) | every share that references it returns 503 |
 | `certificate` | [CertificateBody](#certificatebody) | the host's fallback is served |
-| `policy` | [PolicyBody](#policybody) | every route that names it answers 503 |
+| `policy` | [PolicyBody](#policybody) | every route that references it returns 503 |
 
 Without an agent, `scalwsd --config scalws.yaml` reads a [StandaloneFile](#standalonefile) instead.
 
@@ -67,7 +67,7 @@ fn write_bounds(out: &mut String) {
         ("retries", u64::from(limits::RETRIES_MAX)),
         ("milliseconds of a timeout", limits::TIMEOUT_MS_MAX),
     ];
-    out.push_str("## Bounds\n\n| at most | |\n|---|---|\n");
+    out.push_str("## Limits\n\n| limit | maximum |\n|---|---|\n");
     for (what, bound) in rows {
         let _ = writeln!(out, "| {what} | {bound} |");
     }
@@ -93,7 +93,7 @@ fn write_type(out: &mut String, schema: &Value) {
 
 fn write_fields(out: &mut String, properties: &Map<String, Value>, required: &Value) {
     let is_required = |name: &str| required.as_array().is_some_and(|names| names.iter().any(|one| one == name));
-    out.push_str("| field | type | needed | meaning |\n|---|---|---|---|\n");
+    out.push_str("| field | type | required | description |\n|---|---|---|---|\n");
     for (name, field) in properties {
         let needed = if is_required(name) { "yes" } else { "" };
         let _ = writeln!(out, "| `{name}` | {} | {needed} | {} |", type_text(field), sentence(field));
@@ -117,7 +117,7 @@ fn write_form(out: &mut String, form: &Value) {
                 let required = &field["required"];
                 for (inner_name, inner_field) in inner {
                     let needed = required.as_array().is_some_and(|names| names.iter().any(|one| one == inner_name));
-                    let needed = if needed { ", needed" } else { "" };
+                    let needed = if needed { ", required" } else { "" };
                     let _ = writeln!(
                         out,
                         "  - `{inner_name}`: {}{needed}. {}",

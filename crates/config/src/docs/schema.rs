@@ -56,7 +56,7 @@ pub(crate) fn document() -> Value {
     serde_json::json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "ScalWS configuration",
-        "description": "A resource is an `envelope`; its `body` has the form of its kind. A `file` is scalws.yaml.",
+        "description": "A resource is an `envelope`; its `body` depends on its kind. A `file` is scalws.yaml.",
         "anyOf": kinds.values().collect::<Vec<_>>(),
         "x-kinds": kinds,
         "$defs": defs,

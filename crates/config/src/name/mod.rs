@@ -129,7 +129,7 @@ impl Name {
         let parts = self
             .0
             .split('/')
-            .map(|part| decode_part(part).ok_or_else(|| bad("broken escape")))
+            .map(|part| decode_part(part).ok_or_else(|| bad("invalid percent-encoding")))
             .collect::<Result<Vec<_>, _>>()?;
         let decoded: [String; N] = parts.try_into().map_err(|_| bad("wrong number of parts"))?;
         let texts = decoded.each_ref().map(String::as_str);
@@ -310,7 +310,7 @@ fn parse_port(text: &str) -> Result<u16, NameError> {
 /// Parses a domain that must already be normalized, so that each host has exactly one name.
 fn parse_domain(text: &str) -> Result<Domain, NameError> {
     let domain: Domain = text.parse().map_err(|e| NameError(format!("{e}")))?;
-    if domain.as_str() == text { Ok(domain) } else { Err(NameError(format!("{text:?} is not in its normal form"))) }
+    if domain.as_str() == text { Ok(domain) } else { Err(NameError(format!("{text:?} is not normalized"))) }
 }
 
 impl ListenerName {

@@ -49,33 +49,34 @@ impl StandaloneFile {
     /// # Errors
     /// Returns every error with its field path, such as `hosts[0].routes[2].forward`.
     pub fn resources(&self, files: &mut dyn StandaloneFiles) -> Result<Standalone, Vec<String>> {
-        let mut reader = Reader { file: self, out: Standalone::default(), seen: BTreeSet::new(), errors: Vec::new() };
+        let mut converter =
+            Converter { file: self, out: Standalone::default(), seen: BTreeSet::new(), errors: Vec::new() };
         for (i, listener) in self.listeners.iter().enumerate() {
-            reader.at(&format!("listeners[{i}]"), |reader, at| reader.listener(at, listener));
+            converter.at(&format!("listeners[{i}]"), |converter, at| converter.listener(at, listener));
         }
         for (i, certificate) in self.certificates.iter().enumerate() {
-            reader.at(&format!("certificates[{i}]"), |reader, at| reader.certificate(at, certificate, files));
+            converter.at(&format!("certificates[{i}]"), |converter, at| converter.certificate(at, certificate, files));
         }
         for (i, pool) in self.pools.iter().enumerate() {
-            reader.at(&format!("pools[{i}]"), |reader, at| reader.pool(at, pool));
+            converter.at(&format!("pools[{i}]"), |converter, at| converter.pool(at, pool));
         }
         for (i, host) in self.hosts.iter().enumerate() {
-            reader.at(&format!("hosts[{i}]"), |reader, at| reader.host(at, host));
+            converter.at(&format!("hosts[{i}]"), |converter, at| converter.host(at, host));
         }
-        let Reader { mut out, errors, .. } = reader;
+        let Converter { mut out, errors, .. } = converter;
         out.resources.sort_by(|a, b| a.id.cmp(&b.id));
         if errors.is_empty() { Ok(out) } else { Err(errors) }
     }
 }
 
-struct Reader<'f> {
+struct Converter<'f> {
     file: &'f StandaloneFile,
     out: Standalone,
     seen: BTreeSet<ResourceId>,
     errors: Vec<String>,
 }
 
-impl Reader<'_> {
+impl Converter<'_> {
     fn at(&mut self, at: &str, read: impl FnOnce(&mut Self, &str) -> Result<(), String>) {
         if let Err(why) = read(self, at) {
             self.errors.push(format!("{at}{why}"));
@@ -86,7 +87,7 @@ impl Reader<'_> {
     fn put(&mut self, kind: Kind, name: Name, claims: Option<Claims>, body: &Body) -> Result<(), String> {
         let id = ResourceId { kind, name };
         if !self.seen.insert(id.clone()) {
-            return Err(format!(": there already is a {kind} {}", id.name));
+            return Err(format!(": duplicate {kind} {}", id.name));
         }
         let resource = Envelope::with_body(id.clone(), vec![source()], claims, body);
         let loaded = load(id, &resource.bytes).map_err(|e| format!(": {}", e.why))?;
@@ -154,7 +155,7 @@ impl Reader<'_> {
                 MemberSource::Set(set)
             }
             (None, Some(dns)) => MemberSource::Dns { host: dns.host.clone(), port: dns.port },
-            _ => return Err(": exactly one of members and dns must be given".to_owned()),
+            _ => return Err(": exactly one of members and dns must be set".to_owned()),
         };
         let body = PoolBody { members, protocol: pool.protocol, tls: None };
         self.put(Kind::Pool, name.to_name(), None, &Body::Pool(body))
@@ -165,7 +166,7 @@ impl Reader<'_> {
         let listeners = self.listeners_of(host)?;
         let tls = match &host.passthrough {
             Some(_) if !host.routes.is_empty() || !host.certificates.is_empty() => {
-                return Err(".passthrough: it leaves no place for routes and certificates".to_owned());
+                return Err(".passthrough: cannot be combined with routes or certificates".to_owned());
             }
             Some(pool) => HostTls::Passthrough {
                 pool: self.pool_name(pool).map_err(|why| format!(".passthrough: {why}"))?,
@@ -192,7 +193,7 @@ impl Reader<'_> {
             match self.action(route, to_https.as_ref()) {
                 Ok(action) => {
                     let one = claim(&domain, i, route);
-                    if let Err(why) = spelled(&one.path) {
+                    if let Err(why) = check_route_path(&one.path) {
                         self.errors.push(format!("{at}.routes[{i}].path: {why}"));
                     }
                     matches.push(one);
@@ -249,7 +250,7 @@ impl Reader<'_> {
             (Some(forward), None, None) => self.forward(route, forward)?,
             (None, Some(redirect), None) => Action::Redirect(redirect.clone()),
             (None, None, Some(status)) => Action::Respond(status),
-            _ => return Err(": exactly one of forward, redirect and respond must be given".to_owned()),
+            _ => return Err(": exactly one of forward, redirect and respond must be set".to_owned()),
         };
         let plain = ForwardAction::to(Vec::new());
         let FileRoute { rewrite, host, request_headers, timeouts, retries, .. } = route;
@@ -325,11 +326,11 @@ fn claim(domain: &Domain, place: usize, route: &FileRoute) -> Match {
         FilePath::Match(path) => path.clone(),
     };
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-    let asks = [u32::from(route.method.is_some()), count(route.headers.len()), count(route.query.len())];
+    let conditions = [u32::from(route.method.is_some()), count(route.headers.len()), count(route.query.len())];
     let rank = match &path {
-        PathMatch::Exact(_) => [vec![3, 0], asks.to_vec()].concat(),
+        PathMatch::Exact(_) => [vec![3, 0], conditions.to_vec()].concat(),
         PathMatch::Regex(_) => vec![2],
-        PathMatch::Prefix(path) => [vec![1, count(compared(path).len())], asks.to_vec()].concat(),
+        PathMatch::Prefix(path) => [vec![1, count(compared(path).len())], conditions.to_vec()].concat(),
     };
     let lower = |header: &HeaderMatch| HeaderMatch { name: header.name.to_ascii_lowercase(), ..header.clone() };
     Match {
@@ -342,7 +343,7 @@ fn claim(domain: &Domain, place: usize, route: &FileRoute) -> Match {
 }
 
 /// Rejects a path that no request can match.
-fn spelled(path: &PathMatch) -> Result<(), String> {
+fn check_route_path(path: &PathMatch) -> Result<(), String> {
     match path {
         // `check_match` reports a missing leading slash.
         PathMatch::Exact(path) | PathMatch::Prefix(path) if path.starts_with('/') => {

@@ -84,7 +84,7 @@ impl FromStr for Domain {
             }
             if !label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_') {
                 return fail(
-                    "only letters, digits, '-', '_' and '.' may stand in it, and a wildcard only as its first label",
+                    "only letters, digits, '-', '_' and '.' are allowed, and a wildcard only as the first label",
                 );
             }
         }
@@ -109,7 +109,7 @@ impl<'de> Deserialize<'de> for Domain {
         let text = String::deserialize(deserializer)?;
         let domain: Domain = text.parse().map_err(serde::de::Error::custom)?;
         if *domain.0 != *text {
-            return Err(serde::de::Error::custom(format!("{text:?} is not in its normal form")));
+            return Err(serde::de::Error::custom(format!("{text:?} is not normalized")));
         }
         Ok(domain)
     }

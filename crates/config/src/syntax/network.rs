@@ -45,9 +45,7 @@ impl FromStr for Network {
                 _ => IpNet::new(written, length).ok(),
             }
         };
-        read()
-            .map(|net| Network(net.trunc()))
-            .ok_or_else(|| format!("{:?} is not a network such as 10.0.0.0/8", sanitize(text, 64)))
+        read().map(|net| Network(net.trunc())).ok_or_else(|| format!("{:?} is not a valid CIDR", sanitize(text, 64)))
     }
 }
 

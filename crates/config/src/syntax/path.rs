@@ -11,19 +11,19 @@ pub enum PathError {
     #[error("the path does not start with '/'")]
     NotAbsolute,
     /// A `%` without two hexadecimal digits (RFC 3986 section 2.1).
-    #[error("the path holds a broken percent escape")]
+    #[error("the path contains invalid percent-encoding")]
     BrokenEscape,
     /// A literal or percent-encoded control character, or a literal space.
-    #[error("the path holds a control character")]
+    #[error("the path contains a control character")]
     Control,
     /// A backslash, which some servers read as `/`; or `?` or `#`, which end a path.
-    #[error("the path holds a character that no path may hold")]
+    #[error("the path contains an invalid character")]
     Illegal,
     /// `..` above the root.
-    #[error("the path leads above the root")]
+    #[error("the path traverses above the root")]
     AboveRoot,
     /// `.` or `..` beside `;`, an escaped separator, or an empty segment.
-    #[error("the path holds dots that servers read differently")]
+    #[error("the path contains ambiguous dot segments")]
     AmbiguousDots,
 }
 
@@ -41,7 +41,7 @@ pub fn normalize(path: &str) -> Result<Cow<'_, str>, PathError> {
     if is_plain(path.as_bytes()) {
         return Ok(Cow::Borrowed(path));
     }
-    let spelled = spell(path)?;
+    let spelled = normalize_escapes(path)?;
     Ok(Cow::Owned(resolve_dots(&spelled)?))
 }
 
@@ -90,16 +90,16 @@ pub fn decoded(path: &str) -> Vec<u8> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnmatchablePath {
     /// The path contains `?`, which starts the query.
-    #[error("a path ends before '?'; claim the part before it, or write %3F if the character is meant")]
+    #[error("'?' starts the query; remove the query, or write %3F for the literal character")]
     Query,
     /// The path contains `#`, which clients do not send.
-    #[error("no request holds '#'; claim the part before it, or write %23 if the character is meant")]
+    #[error("'#' starts the URL fragment; remove the fragment, or write %23 for the literal character")]
     Fragment,
     /// The path contains dot segments. Holds the resolved path.
-    #[error("dots in the path of a request are resolved before it is matched; write {0:?}")]
+    #[error("dot segments are resolved before matching; write {0:?}")]
     Dots(String),
     /// Requests for the path are rejected.
-    #[error("every request like it is refused: {0}; claim another path")]
+    #[error("requests are rejected because {0}; use another path")]
     Refused(#[from] PathError),
 }
 
@@ -174,7 +174,7 @@ fn push_escaped(out: &mut String, byte: u8) {
     out.extend(['%', HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]]);
 }
 
-fn spell(path: &str) -> Result<String, PathError> {
+fn normalize_escapes(path: &str) -> Result<String, PathError> {
     let bytes = path.as_bytes();
     let mut out = String::with_capacity(path.len() + 16);
     let mut at = 0;
@@ -251,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_compared_text_decodes_what_a_path_may_hold_and_nothing_else() {
+    fn comparison_decodes_only_valid_path_characters() {
         for (path, wanted) in [
             ("/a", "/a"),
             ("/%61%3a%40%24%2b%3B", "/a:@$+;"),
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_request_can_spell_is_told_and_the_part_above_it_is_known() {
+    fn unmatchable_paths_are_rejected_and_have_a_matchable_prefix() {
         for (path, part) in [
             ("/a/../b", "/a"),
             ("/a/./b", "/a"),
@@ -284,7 +284,7 @@ mod tests {
             ("/a/x%2f..%2Fb", "/a"),
             ("/a//../b", "/a"),
         ] {
-            assert!(check_matchable(path).is_err(), "{path} can be spelled");
+            assert!(check_matchable(path).is_err(), "{path} is matchable");
             assert_eq!(matchable_prefix(path), part, "{path}");
         }
         for path in
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn dots_take_nothing_away_that_a_server_may_not_see_as_one_segment() {
+    fn dots_after_an_ambiguous_segment_are_rejected() {
         for path in ["/x/y/;/../admin", "/x/y%2Fz/../admin", "/x/y%5cz/..", "/x/%3b/..", "/x//.."] {
             assert_eq!(normalize(path), Err(PathError::AmbiguousDots), "{path}");
         }

@@ -50,7 +50,7 @@ impl Pattern {
     // Anchors are added after parsing so that the pattern cannot escape them.
     fn build(text: &str, unicode: bool, anchor: impl FnOnce(Hir) -> Vec<Hir>) -> Result<Pattern, String> {
         if text.len() > MATCH_TEXT_BYTES_MAX {
-            return Err(format!("the expression is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
+            return Err(format!("the regex is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
         }
         let hir = ParserBuilder::new()
             .nest_limit(NESTING_MAX)
@@ -58,7 +58,7 @@ impl Pattern {
             .utf8(unicode)
             .build()
             .parse(text)
-            .map_err(|e| format!("the expression {text:?} cannot be read: {}", reason(&e)))?;
+            .map_err(|e| format!("{text:?} is not a valid regex: {}", reason(&e)))?;
         let config = Config::new()
             .utf8_empty(unicode)
             .nfa_size_limit(Some(PATTERN_BYTES_MAX))
@@ -68,7 +68,7 @@ impl Pattern {
         let regex = Regex::builder()
             .configure(config)
             .build_from_hir(&Hir::concat(anchor(hir)))
-            .map_err(|_| format!("the expression {text:?} is too large when it is built"))?;
+            .map_err(|_| format!("regex {text:?} is too large to compile"))?;
         Ok(Pattern(regex))
     }
 
@@ -95,7 +95,7 @@ fn reason(error: &regex_syntax::Error) -> String {
     match error {
         regex_syntax::Error::Parse(e) => e.kind().to_string(),
         regex_syntax::Error::Translate(e) => e.kind().to_string(),
-        _ => "unknown fault".to_owned(),
+        _ => "unknown error".to_owned(),
     }
 }
 
@@ -133,7 +133,7 @@ impl LiteralPrefix {
             text.push(char::from(literal));
             rest = after;
         }
-        if !text.starts_with('/') || may_begin_otherwise(rest) {
+        if !text.starts_with('/') || has_top_level_alternation(rest) {
             return LiteralPrefix { text: "/".to_owned(), any_case, rest: Rest::Expression };
         }
         let rest = match rest {
@@ -167,7 +167,7 @@ fn next_literal(expression: &[u8]) -> Option<(u8, &[u8])> {
 }
 
 /// Returns whether there may be a `|` outside all groups, erring toward true.
-fn may_begin_otherwise(mut rest: &[u8]) -> bool {
+fn has_top_level_alternation(mut rest: &[u8]) -> bool {
     let (mut groups, mut in_class) = (0_usize, false);
     loop {
         match rest {

@@ -7,7 +7,7 @@ use crate::limits::{HEADER_NAME_BYTES_MAX, HEADER_VALUE_BYTES_MAX};
 
 /// Framing, routing and hop-by-hop fields, which only the proxy may set (RFC 9110 sections 6.6, 7.2 and 7.6, RFC 9113
 /// section 8.2.2).
-const OWN_FIELDS: [&str; 11] = [
+const RESERVED_HEADERS: [&str; 11] = [
     "connection",
     "content-length",
     "expect",
@@ -40,8 +40,8 @@ pub fn header_name(name: &str) -> Result<(), String> {
 /// Checks that a header name is valid and not reserved for the proxy.
 pub fn changeable_header(name: &str) -> Result<(), String> {
     header_name(name)?;
-    if OWN_FIELDS.contains(&name) {
-        return Err(format!("the header {name:?} is written by the proxy alone; leave it out"));
+    if RESERVED_HEADERS.contains(&name) {
+        return Err(format!("the header {name:?} is reserved for the proxy; remove it"));
     }
     Ok(())
 }
@@ -52,7 +52,7 @@ pub fn header_value(value: &str) -> Result<(), String> {
         return Err(format!("a header value is longer than {HEADER_VALUE_BYTES_MAX} bytes"));
     }
     if value.bytes().any(|b| (b < 0x20 && b != b'\t') || b == 0x7f) {
-        return Err(format!("the header value {value:?} holds a control character (RFC 9110 section 5.5)"));
+        return Err(format!("the header value {value:?} contains a control character (RFC 9110 section 5.5)"));
     }
     if value.starts_with([' ', '\t']) || value.ends_with([' ', '\t']) {
         return Err(format!("the header value {value:?} begins or ends with a space (RFC 9110 section 5.5)"));
@@ -76,7 +76,7 @@ pub fn sent_path(path: &str) -> Result<(), String> {
         };
         if !legal {
             return Err(format!(
-                "the path {path:?} holds a character that must be percent-encoded (RFC 3986 section 3.3)"
+                "the path {path:?} contains a character that must be percent-encoded (RFC 3986 section 3.3)"
             ));
         }
     }
@@ -90,7 +90,7 @@ pub fn server_name(name: &str) -> Result<(), String> {
         return Err(format!("{name:?} must be one name, not a wildcard"));
     }
     if domain.as_str() != name {
-        return Err(format!("{name:?} is not in its normal form {:?}", domain.as_str()));
+        return Err(format!("{name:?} is not normalized; use {:?}", domain.as_str()));
     }
     Ok(())
 }

@@ -21,7 +21,7 @@ pub(crate) fn check_body(name: &TypedName, claims: Option<&Claims>, body: &Body)
         (TypedName::Pool(_), Body::Pool(body)) => check_pool(body),
         (TypedName::Certificate(_), Body::Certificate(body)) => check_certificate(body),
         (TypedName::Policy(_), Body::Policy(body)) => check_policy(body),
-        _ => Err("the body is of another kind than the name".to_owned()),
+        _ => Err("the kinds of the body and the name do not match".to_owned()),
     }
 }
 
@@ -30,7 +30,7 @@ fn check_listener(transport: Transport, body: &ListenerBody) -> Result<(), Strin
         return Err("protocol: a udp listener can only be raw".to_owned());
     }
     if (body.protocol == ListenerProtocol::Raw) != body.pool.is_some() {
-        return Err("pool: a raw listener needs one, and no other may have one".to_owned());
+        return Err("pool: required for raw listeners and not allowed for others".to_owned());
     }
     let has_tls_fields = body.unknown_name != UnknownName::Default || body.default_certificate.is_some();
     if body.protocol != ListenerProtocol::Tls && has_tls_fields {
@@ -85,25 +85,25 @@ fn check_route(path: &PathMatch, route: &RouteAction) -> Result<(), String> {
         Action::RedirectTo { status, url } => {
             redirect_status(*status).and_then(|()| check_url(url)).map_err(|why| format!("action.redirectTo.{why}"))
         }
-        Action::Respond(status) => answer_status(*status).map_err(|why| format!("action.respond: {why}")),
+        Action::Respond(status) => response_status(*status).map_err(|why| format!("action.respond: {why}")),
     }
 }
 
 fn check_forward(matched: &PathMatch, forward: &ForwardAction) -> Result<(), String> {
     if forward.shares.is_empty() {
-        return Err("shares: at least one is needed".to_owned());
+        return Err("shares: at least one is required".to_owned());
     }
     at_most("shares", forward.shares.len(), SHARES_MAX)?;
     for (i, share) in forward.shares.iter().enumerate() {
         let weight = match share {
             Share::Pool { weight, .. } => *weight,
             Share::Status { status, weight } => {
-                answer_status(*status).map_err(|why| format!("shares[{i}].status: {why}"))?;
+                response_status(*status).map_err(|why| format!("shares[{i}].status: {why}"))?;
                 *weight
             }
         };
         if weight > WEIGHT_MAX {
-            return Err(format!("shares[{i}].weight: {weight} is above {WEIGHT_MAX}"));
+            return Err(format!("shares[{i}].weight: {weight} exceeds the maximum of {WEIGHT_MAX}"));
         }
     }
     match &forward.path {
@@ -123,7 +123,7 @@ fn check_forward(matched: &PathMatch, forward: &ForwardAction) -> Result<(), Str
     check_headers(&forward.request_headers).map_err(|why| format!("requestHeaders.{why}"))?;
     check_timeouts(&forward.timeouts).map_err(|why| format!("timeouts.{why}"))?;
     if forward.retries > RETRIES_MAX {
-        return Err(format!("retries: {} is above {RETRIES_MAX}", forward.retries));
+        return Err(format!("retries: {} exceeds the maximum of {RETRIES_MAX}", forward.retries));
     }
     check_forwarding(&forward.options).map_err(|why| format!("options.{why}"))
 }
@@ -156,7 +156,7 @@ fn check_redirect(matched: &PathMatch, redirect: &Redirect) -> Result<(), String
 fn needs_prefix(matched: &PathMatch) -> Result<(), String> {
     match matched {
         PathMatch::Prefix(_) => Ok(()),
-        _ => Err("only a prefix match has a part to replace".to_owned()),
+        _ => Err("only a prefix match supports this".to_owned()),
     }
 }
 
@@ -168,7 +168,7 @@ fn check_timeouts(timeouts: &Timeouts) -> Result<(), String> {
         if let Some(time) = time
             && *time > TIMEOUT_MS_MAX
         {
-            return Err(format!("{field}: {time} is above {TIMEOUT_MS_MAX}"));
+            return Err(format!("{field}: {time} exceeds the maximum of {TIMEOUT_MS_MAX}"));
         }
     }
     Ok(())
@@ -191,10 +191,10 @@ fn check_pool(body: &PoolBody) -> Result<(), String> {
 fn check_certificate(body: &CertificateBody) -> Result<(), String> {
     // Chains are written to the journal, which must never contain a key.
     if body.chain.contains("PRIVATE KEY") {
-        return Err("chain: it holds a private key".to_owned());
+        return Err("chain: must not contain a private key".to_owned());
     }
     if !body.chain.contains("-----BEGIN CERTIFICATE-----") {
-        return Err("chain: it holds no certificate in PEM (RFC 7468 section 5)".to_owned());
+        return Err("chain: no certificate in PEM format found (RFC 7468 section 5)".to_owned());
     }
     digest("key", &body.key)
 }
@@ -210,6 +210,6 @@ fn redirect_status(status: u16) -> Result<(), String> {
     }
 }
 
-fn answer_status(status: u16) -> Result<(), String> {
+fn response_status(status: u16) -> Result<(), String> {
     if (200..=599).contains(&status) { Ok(()) } else { Err(format!("{status} is not a status from 200 to 599")) }
 }

@@ -15,7 +15,7 @@ pub(crate) fn check_envelope(name: &TypedName, envelope: &Envelope) -> Result<()
     check_origin(&envelope.origin)?;
     if let Some(disabled) = &envelope.disabled {
         if !is_token(&disabled.code) || disabled.code.len() > 64 {
-            return Err(format!("disabled.code: {:?} is not a word", disabled.code));
+            return Err(format!("disabled.code: {:?} is not a valid reason code", disabled.code));
         }
         bounded("disabled.message", &disabled.message, MATCH_TEXT_BYTES_MAX)?;
     }
@@ -37,10 +37,10 @@ pub fn check_claims(claims: &Claims) -> Result<(), String> {
         return Err(format!("claims.listeners: more than {LISTENERS_MAX}"));
     }
     if !claims.listeners.is_sorted_by(|a, b| a < b) {
-        return Err("claims.listeners: not sorted, or one twice".to_owned());
+        return Err("claims.listeners: not sorted or not unique".to_owned());
     }
     if claims.matches.len() > MATCHES_MAX {
-        return Err(format!("claims.matches: {} are more than {MATCHES_MAX}", claims.matches.len()));
+        return Err(format!("claims.matches: {} exceeds the maximum of {MATCHES_MAX}", claims.matches.len()));
     }
     for (i, one) in claims.matches.iter().enumerate() {
         check_match(one).map_err(|why| format!("claims.matches[{i}].{why}"))?;
@@ -71,7 +71,7 @@ pub fn check_match(one: &Match) -> Result<(), String> {
     }
     for (i, parameter) in one.query.iter().enumerate() {
         if parameter.name.is_empty() {
-            return Err(format!("query[{i}].name: it is empty"));
+            return Err(format!("query[{i}].name: must not be empty"));
         }
         bounded("query.name", &parameter.name, MATCH_TEXT_BYTES_MAX)?;
         if one.query[..i].iter().any(|earlier| earlier.name == parameter.name) {
@@ -93,7 +93,7 @@ fn check_path(path: &PathMatch) -> Result<(), String> {
         PathMatch::Regex(_) => Ok(()),
         _ if !text.starts_with('/') => Err(format!("path: {text:?} does not start with '/'")),
         PathMatch::Prefix(text) if text.len() > 1 && text.ends_with('/') => {
-            Err(format!("path: a prefix is written without its last '/', not {text:?}"))
+            Err(format!("path: prefix {text:?} must not end with '/'"))
         }
         _ => Ok(()),
     }
@@ -113,7 +113,7 @@ fn check_origin(origin: &[ObjectRef]) -> Result<(), String> {
     for object in origin {
         for part in [&object.kind, &object.namespace, &object.name] {
             if part.len() > 253 || part.chars().any(char::is_control) {
-                return Err(format!("origin: {object:?} holds a part that no object can have"));
+                return Err(format!("origin: {object:?} is not a valid object reference"));
             }
         }
     }

@@ -69,7 +69,7 @@ pub fn load(id: ResourceId, bytes: &[u8]) -> Result<Loaded, EnvelopeError> {
 fn read_envelope(id: &ResourceId, bytes: &[u8]) -> Result<(TypedName, Envelope), String> {
     let name = TypedName::of(id).map_err(|e| e.to_string())?;
     if bytes.len() > RESOURCE_BYTES_MAX {
-        return Err(format!("{} bytes are more than {RESOURCE_BYTES_MAX}", bytes.len()));
+        return Err(format!("{} bytes exceeds the maximum of {RESOURCE_BYTES_MAX}", bytes.len()));
     }
     if let Some(at) = bytes.iter().position(|b| *b < 0x20) {
         return Err(format!("a control byte at offset {at}; one line of compact JSON is expected"));
@@ -91,7 +91,10 @@ fn read_body(name: &TypedName, claims: Option<&Claims>, v: u32, text: &str) -> S
         );
     }
     if text.len() > BODY_BYTES_MAX {
-        return not_live(CODE_INVALID, &format!("a body of {} bytes is more than {BODY_BYTES_MAX}", text.len()));
+        return not_live(
+            CODE_INVALID,
+            &format!("a body of {} bytes exceeds the maximum of {BODY_BYTES_MAX}", text.len()),
+        );
     }
     if !text.starts_with('{') {
         return not_live(CODE_INVALID, "the body is not a JSON object");

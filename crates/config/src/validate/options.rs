@@ -19,22 +19,22 @@ fn must(holds: bool, rule: &str) -> Checked {
 }
 
 fn error_status(status: &u16) -> Checked {
-    must((400..=599).contains(status), "a status of an error is 400 to 599")
+    must((400..=599).contains(status), "must be a status from 400 to 599")
 }
 
 pub(crate) fn check_template(template: &Template) -> Checked {
     at_most("pieces", template.0.len(), PIECES_MAX)?;
     template.0.iter().try_for_each(|piece| match piece {
         Piece::Text(text) | Piece::IfQuery(text) => {
-            at_most("bytes of a text", text.len(), HEADER_VALUE_BYTES_MAX)?;
-            must(!text.contains(char::is_control), "a text holds a control character")
+            at_most("text length", text.len(), HEADER_VALUE_BYTES_MAX)?;
+            must(!text.contains(char::is_control), "text contains a control character")
         }
-        Piece::Group(group) => must((1..=9).contains(group), "a group is 1 to 9"),
+        Piece::Group(group) => must((1..=9).contains(group), "capture group must be from 1 to 9"),
         Piece::Header(name) => header_name(name),
-        Piece::Cookie(name) | Piece::Parameter(name) => must(is_token(name), "a name is no token"),
+        Piece::Cookie(name) | Piece::Parameter(name) => must(is_token(name), "name is not a valid token"),
         Piece::Escaped(inner) => {
             // Each level of escaping can triple the length.
-            must(!inner.0.iter().any(|piece| matches!(piece, Piece::Escaped(_))), "escaped twice")?;
+            must(!inner.0.iter().any(|piece| matches!(piece, Piece::Escaped(_))), "nested escaping is not allowed")?;
             check_template(inner)
         }
         _ => Ok(()),
@@ -45,7 +45,7 @@ pub(crate) fn check_url(url: &UrlTemplate) -> Checked {
     each("url", [&url.origin, &url.target], check_template)?;
     each("url.origin", &url.origin.0, |piece| {
         let fixed = matches!(piece, Piece::Text(_) | Piece::Scheme | Piece::Host | Piece::Port);
-        must(fixed, "only text, scheme, host and port may stand in it")
+        must(fixed, "only text, scheme, host and port are allowed")
     })
 }
 
@@ -78,7 +78,7 @@ fn check_external(external: &ExternalAuth) -> Checked {
 fn check_limits(limits: &Limits) -> Checked {
     at_most("rates", limits.rates.len(), 4)?;
     each("rates", &limits.rates, |rate| {
-        must(rate.requests > 0 && rate.seconds > 0, "requests and seconds are at least 1")
+        must(rate.requests > 0 && rate.seconds > 0, "requests and seconds must be at least 1")
     })?;
     each("status", [&limits.status], error_status)
 }
@@ -93,7 +93,7 @@ pub(crate) fn check_client_auth(auth: &ClientAuth) -> Checked {
     each("subject", &auth.subject, |subject| {
         must(
             auth.verify != ClientVerify::ReportOnly,
-            "anybody can write the subject of a certificate that is not verified",
+            "requires verification, because an unverified subject can be forged",
         )?;
         Pattern::anywhere(subject).map(drop)
     })
@@ -103,10 +103,10 @@ pub(crate) fn check_forwarding(options: &ForwardOptions) -> Checked {
     each("query", &options.query, check_template)?;
     check_computed("computedHeaders", &options.computed_headers)?;
     each("responseHeadBytes", options.response_head_bytes, |bytes| {
-        must(bytes <= RESPONSE_HEAD_BYTES_MAX, "more than a MiB")
+        must(bytes <= RESPONSE_HEAD_BYTES_MAX, "must be at most 1 MiB")
     })?;
     each("retry.onStatus", &options.retry.on_status, error_status)?;
-    must(options.retry.within_ms <= TIMEOUT_MS_MAX, "retry.withinMs: longer than any timeout")?;
+    must(options.retry.within_ms <= TIMEOUT_MS_MAX, "retry.withinMs: exceeds the maximum timeout")?;
     check_balancing(&options.balancing)?;
     each("canary", options.canary.as_deref(), check_canary)?;
     each("mirror", options.mirror.iter().flat_map(|mirror| [&mirror.host, &mirror.target]), check_template)?;
@@ -126,9 +126,9 @@ fn check_balancing(balancing: &Balancing) -> Checked {
         Balancing::LeastLoaded | Balancing::RoundRobin => Ok(()),
         Balancing::Hash(key) => each("balancing.hash", [key], check_template),
         Balancing::Cookie(cookie) => {
-            must(is_token(&cookie.name), "balancing.cookie.name: no token (RFC 6265 section 4.1.1)")?;
+            must(is_token(&cookie.name), "balancing.cookie.name: not a valid token (RFC 6265 section 4.1.1)")?;
             each("balancing.cookie", cookie.domain.iter().chain([&cookie.path]), |value| {
-                header_value(value).and(must(!value.contains(';'), "';' would end the attribute"))
+                header_value(value).and(must(!value.contains(';'), "must not contain ';'"))
             })
         }
     }
@@ -136,8 +136,8 @@ fn check_balancing(balancing: &Balancing) -> Checked {
 
 fn check_canary(canary: &Canary) -> Checked {
     let rule = &canary.rule;
-    must(rule.total >= rule.weight.max(1), "rule.total: it is at least 1, and at least the weight")?;
-    each("rule.cookie", &rule.cookie, |name| must(is_token(name), "no token"))?;
+    must(rule.total >= rule.weight.max(1), "rule.total: must be at least 1 and at least the weight")?;
+    each("rule.cookie", &rule.cookie, |name| must(is_token(name), "not a valid token"))?;
     each("rule.header", &rule.header, |(name, wanted)| {
         header_name(name)?;
         match wanted {
@@ -164,7 +164,9 @@ pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
     each("requestHeaders", [&options.request_headers], check_headers)?;
     each("responseHeaders", [&options.response_headers], check_headers)?;
     each("hsts", options.hsts.as_deref(), header_value)?;
-    each("traces", &options.traces, |traces| must(traces.sampled_per_million <= 1_000_000, "more than all are sampled"))
+    each("traces", &options.traces, |traces| {
+        must(traces.sampled_per_million <= 1_000_000, "sampledPerMillion must be at most 1000000")
+    })
 }
 
 pub(crate) fn check_headers(changes: &HeaderChanges) -> Result<(), String> {
@@ -189,7 +191,7 @@ pub(crate) fn check_headers(changes: &HeaderChanges) -> Result<(), String> {
 }
 
 pub(crate) fn at_most(field: &str, count: usize, max: usize) -> Result<(), String> {
-    if count > max { Err(format!("{field}: {count} are more than {max}")) } else { Ok(()) }
+    if count > max { Err(format!("{field}: {count} exceeds the maximum of {max}")) } else { Ok(()) }
 }
 
 pub(crate) fn digest(field: &str, digest: &SecretDigest) -> Result<(), String> {

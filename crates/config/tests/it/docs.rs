@@ -6,7 +6,7 @@ use std::path::Path;
 fn check(file: &str, wanted: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference").join(file);
     if std::env::var_os("UPDATE_DOCS").is_some_and(|value| value == "1") {
-        std::fs::create_dir_all(path.parent().expect("a folder")).expect("docs/reference can be made");
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("docs/reference can be made");
         std::fs::write(&path, wanted).expect("the reference can be written");
     }
     let found = std::fs::read_to_string(&path).unwrap_or_default();

@@ -44,7 +44,7 @@ fn check(kind: Kind, name: Name, claims: Option<Claims>, body: Body, wanted: &st
 }
 
 #[test]
-fn a_listener_at_its_defaults_says_only_its_protocol() {
+fn a_default_listener_encodes_only_its_protocol() {
     let body = ListenerBody {
         protocol: ListenerProtocol::Http,
         unknown_name: UnknownName::Default,

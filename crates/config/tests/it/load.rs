@@ -46,7 +46,7 @@ fn a_broken_envelope_is_an_error_that_names_the_resource() {
         (Kind::Listener, "tcp/080", fine, "not a port"),
         (Kind::Listener, "sctp/80", fine, "neither tcp nor udp"),
         (Kind::Listener, "tcp/80/x", fine, "wrong number of parts"),
-        (Kind::Host, "tcp/80/Shop.io", r#"{"body":{"owner":"demo"}}"#, "not in its normal form"),
+        (Kind::Host, "tcp/80/Shop.io", r#"{"body":{"owner":"demo"}}"#, "not normalized"),
         (Kind::Pool, "demo/%77eb/80/", fine, "not in its canonical form"),
         (Kind::Certificate, &long, fine, "longer than"),
         (Kind::Listener, "tcp/80", "", "not a JSON object"),
@@ -57,14 +57,14 @@ fn a_broken_envelope_is_an_error_that_names_the_resource() {
         (Kind::Listener, "tcp/80", r#"{"body":{},"body":{}}"#, "duplicate field"),
         (Kind::Listener, "tcp/80", r#"{"v":0,"body":{}}"#, "count from 1"),
         (Kind::Listener, "tcp/80", r#"{"body":{},"more":1}"#, "unknown field"),
-        (Kind::Listener, "tcp/80", r#"{"disabled":{"code":"no word","message":"b"}}"#, "is not a word"),
+        (Kind::Listener, "tcp/80", r#"{"disabled":{"code":"no word","message":"b"}}"#, "is not a valid reason code"),
         (
             Kind::Listener,
             "tcp/80",
             r#"{"claims":{"listeners":[],"host":"*","matches":[]},"body":{}}"#,
-            "exactly the fragments",
+            "claims are required on fragments",
         ),
-        (Kind::Fragment, "Ingress/demo/shop/shop.io", r#"{"body":{"actions":[]}}"#, "exactly the fragments"),
+        (Kind::Fragment, "Ingress/demo/shop/shop.io", r#"{"body":{"actions":[]}}"#, "claims are required on fragments"),
         (
             Kind::Fragment,
             "Ingress/demo/shop/other.io",
@@ -75,7 +75,7 @@ fn a_broken_envelope_is_an_error_that_names_the_resource() {
             Kind::Listener,
             "tcp/80",
             r#"{"origin":[{"kind":"A","namespace":"","name":"a\nb"}],"body":{}}"#,
-            "no object can have",
+            "not a valid object reference",
         ),
     ];
     for (kind, name, bytes, wanted) in cases {
@@ -91,7 +91,7 @@ fn claims_outside_the_frozen_grammar_break_the_envelope() {
     let cases = [
         (r#""path":{"prefix":"a"}"#, "does not start with '/'"),
         (r#""path":{"exact":""}"#, "does not start with '/'"),
-        (r#""path":{"prefix":"/a/"}"#, "without its last '/'"),
+        (r#""path":{"prefix":"/a/"}"#, "must not end with '/'"),
         (r#""path":{"suffix":"/a"}"#, "unknown variant"),
         (r#""path":{"prefix":"/"},"method":"GE T""#, "not a method"),
         (r#""path":{"prefix":"/"},"headers":[{"name":"X-A","value":"present"}]"#, "lower case"),
@@ -100,7 +100,7 @@ fn claims_outside_the_frozen_grammar_break_the_envelope() {
             r#""path":{"prefix":"/"},"headers":[{"name":"x","value":"present"},{"name":"x","value":"present"}]"#,
             "occurs twice",
         ),
-        (r#""path":{"prefix":"/"},"query":[{"name":"","value":"present"}]"#, "it is empty"),
+        (r#""path":{"prefix":"/"},"query":[{"name":"","value":"present"}]"#, "must not be empty"),
     ];
     for (fields, wanted) in cases {
         let bytes = fragment(&format!("{{{fields},{key}}}"), r#"{"action":{"respond":404}}"#);
@@ -114,7 +114,7 @@ fn claims_outside_the_frozen_grammar_break_the_envelope() {
 }
 
 #[test]
-fn a_regular_expression_that_cannot_be_built_is_no_fault_of_the_envelope() {
+fn an_invalid_regex_does_not_reject_the_envelope() {
     let matched = r#"{"path":{"regex":"/(("},"key":{"rank":[],"created":0,"tie":["","",0]}}"#;
     let bytes = fragment(matched, r#"{"action":{"respond":404}}"#);
     let loaded = load(id(Kind::Fragment, name_of(Kind::Fragment)), bytes.as_bytes()).expect("the envelope is right");
@@ -122,7 +122,7 @@ fn a_regular_expression_that_cannot_be_built_is_no_fault_of_the_envelope() {
 }
 
 #[test]
-fn what_a_newer_controller_may_say_is_unsupported_and_keeps_its_claims() {
+fn a_newer_schema_is_unsupported_and_keeps_its_claims() {
     let newer = fragment(PREFIX, r#"{"action":{"respond":404}}"#).replacen('{', r#"{"v":2,"#, 1);
     let (code, message) = not_live(Kind::Fragment, &newer);
     assert_eq!(code, CODE_UNSUPPORTED);
@@ -140,7 +140,7 @@ fn what_a_newer_controller_may_say_is_unsupported_and_keeps_its_claims() {
 }
 
 #[test]
-fn a_body_against_a_rule_is_invalid_and_says_where() {
+fn an_invalid_body_reports_the_field() {
     let forward = |more: &str| {
         format!(r#"{{"action":{{"forward":{{"shares":[{{"status":{{"status":503,"weight":1}}}}]{more}}}}}}}"#)
     };
@@ -149,7 +149,7 @@ fn a_body_against_a_rule_is_invalid_and_says_where() {
         (forward(r#","path":{"full":"b"}"#), "action.forward.path.full"),
         (forward(r#","path":{"full":"/b c"}"#), "must be percent-encoded"),
         (forward(r#","path":{"prefix":"/b?x=1"}"#), "must be percent-encoded"),
-        (forward(r#","path":{"template":[{"group":0}]}"#), "a group is 1 to 9"),
+        (forward(r#","path":{"template":[{"group":0}]}"#), "capture group must be from 1 to 9"),
         (forward(r#","host":"a/b""#), "action.forward.host"),
         (forward(r#","host":"a.io:0""#), "no valid port"),
         (forward(r#","retries":11"#), "retries: 11"),
@@ -158,8 +158,8 @@ fn a_body_against_a_rule_is_invalid_and_says_where() {
         (forward(r#","requestHeaders":{"set":[["A","c"]]}"#), "lower case"),
         (forward(r#","requestHeaders":{"add":[["a","b\r\nc: d"]]}"#), "control character"),
         (forward(r#","requestHeaders":{"add":[["a"," b"]]}"#), "begins or ends with a space"),
-        (forward(r#","requestHeaders":{"add":[["transfer-encoding","chunked"]]}"#), "by the proxy alone"),
-        (forward(r#","requestHeaders":{"remove":["host"]}"#), "by the proxy alone"),
+        (forward(r#","requestHeaders":{"add":[["transfer-encoding","chunked"]]}"#), "reserved for the proxy"),
+        (forward(r#","requestHeaders":{"remove":["host"]}"#), "reserved for the proxy"),
         (forward(r#","requestHeaders":{"set":[["a","b"],["a","c"]]}"#), "occurs twice"),
         (r#"{"action":{"forward":{"shares":[]}}}"#.to_owned(), "at least one"),
         (r#"{"action":{"forward":{"shares":[{"status":{"status":99,"weight":1}}]}}}"#.to_owned(), "shares[0].status"),
@@ -203,7 +203,7 @@ fn a_body_against_a_rule_is_invalid_and_says_where() {
             r#"{"chain":"-----BEGIN CERTIFICATE----------BEGIN EC PRIVATE KEY-----"}"#,
             "missing field",
         ),
-        (Kind::Policy, r#"{"allow":["10.0.0.0/8","10.0.0.0/33"]}"#, "/33\" is not a network"),
+        (Kind::Policy, r#"{"allow":["10.0.0.0/8","10.0.0.0/33"]}"#, "/33\" is not a valid CIDR"),
         (Kind::Policy, r#"{"allow":"10.0.0.0/8"}"#, "expected a sequence"),
     ] {
         cases.push((kind, format!(r#"{{"body":{body}}}"#), wanted));
@@ -226,12 +226,12 @@ fn a_private_key_in_a_chain_is_refused_and_not_shown() {
 }
 
 #[test]
-fn bounds_hold_at_the_bound_and_one_above() {
+fn limits_are_inclusive() {
     let policy = |bytes: usize| {
         // `{"allow":["…"]}` without the text is 14 bytes.
         format!(r#"{{"body":{{"allow":["{}"]}}}}"#, "x".repeat(bytes - 14))
     };
-    assert!(not_live(Kind::Policy, &policy(limits::BODY_BYTES_MAX)).1.contains("not a network"));
+    assert!(not_live(Kind::Policy, &policy(limits::BODY_BYTES_MAX)).1.contains("not a valid CIDR"));
     assert!(not_live(Kind::Policy, &policy(limits::BODY_BYTES_MAX + 1)).1.contains("a body of"));
     let matches = |count: usize| {
         let matches = vec![PREFIX; count].join(",");
@@ -245,7 +245,7 @@ fn bounds_hold_at_the_bound_and_one_above() {
 }
 
 #[test]
-fn a_long_fault_gives_a_short_message() {
+fn long_errors_are_truncated() {
     let (_, message) = not_live(Kind::Listener, &format!(r#"{{"body":{{"{}":1}}}}"#, "\u{e4}\\u0001".repeat(10_000)));
     assert!(message.chars().count() <= limits::MESSAGE_CHARS_MAX + 1, "{}", message.len());
 }

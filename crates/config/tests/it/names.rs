@@ -53,7 +53,7 @@ proptest! {
     }
 
     #[test]
-    fn a_text_that_is_read_is_the_only_text_of_its_name(
+    fn only_canonical_names_decode(
         kind in prop::sample::select(Kind::ALL.to_vec()),
         text in prop_oneof!["(tcp|TCP|udp)/0?[0-9]{1,5}(/[a-zA-Z.*]{0,6})?", "[a-z%0-9A-F]{0,4}(/[a-z%0-9A-F:]{0,4}){1,3}", any::<String>()],
     ) {
@@ -81,7 +81,7 @@ proptest! {
     }
 
     #[test]
-    fn domains_cover_what_their_form_says(name in "[a-c_]{1,2}(\\.[a-c_]{1,2}){1,4}") {
+    fn wildcards_match_the_right_number_of_labels(name in "[a-c_]{1,2}(\\.[a-c_]{1,2}){1,4}") {
         let parse = |text: String| text.parse::<Domain>().expect("a domain");
         prop_assert!(Domain::any().covers(&name));
         prop_assert!(parse(name.clone()).covers(&name));
@@ -100,7 +100,7 @@ proptest! {
 }
 
 #[test]
-fn texts_that_are_no_domains_are_refused() {
+fn invalid_domains_are_rejected() {
     let long = "a".repeat(64);
     for text in ["", ".", "a..b", ".a", "a.*", "*a.b", "***.a", "*.", "*.*.a", "a b", "a/b", "ä.io", "a:80", &long] {
         assert!(text.parse::<Domain>().is_err(), "{text:?}");

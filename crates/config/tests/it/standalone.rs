@@ -110,7 +110,7 @@ fn routes_of_a_file_are_tried_exact_first_then_expressions_then_the_longest_pref
 }
 
 #[test]
-fn every_fault_is_named_with_its_place() {
+fn every_error_has_a_field_path() {
     let errors = read(
         r#"
 listeners: [{port: 8080}, {port: 0}, {port: 8080}, {port: 53, transport: udp}]
@@ -130,7 +130,7 @@ hosts:
     .expect_err("full of errors");
     let wanted = [
         "listeners[1]: \"0\" is not a port",
-        "listeners[2]: there already is a listener tcp/8080",
+        "listeners[2]: duplicate listener tcp/8080",
         "listeners[3]: protocol: a udp listener",
         "certificates[0].chain: none.pem",
         "certificates[1].key: none.key",
@@ -146,7 +146,7 @@ hosts:
         "hosts[3]: no listener can serve this host",
         "hosts[4].redirectToHttps: there is no tls listener",
         "hosts[5]: claims.matches[0].path: \"x\"",
-        "hosts[6]: there already is a host",
+        "hosts[6]: duplicate host",
         "hosts[7].certificates: there is no certificate \"z\"",
     ];
     assert_eq!(errors.len(), wanted.len(), "{errors:#?}");
@@ -156,7 +156,7 @@ hosts:
 }
 
 #[test]
-fn a_path_that_no_request_can_have_is_an_error_and_no_spelling_makes_a_prefix_longer() {
+fn unmatchable_paths_are_errors_and_encoding_does_not_affect_rank() {
     let file =
         |routes: &str| read(&format!("listeners: [{{port: 8080}}]\nhosts: [{{domain: a.io, routes: [{routes}]}}]\n"));
     let errors = file(

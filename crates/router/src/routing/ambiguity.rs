@@ -10,7 +10,7 @@ const PARAMETERS: [&[&str]; 3] = [&[], &[";"], &[";", "%3B"]];
 ///
 /// A server may decode `%2F` and `%5C`, strip parameters after `;` or `%3B`, and merge slashes. Every combination is
 /// included, because `/g;v/admin` on one server is `/g/admin` on another.
-pub(crate) fn readings(normal: &str, compared: &str) -> Vec<String> {
+pub(crate) fn interpretations(normal: &str, compared: &str) -> Vec<String> {
     let mut out = Vec::new();
     if normal != compared {
         out.push(compared.to_owned());
@@ -28,10 +28,10 @@ pub(crate) fn readings(normal: &str, compared: &str) -> Vec<String> {
                 continue;
             }
             for merges in [false, true] {
-                let reading = read(&decoded, parameters, merges);
-                let reading = config::compared(&reading).into_owned();
-                if reading != normal && !out.contains(&reading) {
-                    out.push(reading);
+                let interpretation = read(&decoded, parameters, merges);
+                let interpretation = config::compared(&interpretation).into_owned();
+                if interpretation != normal && !out.contains(&interpretation) {
+                    out.push(interpretation);
                 }
             }
         }
@@ -61,20 +61,20 @@ mod tests {
     use super::*;
 
     fn read_all(normal: &str) -> Vec<String> {
-        let mut all = readings(normal, &config::compared(normal));
+        let mut all = interpretations(normal, &config::compared(normal));
         all.sort();
         all
     }
 
     #[test]
-    fn plain_paths_have_no_other_reading() {
+    fn plain_paths_are_unambiguous() {
         for path in ["/", "/a/b/", "/a:b@c", "/a%20b", "/a%25b"] {
             assert_eq!(read_all(path), [] as [&str; 0], "{path}");
         }
     }
 
     #[test]
-    fn every_leniency_counts_alone_and_with_each_other() {
+    fn all_combinations_of_interpretations_are_listed() {
         assert_eq!(read_all("/a%3Ab"), ["/a:b"]);
         assert_eq!(read_all("/g;v%2Fadmin"), ["/g", "/g/admin", "/g;v/admin"]);
         assert_eq!(read_all("/g;v//admin/"), ["/g//admin/", "/g/admin/", "/g;v/admin/"]);

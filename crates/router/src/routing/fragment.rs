@@ -160,7 +160,7 @@ impl<F> Fragment<F> {
     }
 
     /// Decodes the name. Names are ordered by their decoded parts.
-    pub(crate) fn parts_of_name(&self) -> Option<FragmentName> {
+    pub(crate) fn decoded_name(&self) -> Option<FragmentName> {
         FragmentName::from_name(&self.name).ok()
     }
 
@@ -179,7 +179,7 @@ struct Builder {
 impl Builder {
     /// The path, the conditions, and whether all of it could be built.
     fn rule(&mut self, claim: usize, one: &Match) -> (PathRule, Option<Box<Conditions>>, bool) {
-        let faults_before = self.unbuilt.len();
+        let errors_before = self.unbuilt.len();
         let path = match &one.path {
             PathMatch::Exact(path) => PathRule::Exact(compared(path).into()),
             PathMatch::Prefix(path) => PathRule::Prefix(compared(path).into()),
@@ -191,7 +191,7 @@ impl Builder {
         let method = one.method.as_ref().map(|method| method.0.clone());
         let any = method.is_some() || !headers.is_empty() || !query.is_empty();
         let conditions = any.then(|| Box::new(Conditions { method, headers, query }));
-        (path, conditions, self.unbuilt.len() == faults_before)
+        (path, conditions, self.unbuilt.len() == errors_before)
     }
 
     fn expression(&mut self, claim: usize, text: &str) -> PathRule {
@@ -208,7 +208,7 @@ impl Builder {
         match HeaderName::from_bytes(header.name.as_bytes()) {
             Ok(name) => Some((name, self.value(claim, &header.value)?)),
             Err(_) => {
-                self.fault(claim, format!("{:?} is not a header name", header.name));
+                self.record_error(claim, format!("{:?} is not a header name", header.name));
                 None
             }
         }
@@ -230,7 +230,7 @@ impl Builder {
         let pattern = match built {
             Ok(pattern) => pattern,
             Err(why) => {
-                self.fault(claim, why);
+                self.record_error(claim, why);
                 return None;
             }
         };
@@ -240,13 +240,13 @@ impl Builder {
                 Some(pattern)
             }
             None => {
-                self.fault(claim, "all expressions of the object together are too large".to_owned());
+                self.record_error(claim, "the object's regexes exceed their combined memory limit".to_owned());
                 None
             }
         }
     }
 
-    fn fault(&mut self, claim: usize, why: String) {
+    fn record_error(&mut self, claim: usize, why: String) {
         if self.unbuilt.last().is_none_or(|last| last.claim != claim) {
             self.unbuilt.push(Unbuilt { claim, why });
         }
@@ -255,7 +255,7 @@ impl Builder {
 
 impl Rule {
     /// Evaluates the method, header and query conditions.
-    pub(crate) fn fits_beside_path(&self, request: &Request<'_>) -> bool {
+    pub(crate) fn matches_conditions(&self, request: &Request<'_>) -> bool {
         let Some(conditions) = &self.conditions else { return true };
         conditions.method.as_ref().is_none_or(|method| method == request.method)
             && conditions.headers.iter().all(|(name, rule)| request.header(name).is_some_and(|value| rule.fits(&value)))
@@ -263,7 +263,7 @@ impl Rule {
     }
 
     /// Evaluates a regex path. Exact and prefix paths are looked up in the index instead.
-    pub(crate) fn fits_unindexed_path(&self, path: &[u8]) -> bool {
+    pub(crate) fn matches_regex_path(&self, path: &[u8]) -> bool {
         match &self.path {
             PathRule::Regex(expression) => {
                 let (pattern, start) = &**expression;
@@ -290,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_text_takes_no_automaton_and_a_class_a_small_one() {
+    fn literal_regexes_use_no_memory_and_classes_use_little() {
         let cost = |text| {
             let mut builder = Builder { budget: FRAGMENT_PATTERN_BYTES_MAX, unbuilt: Vec::new() };
             builder.expression(0, text);
@@ -303,7 +303,7 @@ mod tests {
 
     /// These exist per route, so one more field costs about a megabyte per proxy in a large fleet.
     #[test]
-    fn what_there_is_for_each_route_stays_small() {
+    fn per_route_types_stay_small() {
         assert!(size_of::<Rule>() <= 56, "a rule has {} bytes", size_of::<Rule>());
         assert!(size_of::<Fragment<()>>() <= 120, "a fragment has {} bytes", size_of::<Fragment<()>>());
     }

@@ -47,14 +47,14 @@ struct Edit<F, H> {
 }
 
 /// A cached index update, reused for other listeners.
-struct Indexed<F> {
+struct IndexUpdate<F> {
     old: Option<Arc<Index<F>>>,
     removed: Vec<Arc<Fragment<F>>>,
     added: Vec<Arc<Fragment<F>>>,
     new: Arc<Index<F>>,
 }
 
-impl<F> Indexed<F> {
+impl<F> IndexUpdate<F> {
     /// Returns whether this update had the same inputs.
     fn is(&self, old: &Option<Arc<Index<F>>>, removed: &[Arc<Fragment<F>>], added: &[Arc<Fragment<F>>]) -> bool {
         let same = |a: &[Arc<Fragment<F>>], b: &[Arc<Fragment<F>>]| {
@@ -144,7 +144,7 @@ impl<F, H> Router<F, H> {
         next
     }
 
-    fn edit(&mut self, name: &HostName, edit: Edit<F, H>, indexed: &mut BTreeMap<Domain, Vec<Indexed<F>>>) {
+    fn edit(&mut self, name: &HostName, edit: Edit<F, H>, indexed: &mut BTreeMap<Domain, Vec<IndexUpdate<F>>>) {
         let hosts = self.listeners.entry(name.listener).or_default();
         let old = hosts.get(&name.domain);
         let mut table = old.map_or_else(|| HostTable::new(name.clone()), |table| HostTable::clone(table));
@@ -161,7 +161,7 @@ impl<F, H> Router<F, H> {
                 None => {
                     let new = Arc::new(table.index().after(&edit.removed, &edit.added));
                     let Edit { removed, added, .. } = edit;
-                    others.push(Indexed { old, removed, added, new: Arc::clone(&new) });
+                    others.push(IndexUpdate { old, removed, added, new: Arc::clone(&new) });
                     new
                 }
             };

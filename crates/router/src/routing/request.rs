@@ -31,11 +31,11 @@ impl<'r> Request<'r> {
     }
 
     /// Returns the same request with another interpretation of its path.
-    pub(crate) fn with_reading<'s>(&self, reading: &'s str) -> Request<'s>
+    pub(crate) fn with_path<'s>(&self, interpretation: &'s str) -> Request<'s>
     where
         'r: 's,
     {
-        Request::new(self.method, reading, reading, self.headers, self.query)
+        Request::new(self.method, interpretation, interpretation, self.headers, self.query)
     }
 
     /// The value of a header; several lines of one name are joined (RFC 9110 section 5.3, RFC 6265 section 5.4).

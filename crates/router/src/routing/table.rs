@@ -7,7 +7,7 @@ use std::sync::Arc;
 use config::{Captures, HostName, compared, decoded};
 use http::HeaderMap;
 
-use super::ambiguity::readings;
+use super::ambiguity::interpretations;
 use super::fragment::{Fragment, PathRule, Rule};
 use super::request::Request;
 use crate::shared_map::{Hasher, SharedMap};
@@ -66,7 +66,7 @@ pub struct Found<'t, F> {
 /// This concerns `%2F`, `%5C`, `//`, `;` and `%3B`. Otherwise `/x%2Fadmin` could reach the handler for `/x/admin` under
 /// the policies of `/x`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the path can be read as one that another route claims")]
+#[error("the path is ambiguous and could match another route")]
 pub struct Ambiguous;
 
 impl<F> Clone for Entry<F> {
@@ -115,7 +115,7 @@ impl<F> Entry<F> {
         let keys = self.fragment.key(self.claim()).cmp(&other.fragment.key(other.claim()));
         keys.then_with(|| match Arc::ptr_eq(&self.fragment, &other.fragment) {
             true => Ordering::Equal,
-            false => self.fragment.parts_of_name().cmp(&other.fragment.parts_of_name()),
+            false => self.fragment.decoded_name().cmp(&other.fragment.decoded_name()),
         })
         .then(self.claim.cmp(&other.claim))
     }
@@ -173,14 +173,14 @@ impl<F, H> HostTable<F, H> {
         if self.index.is_claimed_decoded(winner, path, &request) {
             return Err(Ambiguous);
         }
-        for reading in readings(path, &compared) {
-            let other = self.index.first(&request.with_reading(&reading));
+        for interpretation in interpretations(path, &compared) {
+            let other = self.index.first(&request.with_path(&interpretation));
             // A regex may match only because of the encoding and bypass a later route: `/[^/]+\.png` and `/admin;.png`.
-            let by_spelling = reading != compared && matches!(winner.rule().path, PathRule::Regex(_));
+            let by_encoding = interpretation != compared && matches!(winner.rule().path, PathRule::Regex(_));
             if other
                 .map(|other| other.order(winner))
-                .is_some_and(|order| order.is_lt() || (by_spelling && order.is_gt()))
-                || self.index.is_claimed_decoded(winner, &reading, &request)
+                .is_some_and(|order| order.is_lt() || (by_encoding && order.is_gt()))
+                || self.index.is_claimed_decoded(winner, &interpretation, &request)
             {
                 return Err(Ambiguous);
             }
@@ -239,7 +239,9 @@ impl<F> Index<F> {
     fn unindexed_before(&self, best: Option<&Entry<F>>, path: &[u8], request: &Request<'_>) -> Option<&Entry<F>> {
         let all = self.unindexed.as_ref()?.iter().as_slice();
         let end = best.map_or(all.len(), |best| all.partition_point(|entry| entry.order(best) == Ordering::Less));
-        all[..end].iter().find(|entry| entry.rule().fits_unindexed_path(path) && entry.rule().fits_beside_path(request))
+        all[..end]
+            .iter()
+            .find(|entry| entry.rule().matches_regex_path(path) && entry.rule().matches_conditions(request))
     }
 
     /// Returns whether an earlier regex matches the decoded path: `/a.b` is meant to match `/a%20b` too.
@@ -258,30 +260,30 @@ impl<F> Index<F> {
             unindexed: self.unindexed.clone(),
         };
         let gone: BTreeSet<*const Fragment<F>> = removed.iter().map(Arc::as_ptr).collect();
-        let mut touched: BTreeMap<Place<'_>, Vec<Entry<F>>> = BTreeMap::new();
+        let mut touched: BTreeMap<ListKey<'_>, Vec<Entry<F>>> = BTreeMap::new();
         for fragment in removed {
             for rule in fragment.rules() {
-                touched.entry(Place::of(rule)).or_default();
+                touched.entry(ListKey::of(rule)).or_default();
             }
         }
         for fragment in added {
             for (claim, rule) in (0..).zip(fragment.rules()) {
-                touched.entry(Place::of(rule)).or_default().push(Entry { fragment: Arc::clone(fragment), claim });
+                touched.entry(ListKey::of(rule)).or_default().push(Entry { fragment: Arc::clone(fragment), claim });
             }
         }
-        for (place, news) in touched {
+        for (place, added_entries) in touched {
             let merge = |old: Option<&List<F>>| {
                 let kept = old.into_iter().flat_map(List::iter);
                 let kept = kept.filter(|entry| !gone.contains(&Arc::as_ptr(&entry.fragment)));
-                let mut list: Vec<Entry<F>> = kept.cloned().chain(news).collect();
+                let mut list: Vec<Entry<F>> = kept.cloned().chain(added_entries).collect();
                 // Mostly two sorted runs, which a stable sort merges in one pass.
                 list.sort_by(Entry::order);
                 List::of(list)
             };
             match place {
-                Place::Exact(path) => put(&mut index.exact, path, merge),
-                Place::Prefix(path) => put(&mut index.prefix, path, merge),
-                Place::Unindexed => index.unindexed = merge(index.unindexed.as_ref()),
+                ListKey::Exact(path) => put(&mut index.exact, path, merge),
+                ListKey::Prefix(path) => put(&mut index.prefix, path, merge),
+                ListKey::Unindexed => index.unindexed = merge(index.unindexed.as_ref()),
             }
         }
         index
@@ -290,18 +292,18 @@ impl<F> Index<F> {
 
 /// Identifies the list that a match belongs to.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Place<'a> {
+enum ListKey<'a> {
     Exact(&'a Arc<str>),
     Prefix(&'a Arc<str>),
     Unindexed,
 }
 
-impl<'a> Place<'a> {
-    fn of(rule: &'a Rule) -> Place<'a> {
+impl<'a> ListKey<'a> {
+    fn of(rule: &'a Rule) -> ListKey<'a> {
         match &rule.path {
-            PathRule::Exact(path) => Place::Exact(path),
-            PathRule::Prefix(path) => Place::Prefix(path),
-            PathRule::Regex(..) | PathRule::Literal(_) => Place::Unindexed,
+            PathRule::Exact(path) => ListKey::Exact(path),
+            PathRule::Prefix(path) => ListKey::Prefix(path),
+            PathRule::Regex(..) | PathRule::Literal(_) => ListKey::Unindexed,
         }
     }
 }
@@ -329,7 +331,7 @@ fn first_of<'t, F>(
         if best.is_some_and(|best| best.order(entry) == Ordering::Less) {
             break;
         }
-        if entry.rule().fits_beside_path(request) {
+        if entry.rule().matches_conditions(request) {
             return Some(entry);
         }
     }

@@ -13,7 +13,7 @@ use router::{Change, Fragment, Router, normalize};
 
 /// A pre-parsed request.
 #[derive(Clone, Debug)]
-struct Asked {
+struct TestRequest {
     method: &'static str,
     name: String,
     path: String,
@@ -41,19 +41,19 @@ fn value_fits(rule: &ValueMatch, value: Option<&&str>) -> bool {
     }
 }
 
-fn fits(rule: &Match, asked: &Asked) -> bool {
-    path_fits(&rule.path, &asked.path)
-        && rule.method.as_ref().is_none_or(|method| method.0 == asked.method)
-        && rule.headers.iter().all(|one| value_fits(&one.value, asked.headers.get(one.name.as_str())))
-        && rule.query.iter().all(|one| value_fits(&one.value, asked.query.get(one.name.as_str())))
+fn fits(rule: &Match, request: &TestRequest) -> bool {
+    path_fits(&rule.path, &request.path)
+        && rule.method.as_ref().is_none_or(|method| method.0 == request.method)
+        && rule.headers.iter().all(|one| value_fits(&one.value, request.headers.get(one.name.as_str())))
+        && rule.query.iter().all(|one| value_fits(&one.value, request.query.get(one.name.as_str())))
 }
 
-type World = BTreeMap<FragmentName, Claims>;
+type Fragments = BTreeMap<FragmentName, Claims>;
 
 /// Returns the domain that serves a name.
-fn naive_domain(world: &World, listener: ListenerName, name: &str) -> Option<Domain> {
+fn naive_domain(fragments: &Fragments, listener: ListenerName, name: &str) -> Option<Domain> {
     let mut domains: Vec<&Domain> =
-        world.values().filter(|claims| claims.listeners.contains(&listener)).map(|claims| &claims.host).collect();
+        fragments.values().filter(|claims| claims.listeners.contains(&listener)).map(|claims| &claims.host).collect();
     domains.retain(|domain| domain.covers(name));
     let rank = |domain: &Domain| {
         let text = domain.as_str();
@@ -64,24 +64,24 @@ fn naive_domain(world: &World, listener: ListenerName, name: &str) -> Option<Dom
     domains.into_iter().max_by_key(|domain| rank(domain)).cloned()
 }
 
-fn naive(world: &World, listener: ListenerName, asked: &Asked) -> Option<(FragmentName, usize)> {
-    let domain = naive_domain(world, listener, &asked.name)?;
+fn naive(fragments: &Fragments, listener: ListenerName, request: &TestRequest) -> Option<(FragmentName, usize)> {
+    let domain = naive_domain(fragments, listener, &request.name)?;
     let mut all: Vec<(&OrderKey, &FragmentName, usize, &Match)> = Vec::new();
-    for (name, claims) in world.iter().filter(|(_, c)| c.host == domain && c.listeners.contains(&listener)) {
+    for (name, claims) in fragments.iter().filter(|(_, c)| c.host == domain && c.listeners.contains(&listener)) {
         all.extend(claims.matches.iter().enumerate().map(|(i, one)| (&one.key, name, i, one)));
     }
     all.sort_by_key(|(key, name, i, _)| (*key, *name, *i));
-    all.into_iter().find(|(.., rule)| fits(rule, asked)).map(|(_, name, i, _)| (name.clone(), i))
+    all.into_iter().find(|(.., rule)| fits(rule, request)).map(|(_, name, i, _)| (name.clone(), i))
 }
 
-fn quick(router: &Router<u32, ()>, listener: ListenerName, asked: &Asked) -> Option<(FragmentName, usize)> {
+fn indexed(router: &Router<u32, ()>, listener: ListenerName, request: &TestRequest) -> Option<(FragmentName, usize)> {
     let mut headers = HeaderMap::new();
-    for (name, value) in &asked.headers {
+    for (name, value) in &request.headers {
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
-    let query: Vec<String> = asked.query.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    let table = router.find_host(listener, &asked.name)?;
-    let found = table.route(asked.method, &asked.path, &headers, Some(&query.join("&"))).expect("no odd spelling");
+    let query: Vec<String> = request.query.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let table = router.find_host(listener, &request.name)?;
+    let found = table.route(request.method, &request.path, &headers, Some(&query.join("&"))).expect("no odd spelling");
     found.map(|found| (FragmentName::from_name(found.fragment.name()).expect("a fragment's name"), found.claim))
 }
 
@@ -171,11 +171,11 @@ fn step() -> impl Strategy<Value = (FragmentName, Option<Claims>)> {
     )
 }
 
-fn asked() -> impl Strategy<Value = Asked> {
+fn request() -> impl Strategy<Value = TestRequest> {
     let value = || prop::option::of(prop::sample::select(vec!["x", "y", "xy"]));
     let names = vec!["a.x.io", "b.x.io", "c.b.x.io", "x.io", "y.io", "z.net"];
     (prop::sample::select(vec!["GET", "PUT", "POST"]), prop::sample::select(names), path(), value(), value()).prop_map(
-        |(method, name, path, header, parameter)| Asked {
+        |(method, name, path, header, parameter)| TestRequest {
             method,
             name: name.to_owned(),
             path,
@@ -186,14 +186,14 @@ fn asked() -> impl Strategy<Value = Asked> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: testkit::scaled(100, 400), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn the_first_match_in_the_order_of_keys_wins(
         batches in prop::collection::vec(prop::collection::vec(step(), 1..4), 1..6),
-        requests in prop::collection::vec(asked(), 1..24),
+        requests in prop::collection::vec(request(), 1..24),
     ) {
-        let mut world = World::new();
+        let mut fragments = Fragments::new();
         let mut router: Router<u32, ()> = Router::default();
         let mut versions = Vec::new();
         for (n, batch) in batches.into_iter().enumerate() {
@@ -201,32 +201,32 @@ proptest! {
             for (name, claims) in batch {
                 match claims {
                     Some(claims) => {
-                        world.insert(name.clone(), claims.clone());
+                        fragments.insert(name.clone(), claims.clone());
                         changes.push(Change::Fragment(Fragment::new(name, claims, n as u32)));
                     }
                     None => {
-                        world.remove(&name);
+                        fragments.remove(&name);
                         changes.push(Change::NoFragment(name));
                     }
                 }
             }
             router = router.update(changes);
-            versions.push((world.clone(), router.clone()));
+            versions.push((fragments.clone(), router.clone()));
         }
         // Updates must not affect older routers.
-        for (world, router) in &versions {
-            prop_assert_eq!(router.fragments(), world.len());
-            for asked in &requests {
+        for (fragments, router) in &versions {
+            prop_assert_eq!(router.fragments(), fragments.len());
+            for request in &requests {
                 for listener in [ListenerName::tcp(80), ListenerName::tcp(443)] {
-                    let path = normalize(&asked.path).expect("generated paths are legal").into_owned();
-                    let asked = Asked { path, ..asked.clone() };
-                    prop_assert_eq!(quick(router, listener, &asked), naive(world, listener, &asked), "{:?}", asked);
+                    let path = normalize(&request.path).expect("generated paths are legal").into_owned();
+                    let request = TestRequest { path, ..request.clone() };
+                    prop_assert_eq!(indexed(router, listener, &request), naive(fragments, listener, &request), "{:?}", request);
                 }
             }
         }
         // Incremental updates equal a full rebuild.
         let rebuilt = Router::<u32, ()>::default()
-            .update(world.iter().map(|(name, claims)| Change::Fragment(Fragment::new(name.clone(), claims.clone(), 0))));
+            .update(fragments.iter().map(|(name, claims)| Change::Fragment(Fragment::new(name.clone(), claims.clone(), 0))));
         let names = |router: &Router<u32, ()>| {
             router.hosts().iter().map(|table| (table.name().clone(), table.fragments())).collect::<Vec<_>>()
         };

@@ -191,7 +191,7 @@ proptest! {
     }
 
     #[test]
-    fn a_guard_takes_every_path_that_only_escapes_what_a_path_may_hold(guard in guard(), picks in any::<u64>()) {
+    fn a_route_matches_percent_encoded_forms_of_its_path(guard in guard(), picks in any::<u64>()) {
         let mut escape = 0u8;
         let path: String = guard.chars().enumerate().map(|(i, character)| {
             let inside = escape > 0;
@@ -210,7 +210,7 @@ proptest! {
     }
 
     #[test]
-    fn a_normal_form_is_its_own_normal_form(path in prop_oneof![odd_path(), any::<String>(), "/\\PC*"]) {
+    fn normalization_is_idempotent(path in prop_oneof![odd_path(), any::<String>(), "/\\PC*"]) {
         if let Ok(normal) = normalize(&path) {
             prop_assert_eq!(normalize(&normal).map(String::from), Ok(normal.to_string()));
             prop_assert!(normal.starts_with('/') && normal.is_ascii());
@@ -228,7 +228,7 @@ proptest! {
     }
 
     #[test]
-    fn authorities_are_read_into_one_form_or_refused(text in prop_oneof![any::<String>(), "[a-zA-Z0-9.:_\\[\\]@-]{0,20}"]) {
+    fn host_headers_are_normalized_or_rejected(text in prop_oneof![any::<String>(), "[a-zA-Z0-9.:_\\[\\]@-]{0,20}"]) {
         if let Ok((host, port)) = authority(&text) {
             prop_assert_eq!(authority(&host).map(|(host, port)| (host.into_owned(), port)), Ok((host.to_string(), None)));
             prop_assert!(!host.is_empty() && host.len() <= 253 && !host.bytes().any(|b| b.is_ascii_uppercase()));

@@ -80,7 +80,7 @@ fn fragment(place: usize, route: &Route) -> Fragment<String> {
 }
 
 /// What a proxy would do with the request.
-fn answer(router: &Router<String, ()>, request: &str, headers: &HeaderMap) -> String {
+fn route_request(router: &Router<String, ()>, request: &str, headers: &HeaderMap) -> String {
     let (method, target) = request.split_once(' ').expect("METHOD target");
     let (host, rest) = target.split_at(target.find('/').expect("a path"));
     let (path, query) = rest.split_once('?').map_or((rest, None), |(path, query)| (path, Some(query)));
@@ -115,7 +115,7 @@ fn run(file: &str) {
             );
         }
         for (request, wanted) in &story.requests {
-            let seen = answer(&router, request, &headers);
+            let seen = route_request(&router, request, &headers);
             if seen != *wanted {
                 wrong.push(format!("{}: {request}: wanted {wanted}, seen {seen}", story.story));
             }

@@ -33,7 +33,7 @@
     GET a.foo.io/only: one
     GET a.foo.io/else: "404"
 
-- story: Any label may stand under a wildcard
+- story: A wildcard matches any label
   routes:
     - {name: odoo, host: "*.odoo.io", prefix: /}
   requests:
@@ -51,7 +51,7 @@
     GET x.io./: x
     GET x.io.:80/: x
 
-- story: A host that is not one is refused
+- story: An invalid host is rejected
   routes:
     - {name: all, host: "*", prefix: /}
   requests:

@@ -71,7 +71,7 @@
     GET x.io/what?: "404"
     GET x.io/%C3%A4: lower
 
-- story: A claim that no request can be matches nothing
+- story: An unmatchable path matches nothing
   routes:
     - {name: dots, exact: /a/../b}
     - {name: rest, prefix: /}

@@ -67,7 +67,7 @@
     GET x.io/l: large unbuilt
     GET x.io/x: rest
 
-- story: What an expression may begin with is never taken too far
+- story: The literal prefix never excludes a matching path
   routes:
     - {name: escape, regex: "/p%[0-9A-F]+x"}
     - {name: digit, regex: '/\d+x'}
@@ -81,7 +81,7 @@
     GET x.io/df: none
     GET x.io/g/h: bound
 
-- story: No spelling leads around an expression, be it plain text or not
+- story: No encoding bypasses a regex, literal or not
   routes:
     - {name: admin, regex: "(?i)/admin/x"}
     - {name: verb, regex: "(?i)/jobs/[a-z]+:stop$"}

@@ -1,4 +1,4 @@
-# One path, many spellings: each is brought into one form or refused, and none leads around a route.
+# Every encoding of a path is normalized or rejected, and none bypasses a route.
 - story: Spellings of one path reach one route
   routes:
     - {name: admin, prefix: /admin}
@@ -16,7 +16,7 @@
     GET x.io/..a/...: rest
     GET x.io/%2561dmin: rest
 
-- story: What servers read differently is refused
+- story: Ambiguous paths are rejected
   routes:
     - {name: rest, prefix: /}
   requests:
@@ -38,7 +38,7 @@
     GET x.io/a%zz: "400"
     GET x.io/a#b: "400"
 
-- story: An odd spelling may not lead around a more specific route
+- story: An unusual encoding cannot bypass a more specific route
   routes:
     - {name: admin, prefix: /x/admin}
     - {name: x, prefix: /x}
@@ -100,7 +100,7 @@
     GET x.io/a/b: rest
     GET x.io/u%2540h: rest
 
-- story: Dots take nothing away that a server may not see as one segment
+- story: Dot segments after an ambiguous segment are rejected
   routes:
     - {name: rest, prefix: /}
   requests:
@@ -108,7 +108,7 @@
     GET x.io/x/y%2Fz/../admin: "400"
     GET x.io/x/y;a/../admin: rest
 
-- story: No spelling makes an expression take what a server reads as the path of a later route
+- story: No encoding lets a regex capture the path of a later route
   routes:
     - {name: images, regex: '/[^/]+\.png$'}
     - {name: api, regex: '/api/(.*)'}
