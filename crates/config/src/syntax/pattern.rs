@@ -58,7 +58,7 @@ impl Pattern {
             .utf8(unicode)
             .build()
             .parse(text)
-            .map_err(|e| format!("{text:?} is not a valid regex: {}", reason(&e)))?;
+            .map_err(|e| format!("regex {text:?} does not parse: {}", reason(&e)))?;
         let config = Config::new()
             .utf8_empty(unicode)
             .nfa_size_limit(Some(PATTERN_BYTES_MAX))
