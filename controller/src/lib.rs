@@ -1,7 +1,17 @@
-//! The central controller: watch, store, translate, push, report.
+//! Implements the controller, which translates Kubernetes objects into proxy configuration and pushes it to agents.
 //!
-//! One thread reads the source, owns the world and publishes ([`pipeline::Worker`]); sessions, enrollment and the local
-//! API run on tokio around the [`hub::Hub`]. Data goes down; only verdicts come back up.
+//! A change flows through these modules in order:
+//!
+//! 1. [`source`] watches the API server or a manifest directory.
+//! 2. [`deletion_guard`] pauses suspicious mass deletions.
+//! 3. [`pipeline`] translates the change and publishes it, on a thread of its own.
+//! 4. [`fleets`] holds the resulting desired state.
+//! 5. [`sessions`] connects agents to their fleet and receives their ACKs and NACKs.
+//! 6. [`report`] derives what is live; `report/rejections.rs` records why a push was rejected.
+//! 7. `status_writer` and [`admin`] expose the report through the API server and over HTTP.
+//!
+//! [`auth`] and [`ca`] enroll agents, [`leader`] elects the replica that pushes, and [`telemetry`] provides metrics and
+//! traces. `app` starts all tasks as [`args`] specifies.
 
 pub mod admin;
 mod app;
@@ -11,7 +21,6 @@ pub mod auth;
 pub mod ca;
 pub mod deletion_guard;
 pub mod fleets;
-pub mod hub;
 pub mod leader;
 pub mod pipeline;
 pub mod report;
@@ -20,4 +29,5 @@ pub mod source;
 mod status_writer;
 pub mod telemetry;
 
+pub use app::metrics::declared_metrics;
 pub use app::run;

@@ -1,4 +1,4 @@
-//! The binary `scalws-controller`: reads its arguments and runs the library.
+//! Parses the command line and runs the controller.
 
 use std::process::ExitCode;
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use pki::AgentIdentity;
+use prometheus_client::metrics::counter::Counter;
 use push::grpc::server::{Lane, SessionHandler, Welcome};
 use push::server_session::measure::{Measurement, Push};
 use push::server_session::{Close, Event, OTHER_PROTOCOL, Role};
@@ -13,29 +14,62 @@ use translate::FleetName;
 
 use crate::auth::Membership;
 use crate::fleets::convert;
-use crate::hub::Hub;
 use crate::leader::epoch::Epochs;
 use crate::leader::leadership::Lead;
+use crate::pipeline::Publisher;
 use crate::report::{AgentNews, Refusal};
+use crate::telemetry::metrics::Registry;
 use crate::telemetry::timeline::FleetLine;
+
+/// Counts the bytes sent to agents. The series are resolved once, so counting takes no lock.
+#[derive(Debug)]
+pub struct SentBytes {
+    configuration: Counter,
+    members: Counter,
+    session: Counter,
+}
+
+impl SentBytes {
+    pub(crate) fn new(registry: &mut Registry) -> SentBytes {
+        let help = "Bytes sent to agents, excluding gRPC and TLS framing: `configuration` (including secrets), \
+            `members` or `session` (handshakes, heartbeats, resync requests)";
+        let sent = registry.series("sent_bytes", ["lane"], help, Counter::default);
+        let [configuration, members, session] = ["configuration", "members", "session"].map(|lane| sent.of([lane]));
+        SentBytes { configuration, members, session }
+    }
+}
 
 /// The controller's handler for all push sessions.
 #[derive(Debug)]
 pub struct Sessions {
-    hub: Arc<Hub>,
+    publisher: Publisher,
     lead: Lead,
     membership: Option<Membership>,
+    sent: SentBytes,
 }
 
 impl Sessions {
     /// Creates the handler. Without `membership`, a valid certificate is sufficient authorization.
-    pub fn new(hub: Arc<Hub>, lead: Lead, membership: Option<Membership>) -> Sessions {
-        Sessions { hub, lead, membership }
+    pub fn new(publisher: Publisher, lead: Lead, membership: Option<Membership>, sent: SentBytes) -> Sessions {
+        Sessions { publisher, lead, membership, sent }
+    }
+
+    /// Returns a fleet's timeline, creating it for the first agent so that unused fleets cost no series.
+    fn timeline_of(&self, name: &FleetName) -> Option<Arc<FleetLine>> {
+        let Publisher { report, timeline, .. } = &self.publisher;
+        // The lock keeps the fleet from being deleted in between.
+        report.read(|report| {
+            if report.fleets().contains_key(name) && timeline.fleet(name).is_none() {
+                timeline.begin_fleet(name);
+            }
+            timeline.fleet(name)
+        })
     }
 
     /// Before the initial sync the declarations are unknown, but sessions are parked and receive nothing.
     fn is_member(&self, agent: &AgentIdentity) -> bool {
-        let holds = |membership: &Membership| membership.holds(agent, Instant::now()) || !self.hub.is_published();
+        let holds =
+            |membership: &Membership| membership.holds(agent, Instant::now()) || !self.publisher.fleets.is_published();
         self.membership.as_ref().is_none_or(holds)
     }
 
@@ -51,16 +85,16 @@ impl Sessions {
                 });
             }
             Epochs::Counter(counter) => {
-                let (hub, counter) = (Arc::clone(&self.hub), counter.clone());
+                let (publisher, counter) = (self.publisher.clone(), counter.clone());
                 // Sessions must not wait for the disk.
                 tokio::task::spawn_blocking(move || {
-                    if hub.epoch() > reported {
+                    if publisher.fleets.epoch() > reported {
                         return;
                     }
                     match counter.raise(reported) {
                         Ok(epoch) => {
                             tracing::warn!(reported, epoch, "an agent has seen a later epoch; raised ours");
-                            hub.raise_epoch(epoch);
+                            publisher.raise_epoch(epoch);
                         }
                         Err(error) => {
                             tracing::error!(%error, repeats = true, "the epoch cannot be raised; agents with a later one are not served")
@@ -89,12 +123,12 @@ impl SessionHandler for Sessions {
             return None;
         }
         let name = convert::fleet_name(&agent.fleet);
-        let fleet = self.hub.fleet_to_serve(&name)?;
+        let fleet = self.publisher.fleets.get(&name).or_else(|| self.publisher.fleets.unknown())?;
         let agent = if agent.pod.is_empty() { &agent.uid } else { &agent.pod }.clone();
         Some(Welcome {
             fleet,
             name: agent.clone(),
-            context: Place { line: self.hub.line_to_serve(&name), fleet: name, agent },
+            context: Place { line: self.timeline_of(&name), fleet: name, agent },
         })
     }
 
@@ -115,7 +149,7 @@ impl SessionHandler for Sessions {
         if let Some(line) = line {
             line.event(session, name, &event);
         }
-        let tell = |news: AgentNews| self.hub.news(fleet, name, news);
+        let tell = |news: AgentNews| self.publisher.report.news(fleet, name, news);
         match event {
             Event::Hello(facts) => {
                 tell(AgentNews::Hello {
@@ -133,7 +167,7 @@ impl SessionHandler for Sessions {
             }
             Event::Welcomed => tell(AgentNews::Welcomed { session }),
             Event::Quarantined { leaves, .. } => {
-                self.hub.quarantine(fleet, name, &leaves);
+                self.publisher.quarantine(fleet, name, &leaves);
             }
             Event::Applied { version, root, not_live, .. } => {
                 tell(AgentNews::Applied { version, root, not_live });
@@ -169,7 +203,12 @@ impl SessionHandler for Sessions {
     }
 
     fn sent(&self, lane: Lane, bytes: usize) {
-        self.hub.metrics().sent(lane, bytes);
+        let counter = match lane {
+            Lane::Configuration => &self.sent.configuration,
+            Lane::Members => &self.sent.members,
+            Lane::Session => &self.sent.session,
+        };
+        counter.inc_by(bytes as u64);
     }
 }
 

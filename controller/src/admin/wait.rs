@@ -10,9 +10,9 @@ use status::{Event, EventType, Lagging, ObjectStatus, WaitAnswer, WaitRequest};
 use tokio::time::Instant;
 use translate::{FleetName, ObjectId};
 
-use crate::hub::Hub;
-use crate::pipeline::{Scan, Target, WorkerHandle};
-use crate::report::{Agent, Refusal, Report, TROUBLES};
+use crate::fleets::Target;
+use crate::pipeline::{Scan, WorkerHandle};
+use crate::report::{Agent, Refusal, Report, StatusView, TROUBLES};
 
 /// The maximum timeout in milliseconds.
 const LONGEST_MS: u64 = 3_600_000;
@@ -32,15 +32,15 @@ pub(super) enum Unanswered {
 
 /// Rescans the source, then rechecks the agents on every report change until they are done or the timeout expires.
 pub(super) async fn wait(
-    hub: &Arc<Hub>,
+    status: &StatusView,
     worker: &WorkerHandle,
     request: &WaitRequest,
 ) -> Result<WaitAnswer, Unanswered> {
     let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.min(LONGEST_MS));
-    let mut changed = hub.subscribe();
+    let mut changed = status.report.subscribe();
     let scan = tokio::select! {
         biased;
-        () = async { while hub.read(Report::leads) && changed.changed().await.is_ok() {} } => return Err(Unanswered::NotLeading),
+        () = async { while status.report.read(Report::leads) && changed.changed().await.is_ok() {} } => return Err(Unanswered::NotLeading),
         scan = tokio::time::timeout_at(deadline, worker.rescan()) => scan,
     };
     // Wait for all fleets regardless of filters: a fleet that an object just left may still serve it.
@@ -54,15 +54,16 @@ pub(super) async fn wait(
             return Ok(WaitAnswer { lagging, ..WaitAnswer::default() });
         }
     };
-    let serving = aside(hub, request, serving).await?;
+    let serving = aside(status, request, serving).await?;
     loop {
         changed.mark_unchanged();
         let began = Instant::now();
-        let answer =
-            hub.read(|report| report.leads().then(|| of_agents(report, &targets, &serving, request, hub.now_us())));
+        let answer = status.report.read(|report| {
+            report.leads().then(|| of_agents(report, &targets, &serving, request, status.report.now_us()))
+        });
         let answer = answer.ok_or(Unanswered::NotLeading)?;
         if answer.live || began >= deadline {
-            return aside(hub, request, |hub, request| with_objects(answer, hub, request)).await;
+            return aside(status, request, |status, request| with_objects(answer, status, request)).await;
         }
         let rest = began.elapsed() * SHARE;
         if rest > Duration::from_millis(1) {
@@ -76,12 +77,12 @@ pub(super) async fn wait(
 
 /// Runs a scan of all objects on the blocking pool, so that it cannot delay sessions.
 async fn aside<T: Send + 'static>(
-    hub: &Arc<Hub>,
+    status: &StatusView,
     request: &WaitRequest,
-    work: impl FnOnce(&Hub, &WaitRequest) -> T + Send + 'static,
+    work: impl FnOnce(&StatusView, &WaitRequest) -> T + Send + 'static,
 ) -> Result<T, Unanswered> {
-    let (hub, request) = (Arc::clone(hub), request.clone());
-    tokio::task::spawn_blocking(move || work(&hub, &request)).await.map_err(|_| Unanswered::Stopping)
+    let (status, request) = (status.clone(), request.clone());
+    tokio::task::spawn_blocking(move || work(&status, &request)).await.map_err(|_| Unanswered::Stopping)
 }
 
 fn is_asked(request: &WaitRequest, object: &ObjectId) -> bool {
@@ -90,9 +91,9 @@ fn is_asked(request: &WaitRequest, object: &ObjectId) -> bool {
 }
 
 /// Returns the fleets that should serve the selected objects.
-fn serving(hub: &Hub, request: &WaitRequest) -> BTreeSet<FleetName> {
-    let declared = Arc::clone(&hub.declared().borrow());
-    let fleets = hub.objects(|report, object| {
+fn serving(status: &StatusView, request: &WaitRequest) -> BTreeSet<FleetName> {
+    let declared = Arc::clone(&status.fleets.declared().borrow());
+    let fleets = status.objects(|report, object| {
         // A ProxyFleet that no class references serves nothing.
         let is_wanted =
             |fleet: &&FleetName| object.kind() != "ProxyFleet" || declared.get(fleet).is_some_and(|it| it.consented);
@@ -148,23 +149,23 @@ fn of_agents(
 }
 
 /// Adds the objects that waiting cannot make live.
-fn with_objects(mut answer: WaitAnswer, hub: &Hub, request: &WaitRequest) -> WaitAnswer {
-    let verdicts = hub.read(Report::has_verdicts);
-    let looks = hub.objects(|report, object| {
+fn with_objects(mut answer: WaitAnswer, status: &StatusView, request: &WaitRequest) -> WaitAnswer {
+    let verdicts = status.report.read(Report::has_verdicts);
+    let looks = status.objects(|report, object| {
         if !is_asked(request, object) || !report.is_ours(object) {
             return;
         }
         answer.objects += 1;
-        if report.is_unserved(object, hub, verdicts) {
+        if report.is_unserved(object, &status.fleets, verdicts) {
             answer.unserved += 1;
             if answer.troubles.len() < TROUBLES {
-                answer.troubles.push(report.object_status(object, hub, hub.now_us()));
+                answer.troubles.push(report.object_status(object, &status.fleets, status.report.now_us()));
             }
         }
     });
     looks.for_each(drop);
     // Either may affect the selected objects.
-    let others: Vec<_> = hub.read(|report| report.unreadable_files().chain(refusing(report)).collect());
+    let others: Vec<_> = status.report.read(|report| report.unreadable_files().chain(refusing(report)).collect());
     answer.objects += others.len();
     answer.unserved += others.len();
     answer.troubles.extend(others);

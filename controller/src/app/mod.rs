@@ -1,5 +1,6 @@
 //! Starts the process: its log, then the way it was told to run.
 
+pub(crate) mod metrics;
 mod replica;
 mod service;
 

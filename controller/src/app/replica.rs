@@ -20,14 +20,16 @@ use zeroize::Zeroizing;
 
 use crate::app::service::Service;
 use crate::args::{AgentAuth, Args, ReplicaArgs, SourceKind};
+use crate::auth::metrics::Enrollments;
 use crate::auth::pod_authenticator::PodAuthenticator;
 use crate::auth::presence::Presence;
 use crate::auth::{Membership, pod_watch, running};
 use crate::ca::{self, Keeper, Lifetimes, Seen};
-use crate::hub::Hub;
 use crate::leader::election::{self, Elector, Lease, Standing, Term};
 use crate::leader::epoch::{Counter, Epochs};
 use crate::leader::leadership::{self, Lead};
+use crate::pipeline::Publisher;
+use crate::report::SharedReport;
 use crate::status_writer::Writer;
 
 /// How long giving the Lease back may take when we are asked to stop.
@@ -100,17 +102,20 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             (lead, Either::Left(ended))
         }
         None => {
-            service.hub.metrics().leading(true);
             let (role, term) = (watch::Sender::new(Role::Leading), Arc::new(Term::endless()));
             (Lead { role, term, epochs: Epochs::Counter(counter), heartbeat_ms: None }, Either::Right(stop))
         }
     };
+    let Publisher { fleets, report, .. } = &service.publisher;
+    let enrollments = service.metrics.enrollments.clone();
     let (role, term, instance) = (lead.role.clone(), Arc::clone(&lead.term), identity.as_str().into());
     // Connections of its own, and nothing waits for it.
     let statuses = match args.source {
         SourceKind::Cluster => {
             let writer = Writer {
-                hub: Arc::clone(&service.hub),
+                report: Arc::clone(report),
+                fleets: Arc::clone(fleets),
+                metrics: service.metrics.statuses.clone(),
                 term: Arc::clone(&term),
                 connections: args.api_server.connections().await?,
                 instance,
@@ -124,23 +129,33 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let (proof, membership, pods) = match replica.agent_auth {
         AgentAuth::JoinToken => {
             let authority = Arc::clone(&authority);
-            (Proof::Join(TokenAuthenticator { authority, hub: Arc::clone(&service.hub) }), None, None)
+            (Proof::Join(TokenAuthenticator { authority, enrollments: enrollments.clone() }), None, None)
         }
         AgentAuth::PodToken => {
-            let (presence, declared) = (Arc::new(Presence::default()), service.hub.declared());
+            let (presence, declared) = (Arc::new(Presence::default()), fleets.declared());
             // Connections of its own: of those that others left idle each may be dead.
             let own = args.api_server.connections().await?;
             let pods = pod_watch::follow(own, declared.clone(), Arc::clone(&presence));
-            let authenticator =
-                PodAuthenticator::new(args.api_server.client().await?, Arc::clone(&presence), Arc::clone(&service.hub));
-            let rosters = running::tell_expected_pods(Arc::clone(&presence), Arc::clone(&service.hub));
+            let authenticator = PodAuthenticator::new(
+                args.api_server.client().await?,
+                Arc::clone(&presence),
+                declared.clone(),
+                enrollments.clone(),
+            );
+            let rosters = running::tell_expected_pods(Arc::clone(&presence), Arc::clone(fleets), Arc::clone(report));
             let pods = AbortOnDropHandle::new(tokio::spawn(futures_util::future::join(pods, rosters)));
             (Proof::Pod(Box::new(authenticator)), Some(Membership::new(declared, presence)), Some(pods))
         }
     };
-    let authenticator = Authenticator { proof, seen: keeper.as_ref().map(Keeper::seen), hub: Arc::clone(&service.hub) };
+    let authenticator = Authenticator { proof, seen: keeper.as_ref().map(Keeper::seen), enrollments };
     let keeper = keeper.map(|keeper| {
-        let kept = keeper.keep(role.subscribe(), Arc::clone(&term), Arc::clone(&service.hub));
+        let kept = keeper.keep(
+            role.subscribe(),
+            Arc::clone(&term),
+            fleets.declared(),
+            Arc::clone(report),
+            service.metrics.ca_expiry.clone(),
+        );
         AbortOnDropHandle::new(tokio::spawn(kept))
     });
     let ran = service.run(authority, authenticator, (enroll, push), lead, membership, async { Ok(ended.await) }).await;
@@ -164,7 +179,7 @@ async fn campaign<S: Future<Output = &'static str>>(
     service: &Service,
     stop: S,
 ) -> anyhow::Result<(Lead, impl Future<Output = &'static str> + use<S>)> {
-    service.hub.set_role(Role::Standby);
+    service.publisher.report.set_role(Role::Standby);
     let (lease_duration, heartbeat_ms) = (Duration::from_millis(settings.lease_ms), settings.lease_ms / 3);
     let (client, name) = (args.api_server.client().await?, &args.replica.lease);
     let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
@@ -174,11 +189,11 @@ async fn campaign<S: Future<Output = &'static str>>(
     let (reported, reports) = watch::channel(0);
     let release = CancellationToken::new();
     let follow =
-        leadership::follow(standing.subscribe(), role.clone(), Arc::clone(&service.hub), service.worker.clone());
+        leadership::follow(standing.subscribe(), role.clone(), service.publisher.clone(), service.worker.clone());
     let step_down = Arc::new(Notify::new());
     let agents = leadership::watch_over_agents(
         role.subscribe(),
-        Arc::clone(&service.hub),
+        Arc::clone(&service.publisher.report),
         lease_duration,
         Arc::clone(&step_down),
     );
@@ -186,14 +201,14 @@ async fn campaign<S: Future<Output = &'static str>>(
     let term = Arc::new(Term::none());
     let election =
         tokio::spawn(election::run(elector, lease, Arc::clone(&term), standing, reports, step_down, release.clone()));
-    let (hub, own_role) = (Arc::clone(&service.hub), role.clone());
+    let (report, own_role) = (Arc::clone(&service.publisher.report), role.clone());
     let ended = async move {
         let why = tokio::select! {
             why = stop => why,
             () = follow => "the pipeline ended",
             () = agents => "the fleets ended",
         };
-        hand_over(&release, election, &own_role, &hub).await;
+        hand_over(&release, election, &own_role, &report).await;
         why
     };
     Ok((Lead { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) }, ended))
@@ -209,18 +224,19 @@ async fn hand_over(
     release: &CancellationToken,
     election: tokio::task::JoinHandle<()>,
     role: &watch::Sender<Role>,
-    hub: &Hub,
+    report: &SharedReport,
 ) {
     // Nothing more is pushed from here on. Parked streams cost nothing until the Lease is free.
     role.send_replace(Role::Standby);
-    hub.set_role(Role::Standby);
+    report.set_role(Role::Standby);
     release.cancel();
     if tokio::time::timeout(RELEASE, election).await.is_err() {
         tracing::warn!("the Lease could not be given back; another replica takes it when its duration is over");
     }
     role.send_replace(Role::NotLeader { leader_address: None, retry_ms: 0 });
-    let mut news = hub.subscribe();
-    let gone = async { while hub.read(crate::report::Report::is_anyone_connected) && news.changed().await.is_ok() {} };
+    let mut news = report.subscribe();
+    let gone =
+        async { while report.read(crate::report::Report::is_anyone_connected) && news.changed().await.is_ok() {} };
     // Who does not go by itself loses its connection with this process.
     let _ = tokio::time::timeout(FAREWELL, gone).await;
 }
@@ -242,7 +258,7 @@ struct Authenticator {
     proof: Proof,
     /// Of an authority in a Secret.
     seen: Option<Arc<Seen>>,
-    hub: Arc<Hub>,
+    enrollments: Enrollments,
 }
 
 impl enroll::Authenticator for Authenticator {
@@ -250,7 +266,7 @@ impl enroll::Authenticator for Authenticator {
         if self.seen.as_ref().is_some_and(|seen| !seen.may_sign()) {
             // What is wrong with the Secret is said by who looks at it.
             tracing::debug!("an enrollment was refused: another authority may sign by now");
-            self.hub.metrics().enrollment("ca_stale");
+            self.enrollments.count("ca_stale");
             return None;
         }
         match &self.proof {
@@ -263,7 +279,7 @@ impl enroll::Authenticator for Authenticator {
 /// Checks join tokens.
 struct TokenAuthenticator {
     authority: Arc<ArcSwap<Ca>>,
-    hub: Arc<Hub>,
+    enrollments: Enrollments,
 }
 
 impl enroll::Authenticator for TokenAuthenticator {
@@ -276,7 +292,7 @@ impl enroll::Authenticator for TokenAuthenticator {
                 None
             }
         };
-        self.hub.metrics().enrollment(if agent.is_some() { "enrolled" } else { "refused" });
+        self.enrollments.count(if agent.is_some() { "enrolled" } else { "refused" });
         agent
     }
 }
@@ -296,12 +312,13 @@ mod tests {
         let agent = AgentIdentity::new(FleetId::new("edge", "one"), "pod", "uid").unwrap();
         let token = JoinKey::of(&authority).issue(&Claims { agent: agent.clone(), not_after: u64::MAX }).unwrap();
         let authority = Arc::new(ArcSwap::from_pointee(authority));
-        let hub = Arc::new(Hub::new([], 1));
+        let enrollments = Enrollments::new(&mut Default::default());
         for (hours, enrolled) in [(0, true), (5, true), (7, false), (48, false)] {
             let lifetimes = Lifetimes { authority: day * 365, certificate: day };
             let seen = Seen::new(now - Duration::from_secs(hours * 3600), lifetimes);
-            let proof = Proof::Join(TokenAuthenticator { authority: Arc::clone(&authority), hub: Arc::clone(&hub) });
-            let authenticator = Authenticator { proof, seen: Some(Arc::new(seen)), hub: Arc::clone(&hub) };
+            let proof =
+                Proof::Join(TokenAuthenticator { authority: Arc::clone(&authority), enrollments: enrollments.clone() });
+            let authenticator = Authenticator { proof, seen: Some(Arc::new(seen)), enrollments: enrollments.clone() };
             let redeemed = authenticator.authenticate(token.clone()).await;
             assert_eq!(redeemed, enrolled.then(|| agent.clone()), "{hours} h after the last look at the Secret");
         }

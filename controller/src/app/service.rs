@@ -13,22 +13,24 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use super::metrics::{self, TaskMetrics};
 use crate::args::Args;
 use crate::auth::Membership;
 use crate::ca::server_certificate;
 use crate::deletion_guard::Memory;
-use crate::hub::Hub;
 use crate::leader::leadership::Lead;
-use crate::pipeline::{Worker, WorkerHandle};
+use crate::pipeline::{Publisher, Worker, WorkerHandle};
 use crate::report::ProxyPod;
 use crate::sessions::Sessions;
 use crate::source::Source;
+use crate::telemetry::metrics::Registry;
 use crate::{admin, status_writer};
 
 /// The parts, with the pipeline running already.
 pub(crate) struct Service {
-    /// The fleets.
-    pub(crate) hub: Arc<Hub>,
+    pub(crate) publisher: Publisher,
+    pub(crate) metrics: TaskMetrics,
+    registry: Registry,
     /// The pipeline.
     pub(crate) worker: WorkerHandle,
     worker_end: oneshot::Receiver<std::io::Result<()>>,
@@ -46,16 +48,20 @@ impl Service {
     /// When there is no source, or no socket.
     pub(crate) async fn start(args: &Args, epoch: u64) -> anyhow::Result<Service> {
         let settings = args.settings();
-        let hub = Arc::new(Hub::new(settings.fleets.keys().cloned(), epoch));
-        crate::telemetry::timeline::export::start(&args.traces, &hub)?;
+        let mut registry = Registry::default();
+        let publisher = Publisher::new(settings.fleets.keys().cloned(), epoch, &mut registry);
+        let metrics = metrics::register(&mut registry, &publisher);
+        crate::telemetry::timeline::export::start(&args.traces, &publisher.timeline)?;
         if !args.expect_agent.is_empty() {
             let serving = |name: &String| (name.clone(), ProxyPod { node: String::new(), ready: true });
-            hub.set_expected_pods(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
+            publisher
+                .report
+                .set_expected_pods(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
         }
-        let source = Source::open(args, hub.metrics().watch_states()).await?;
+        let source = Source::open(args, &metrics.watches).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let memory = Memory::new(&args.state, run);
-        let (worker, handle) = Worker::new(source, settings, memory.clone(), args.allow_empty, Arc::clone(&hub))
+        let (worker, handle) = Worker::new(source, settings, memory.clone(), args.allow_empty, publisher.clone())
             .context("no descriptor for the pipeline")?;
         let (worker_ended, worker_end) = oneshot::channel();
         std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
@@ -71,7 +77,18 @@ impl Service {
         if let Some(listener) = &status {
             tracing::info!(address = %listener.local_addr()?, "serving the status");
         }
-        Ok(Service { hub, worker: handle, worker_end, memory, socket, probes, status, args: args.clone() })
+        Ok(Service {
+            publisher,
+            metrics,
+            registry,
+            worker: handle,
+            worker_end,
+            memory,
+            socket,
+            probes,
+            status,
+            args: args.clone(),
+        })
     }
 
     /// Serves on these listeners (enrollment, push) until `ended` gives the reason to stop, or a part ends, which is a fault.
@@ -87,10 +104,12 @@ impl Service {
         membership: Option<Membership>,
         ended: impl Future<Output = anyhow::Result<&'static str>>,
     ) -> anyhow::Result<()> {
-        let Service { hub, worker, worker_end, memory, socket, probes, status, args } = self;
-        let (enroll_tls, push_tls) = server_certificate::slots(&authority.load(), hub.metrics())?;
+        let Service { publisher, metrics, registry, worker, worker_end, memory, socket, probes, status, args } = self;
+        let (enroll_tls, push_tls) = server_certificate::slots(&authority.load(), &metrics.server_expiry)?;
         let api = admin::Api {
-            hub: Arc::clone(&hub),
+            status: publisher.status(),
+            watches: metrics.watches,
+            registry: Arc::new(registry),
             worker,
             page: args.status_page,
             confirm_with: match args.supervised {
@@ -111,7 +130,7 @@ impl Service {
             authenticator,
             stop.clone().cancelled_owned(),
         );
-        let sessions = Arc::new(Sessions::new(Arc::clone(&hub), lead, membership));
+        let sessions = Arc::new(Sessions::new(publisher.clone(), lead, membership, metrics.sent));
         let push = server::serve(
             push_listener,
             Arc::clone(&push_tls),
@@ -119,8 +138,8 @@ impl Service {
             sessions,
             stop.clone().cancelled_owned(),
         );
-        let statuses =
-            status_writer::file::run(Arc::clone(&hub), args.state.join("status").join("objects.json"), memory);
+        let status_file = args.supervised.then(|| args.state.join("status").join("objects.json"));
+        let statuses = status_writer::state_files::run(publisher.status(), status_file, memory, metrics.state_failures);
         let why = tokio::select! {
             ended = ended => ended,
             end = worker_end => match end {
@@ -131,11 +150,11 @@ impl Service {
             end = enrollment => Err(end.err().map_or_else(|| anyhow!("enrollment ended"), anyhow::Error::from)),
             end = push => Err(end.err().map_or_else(|| anyhow!("the push ended"), anyhow::Error::from)),
             () = admin::serve(socket, api) => Err(anyhow!("the local API ended")),
-            never = hub.keep_reviewing() => match never {},
+            never = publisher.report.keep_reviewing() => match never {},
             Some(()) = asked => Err(anyhow!("the listener for the status ended")),
             Some(()) = probed => Err(anyhow!("the listener for probes ended")),
             () = statuses => Err(anyhow!("the status writer ended")),
-            error = server_certificate::renew(&authority, &enroll_tls, &push_tls, hub.metrics()) => Err(error),
+            error = server_certificate::renew(&authority, &enroll_tls, &push_tls, &metrics.server_expiry) => Err(error),
         };
         stop.cancel();
         // A file that is left behind is replaced at the next start.

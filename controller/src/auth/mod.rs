@@ -3,6 +3,7 @@
 
 pub mod bound_token;
 mod membership;
+pub(crate) mod metrics;
 pub(crate) mod pod_authenticator;
 pub(crate) mod pod_watch;
 pub mod presence;

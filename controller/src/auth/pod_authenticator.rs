@@ -16,9 +16,9 @@ use tokio::sync::watch;
 use zeroize::Zeroizing;
 
 use super::bound_token::{self, AUDIENCE, Bound, Refusal};
+use super::metrics::Enrollments;
 use super::presence::Presence;
 use crate::fleets::declared::{Declared, Workload, WorkloadKind};
-use crate::hub::Hub;
 
 /// How long the API server may take for all that one token needs.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -37,15 +37,19 @@ pub(crate) struct PodAuthenticator {
     client: Client,
     declared: watch::Receiver<Arc<Declared>>,
     presence: Arc<Presence>,
-    hub: Arc<Hub>,
+    enrollments: Enrollments,
     gate: Mutex<Gate>,
 }
 
 impl PodAuthenticator {
     /// With a client whose service account may create TokenReviews, and get pods and the workloads of apps/v1.
-    pub(crate) fn new(client: Client, presence: Arc<Presence>, hub: Arc<Hub>) -> PodAuthenticator {
-        let declared = hub.declared();
-        PodAuthenticator { client, declared, presence, hub, gate: Mutex::new(Gate::new(Instant::now())) }
+    pub(crate) fn new(
+        client: Client,
+        presence: Arc<Presence>,
+        declared: watch::Receiver<Arc<Declared>>,
+        enrollments: Enrollments,
+    ) -> PodAuthenticator {
+        PodAuthenticator { client, declared, presence, enrollments, gate: Mutex::new(Gate::new(Instant::now())) }
     }
 
     async fn check(&self, token: &Zeroizing<String>) -> Result<AgentIdentity, Refusal> {
@@ -127,12 +131,12 @@ impl enroll::Authenticator for PodAuthenticator {
         let checked = tokio::time::timeout(LIMIT, self.check(&token)).await.unwrap_or(Err(Refusal::Unavailable));
         match checked {
             Ok(agent) => {
-                self.hub.metrics().enrollment("enrolled");
+                self.enrollments.count("enrolled");
                 self.presence.vouch(&agent.fleet.namespace, &agent.uid, Instant::now());
                 Some(agent)
             }
             Err(refusal) => {
-                self.hub.metrics().enrollment(refusal.label());
+                self.enrollments.count(refusal.label());
                 tracing::debug!(reason = %refusal, "a token was refused");
                 None
             }

@@ -8,9 +8,9 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::bound_token;
 use super::presence::Presence;
+use crate::fleets::Fleets;
 use crate::fleets::declared::{Workload, WorkloadKind};
-use crate::hub::Hub;
-use crate::report::ProxyPod;
+use crate::report::{ProxyPod, SharedReport};
 
 /// The shortest time between two rosters: while a thousand pods roll, each of them changes several times.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -47,8 +47,8 @@ impl Running {
 }
 
 /// Tells the hub which pods each fleet has, for ever.
-pub(crate) async fn tell_expected_pods(presence: Arc<Presence>, hub: Arc<Hub>) {
-    let (mut declared, mut told) = (hub.declared(), BTreeMap::new());
+pub(crate) async fn tell_expected_pods(presence: Arc<Presence>, fleets: Arc<Fleets>, report: Arc<SharedReport>) {
+    let (mut declared, mut told) = (fleets.declared(), BTreeMap::new());
     loop {
         let now = Arc::clone(&declared.borrow());
         for (fleet, declaration) in &now.fleets {
@@ -56,7 +56,7 @@ pub(crate) async fn tell_expected_pods(presence: Arc<Presence>, hub: Arc<Hub>) {
             let workload = declaration.workload.as_ref().filter(|_| declaration.consented);
             let roster = workload.map(|workload| presence.roster(&fleet.namespace, workload)).unwrap_or_default();
             if told.get(fleet) != Some(&roster) {
-                hub.set_expected_pods(fleet, roster.clone());
+                report.set_expected_pods(fleet, roster.clone());
                 told.insert(fleet.clone(), roster);
             }
         }

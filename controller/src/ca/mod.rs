@@ -1,6 +1,7 @@
 //! The authority of the controllers in a Secret: made by whoever comes first, followed by all, replaced in time by the leader.
 
 mod contents;
+pub(crate) mod metrics;
 mod rotation;
 pub(crate) mod server_certificate;
 mod trust;
@@ -21,12 +22,11 @@ use tokio::sync::watch;
 pub use rotation::{Held, Lifetimes, Step, may_sign, plan};
 
 use crate::args::Named;
-use crate::hub::Hub;
+use crate::fleets::declared::Declared;
 use crate::leader::election::Term;
+use crate::report::SharedReport;
 use contents::Contents;
 use trust::Trust;
-
-pub(crate) use trust::Told;
 
 /// How often the Secret is looked at: a new authority is announced for much longer before anything depends on it.
 const LOOK: Duration = Duration::from_secs(5);
@@ -154,8 +154,14 @@ impl Keeper {
     }
 
     /// Follows the Secret, and while we lead takes care of it and of who has to know. For ever.
-    pub(crate) async fn keep(mut self, mut role: watch::Receiver<Role>, term: Arc<Term>, hub: Arc<Hub>) {
-        let mut declared = hub.declared();
+    pub(crate) async fn keep(
+        mut self,
+        mut role: watch::Receiver<Role>,
+        term: Arc<Term>,
+        mut declared: watch::Receiver<Arc<Declared>>,
+        report: Arc<SharedReport>,
+        expiry: metrics::ExpiryGauge,
+    ) {
         let mut trust = self.settings.trust.clone().map(|named| Trust::new(self.client.clone(), named));
         loop {
             let leads = *role.borrow_and_update() == Role::Leading;
@@ -165,12 +171,13 @@ impl Keeper {
             }
             self.said = trouble;
             if let Ok(held) = self.contents.held() {
-                hub.metrics().authority_ends(held.signer.not_after);
+                expiry.set(held.signer.not_after);
             }
             // What is not known to be in force is told nobody.
             if let Some(trust) = trust.as_mut().filter(|_| leads && self.said.is_none()) {
                 let fleets = Arc::clone(&declared.borrow_and_update());
-                hub.trust_is_told(trust.tell(&fleets, self.contents.trust(), &term).await);
+                let status = trust.tell(&fleets, self.contents.trust(), &term).await;
+                report.update(|report| report.set_ca_bundles(status));
             }
             // Whoever may change a ProxyFleet may do so all the time.
             tokio::time::sleep(PAUSE).await;

@@ -7,8 +7,8 @@ use arc_swap::ArcSwap;
 use pki::{BACKDATED, Ca, validity_of};
 use push::grpc::tls;
 
+use super::metrics::ExpiryGauge;
 use crate::auth::SERVER_NAME;
-use crate::telemetry::metrics::Metrics;
 
 /// How long a certificate of the controller is valid; the next one is made at half of it.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
@@ -20,10 +20,10 @@ const LOOK: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// When none can be made.
-pub(crate) fn slots(authority: &Ca, metrics: &Metrics) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
+pub(crate) fn slots(authority: &Ca, metrics: &ExpiryGauge) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
     let own = authority.server_identity(SERVER_NAME, SystemTime::now(), LIFETIME)?;
     if let Some(leaf) = own.chain.first() {
-        metrics.certificate_ends(validity_of(leaf)?.not_after);
+        metrics.set(validity_of(leaf)?.not_after);
     }
     Ok((tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, authority.bundle())?)))
 }
@@ -34,7 +34,7 @@ pub(crate) async fn renew(
     authority: &ArcSwap<Ca>,
     enroll_tls: &tls::TlsSlot,
     push_tls: &tls::TlsSlot,
-    metrics: &Metrics,
+    metrics: &ExpiryGauge,
 ) -> anyhow::Error {
     let (mut made, mut by) = (SystemTime::now(), authority.load_full());
     loop {

@@ -14,6 +14,7 @@ use super::{RequestFailed, within};
 use crate::args::Named;
 use crate::fleets::declared::Declared;
 use crate::leader::election::Term;
+use crate::report::CaBundleStatus;
 
 /// Whose the certificates in a ConfigMap are (server-side apply).
 const MANAGER: &str = "scalws-controller";
@@ -22,28 +23,25 @@ const LABEL: &str = "app.kubernetes.io/managed-by";
 /// In so many namespaces at a time: one in which writes hang holds up no other.
 const AT_ONCE: usize = 16;
 
-/// Whether the ConfigMap of each namespace is as it should be; if not, why.
-pub(crate) type Told = BTreeMap<String, Result<(), String>>;
-
 /// Who keeps them.
 pub(super) struct Trust {
     client: Client,
     named: Named,
-    told: Told,
+    told: CaBundleStatus,
 }
 
 impl Trust {
     pub(super) fn new(client: Client, named: Named) -> Trust {
-        Trust { client, named, told: Told::new() }
+        Trust { client, named, told: CaBundleStatus::new() }
     }
 
     /// Looks at each of them, and writes those that hold something else. What is wrong is said once.
-    pub(super) async fn tell(&mut self, declared: &Declared, certificates: &str, term: &Term) -> Told {
+    pub(super) async fn tell(&mut self, declared: &Declared, certificates: &str, term: &Term) -> CaBundleStatus {
         let fleets = declared.fleets.iter().filter(|(_, declaration)| declaration.workload.is_some());
         let mut namespaces: BTreeSet<String> = fleets.map(|(name, _)| name.namespace.to_string()).collect();
         namespaces.insert(self.named.namespace.clone());
         let all = stream::iter(namespaces).map(|namespace| self.tell_one(namespace, certificates, term));
-        let told: Told = all.buffer_unordered(AT_ONCE).collect().await;
+        let told: CaBundleStatus = all.buffer_unordered(AT_ONCE).collect().await;
         for (namespace, told) in &told {
             if let Err(error) = told
                 && self.told.get(namespace) != Some(&Err(error.clone()))

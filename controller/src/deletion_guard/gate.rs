@@ -9,8 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use translate::{Change, ObjectId};
 
-use crate::pipeline::subject;
-
 /// The delay after which an identical list releases paused deletions, in milliseconds.
 pub const EQUAL_LIST_AFTER_MS: u64 = 10_000;
 /// Below this many objects, only an empty list is paused.
@@ -215,7 +213,7 @@ impl Gate {
 
     fn gather(&mut self, changes: Vec<Change>) {
         for change in changes {
-            match (&change, subject(&change)) {
+            match (&change, change.object_id()) {
                 (Change::Delete(_), Some(reference)) => {
                     self.first.remove(&reference);
                 }
@@ -231,7 +229,7 @@ impl Gate {
     fn pass(&mut self, changes: Vec<Change>, by_list: bool) -> Vec<Change> {
         let mut passed = Vec::with_capacity(changes.len());
         for change in changes {
-            let Some(reference) = subject(&change) else {
+            let Some(reference) = change.object_id() else {
                 passed.push(change);
                 continue;
             };
@@ -290,7 +288,7 @@ mod tests {
     }
 
     fn delete(number: usize) -> Change {
-        Change::Delete(subject(&put(number)).unwrap().reference())
+        Change::Delete(put(number).object_id().unwrap().reference())
     }
 
     fn deletes(numbers: std::ops::Range<usize>) -> Vec<Change> {

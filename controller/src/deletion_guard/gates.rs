@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use translate::{Change, ObjectId};
 
 use super::gate::{Before, Gate};
-use crate::pipeline::subject;
 use crate::source::Listing;
 
 /// A cluster is identified by the UID of the Namespace [`CLUSTER_ID_NAME`], which lives as long as the cluster.
@@ -140,7 +139,7 @@ impl Gates {
             return passed;
         }
         for change in passed {
-            let Some(object) = subject(&change) else { continue };
+            let Some(object) = change.object_id() else { continue };
             match change {
                 Change::Delete(_) => self.first.remove(&object),
                 change => self.first.insert(object, change),
@@ -163,7 +162,7 @@ mod tests {
     }
 
     fn delete(change: &Change) -> Change {
-        Change::Delete(subject(change).unwrap().reference())
+        Change::Delete(change.object_id().unwrap().reference())
     }
 
     fn list(changes: Vec<Change>, objects: usize) -> Listing {

@@ -10,9 +10,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use config::ResourceId;
+use proxy_api::Digest;
 use push::fleet::{Admission, Fleet};
 use push::grpc::SharedFleet;
+use serde_json::{Value, json};
+use tokio::sync::watch;
 use translate::FleetName;
+
+use declared::Declared;
+
+/// The versions that a fleet's agents must reach to include a scan.
+#[derive(Clone, Debug)]
+pub struct Target {
+    /// The fleet.
+    pub fleet: FleetName,
+    /// Epoch and generation.
+    pub version: push::Version,
+    /// The member version.
+    pub member_version: u64,
+}
 
 /// An immutable snapshot of the set of fleets.
 #[derive(Clone, Debug)]
@@ -25,12 +42,13 @@ struct Present {
 
 /// The set of fleets. Lookups are lock-free; the publisher serializes changes with the report lock.
 #[derive(Debug)]
-pub(crate) struct Fleets {
+pub struct Fleets {
     present: ArcSwap<Present>,
     /// Shared by all fleets, so that it bounds the controller's total load.
-    admission: Arc<Admission>,
+    pub(crate) admission: Arc<Admission>,
     /// Parks agents of unknown fleets until the initial sync. They then reconnect.
     unknown: SharedFleet,
+    declared: watch::Sender<Arc<Declared>>,
 }
 
 impl Fleets {
@@ -39,7 +57,8 @@ impl Fleets {
         let present = Present { epoch, fleets: BTreeMap::new(), ended: BTreeMap::new() };
         let admission = Arc::new(Admission::default());
         let unknown = SharedFleet::new(Fleet::new(epoch).with_admission(Arc::clone(&admission)));
-        let fleets = Fleets { present: ArcSwap::from_pointee(present), admission, unknown };
+        let fleets =
+            Fleets { present: ArcSwap::from_pointee(present), admission, unknown, declared: watch::Sender::default() };
         names.into_iter().for_each(|name| drop(fleets.begin(&name)));
         fleets
     }
@@ -51,7 +70,7 @@ impl Fleets {
     }
 
     /// Returns a fleet by name.
-    pub(crate) fn get(&self, name: &FleetName) -> Option<SharedFleet> {
+    pub fn get(&self, name: &FleetName) -> Option<SharedFleet> {
         self.present.load().fleets.get(name).cloned()
     }
 
@@ -78,8 +97,78 @@ impl Fleets {
         }
     }
 
+    /// Subscribes to the fleet declarations, which are empty until the initial sync.
+    pub fn declared(&self) -> watch::Receiver<Arc<Declared>> {
+        self.declared.subscribe()
+    }
+
+    pub(crate) fn declare(&self, new: Declared) {
+        self.declared.send_if_modified(|old| {
+            let changed = **old != new;
+            if changed {
+                *old = Arc::new(new);
+            }
+            changed
+        });
+    }
+
+    /// Returns the current versions of all fleets.
+    pub fn targets(&self) -> Vec<Target> {
+        let target = |(name, fleet): (FleetName, SharedFleet)| {
+            let published = fleet.with(|fleet| fleet.published());
+            Target { fleet: name, version: published.version, member_version: published.member_version }
+        };
+        self.all().into_iter().map(target).collect()
+    }
+
+    /// Returns whether the initial sync is complete.
+    pub fn is_published(&self) -> bool {
+        self.unknown().is_none()
+    }
+
+    /// Lists the names, sizes and digests of all published resources, without their bodies.
+    pub fn debug_config(&self) -> Value {
+        let one = |name: &FleetName, fleet: &Fleet| {
+            let resources: Vec<Value> = fleet
+                .resources()
+                .map(|(key, body)| {
+                    json!({
+                        "resource": key.to_string(),
+                        "bytes": body.len(),
+                        "leaf": fleet.tree().get(key).map(|leaf| leaf.to_string()),
+                        "generation": fleet.generation_of(key),
+                        "secrets": fleet.secrets_of(key).iter().map(Digest::to_string).collect::<Vec<_>>(),
+                    })
+                })
+                .collect();
+            let published = fleet.published();
+            json!({
+                "name": name.to_string(),
+                "epoch": published.version.epoch,
+                "generation": published.version.generation,
+                "root": published.root.to_string(),
+                "memberVersion": published.member_version,
+                "memberRoot": published.member_root.to_string(),
+                "resources": resources,
+            })
+        };
+        let fleets = self.all();
+        let fleets: Vec<Value> = fleets.iter().map(|(name, fleet)| fleet.with(|fleet| one(name, fleet))).collect();
+        json!({ "fleets": fleets })
+    }
+
+    /// Returns the generation in which a resource last changed.
+    pub(crate) fn generation_of(&self, fleet: &FleetName, resource: &ResourceId) -> Option<u64> {
+        self.get(fleet)?.with(|fleet| fleet.generation_of(&convert::key(resource)))
+    }
+
+    /// Returns the member version in which a set last changed.
+    pub(crate) fn member_version_of(&self, fleet: &FleetName, set: &str) -> Option<u64> {
+        self.get(fleet)?.with(|fleet| Some(fleet.members().get(set)?.version()))
+    }
+
     /// Returns the current epoch.
-    pub(crate) fn epoch(&self) -> u64 {
+    pub fn epoch(&self) -> u64 {
         self.present.load().epoch
     }
 
@@ -160,5 +249,15 @@ mod tests {
         assert_eq!(fleets.epoch(), 3);
         assert_eq!(fleets.begin(&FleetName::new("edge", "two")).with(|fleet| fleet.epoch()), 3);
         assert!(fleets.all().iter().all(|(_, fleet)| fleet.with(|fleet| fleet.epoch()) == 3));
+    }
+
+    #[test]
+    fn all_fleets_share_the_places_for_agents_that_are_brought_up() {
+        let names = ["a", "b"].map(|name| FleetName::new("scalws", name));
+        let fleets = Fleets::new(names.clone(), 1);
+        let [a, b] = names.map(|name| fleets.get(&name).unwrap().with(|fleet| Arc::clone(fleet.admission())));
+        let taken: Vec<_> = std::iter::from_fn(|| a.admit(true)).collect();
+        assert!(!taken.is_empty());
+        assert!(b.admit(true).is_none(), "a fleet has places of its own beside {} that are taken", taken.len());
     }
 }

@@ -11,11 +11,10 @@ use push::server_session::Role;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::hub::Hub;
 use crate::leader::election::{Standing, Term};
 use crate::leader::epoch::Epochs;
-use crate::pipeline::{Stopped, WorkerHandle};
-use crate::report::Report;
+use crate::pipeline::{Publisher, Stopped, WorkerHandle};
+use crate::report::{Report, SharedReport};
 
 /// How long an agent waits that is sent to the leader, in milliseconds: the leader is there already.
 const RETRY_MS: u32 = 50;
@@ -82,18 +81,18 @@ pub struct Lead {
 pub async fn follow(
     mut standing: watch::Receiver<Standing>,
     role: watch::Sender<Role>,
-    hub: Arc<Hub>,
+    publisher: Publisher,
     worker: WorkerHandle,
 ) {
     let mut office = Office::default();
     loop {
         let duty = office.stands(&standing.borrow_and_update().clone());
         // The role first: with a higher epoch in office nobody is to be served before our view is proven again.
-        set(&hub, &role, duty.role);
+        set(&publisher.report, &role, duty.role);
         if let Some(epoch) = duty.epoch
-            && hub.epoch() < epoch
+            && publisher.fleets.epoch() < epoch
         {
-            hub.raise_epoch(epoch);
+            publisher.raise_epoch(epoch);
         }
         if let Some(epoch) = duty.epoch.filter(|_| duty.prove) {
             tokio::select! {
@@ -106,7 +105,7 @@ pub async fn follow(
                     Err(_) => return,
                 },
             }
-            set(&hub, &role, office.proven(epoch));
+            set(&publisher.report, &role, office.proven(epoch));
         }
         if standing.changed().await.is_err() {
             return;
@@ -114,9 +113,8 @@ pub async fn follow(
     }
 }
 
-fn set(hub: &Hub, role: &watch::Sender<Role>, new: Role) {
-    hub.metrics().leading(new == Role::Leading);
-    hub.set_role(new.clone());
+fn set(report: &SharedReport, role: &watch::Sender<Role>, new: Role) {
+    report.set_role(new.clone());
     role.send_if_modified(|old| {
         let changed = *old != new;
         *old = new;
@@ -128,19 +126,19 @@ fn set(hub: &Hub, role: &watch::Sender<Role>, new: Role) {
 /// cut network; when it ended its stream itself, it has `patience` to come back, as after a restart. For ever.
 pub async fn watch_over_agents(
     mut role: watch::Receiver<Role>,
-    hub: Arc<Hub>,
+    report: Arc<SharedReport>,
     patience: Duration,
     step_down: Arc<Notify>,
 ) {
-    let mut news = hub.subscribe();
+    let mut news = report.subscribe();
     let mut had_agents = false;
     // While there is none: until when one may come back.
     let mut until: Option<Instant> = None;
     loop {
         let leads = *role.borrow_and_update() == Role::Leading;
-        let (connected, cut_off) = hub.read(|report| (report.is_anyone_connected(), report.is_cut_off()));
+        let (connected, cut_off) = report.read(|report| (report.is_anyone_connected(), report.is_cut_off()));
         // Agents of a fleet that ended are known no more, and nobody misses them.
-        had_agents = leads && (connected || had_agents && hub.read(Report::knows_an_agent));
+        had_agents = leads && (connected || had_agents && report.read(Report::knows_an_agent));
         let patience = if cut_off { Duration::ZERO } else { patience };
         until = (had_agents && !connected).then(|| until.unwrap_or_else(|| Instant::now() + patience));
         tokio::select! {
@@ -169,28 +167,32 @@ mod tests {
     #[tokio::test]
     async fn a_leader_goes_when_its_agents_stay_away_and_not_when_their_fleet_ends() {
         let names = ["one", "two"].map(|name| FleetName::new("proxies", name));
-        let hub = Arc::new(Hub::new(names.clone(), 1));
+        let publisher = Publisher::new(names.clone(), 1, &mut Default::default());
         let step_down = Arc::new(Notify::new());
         let role = watch::Sender::new(Role::Leading);
         let patience = Duration::from_millis(1);
-        let watching =
-            tokio::spawn(watch_over_agents(role.subscribe(), Arc::clone(&hub), patience, Arc::clone(&step_down)));
+        let watching = tokio::spawn(watch_over_agents(
+            role.subscribe(),
+            Arc::clone(&publisher.report),
+            patience,
+            Arc::clone(&step_down),
+        ));
         let stepped_down = async || tokio::time::timeout(LIMIT, step_down.notified()).await.is_ok();
         let comes = async |fleet: &FleetName| {
             let hello = AgentNews::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
-            hub.news(fleet, "a", hello);
-            hub.news(fleet, "a", AgentNews::Welcomed { session: 1 });
+            publisher.report.news(fleet, "a", hello);
+            publisher.report.news(fleet, "a", AgentNews::Welcomed { session: 1 });
             // The watcher is the only other task.
             tokio::task::yield_now().await;
         };
 
         comes(&names[0]).await;
         let ended = FleetDelta { ended: true, ..FleetDelta::default() };
-        hub.publish(Delta { fleets: [(names[0].clone(), ended)].into(), ..Delta::default() });
+        publisher.publish(Delta { fleets: [(names[0].clone(), ended)].into(), ..Delta::default() });
         assert!(!stepped_down().await, "nobody else would have more agents");
 
         comes(&names[1]).await;
-        hub.news(&names[1], "a", AgentNews::Gone { session: 1, why: "lost".to_owned(), silent: false });
+        publisher.report.news(&names[1], "a", AgentNews::Gone { session: 1, why: "lost".to_owned(), silent: false });
         assert!(stepped_down().await, "another one may reach them");
         assert!(!stepped_down().await, "once is enough");
         watching.abort();

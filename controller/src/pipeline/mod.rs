@@ -1,8 +1,10 @@
 //! Turns source changes into the fleets' desired state: `worker` reads, `translator` translates and `publisher`
 //! publishes.
 
+mod publisher;
 mod translator;
 mod worker;
 
-pub use translator::{Outcome, Translator, subject};
-pub use worker::{Command, Debug, Scan, Stopped, Target, Worker, WorkerHandle};
+pub use publisher::Publisher;
+pub use translator::{Outcome, Translator};
+pub use worker::{Debug, Scan, Stopped, Worker, WorkerHandle};

@@ -29,14 +29,6 @@ pub struct Translator {
 /// The previous versions of changed objects; `None` for new objects.
 type Before = BTreeMap<ObjectId, Option<Arc<Object>>>;
 
-pub fn subject(change: &Change) -> Option<ObjectId> {
-    match change {
-        Change::Put(object) => Some(object.id()),
-        Change::Delete(reference) => Some(reference.into()),
-        Change::Settings(_) => None,
-    }
-}
-
 impl Translator {
     /// Creates a translator with an empty cluster state.
     pub fn new(settings: Settings) -> Translator {
@@ -69,7 +61,7 @@ impl Translator {
                 continue;
             }
             self.rebuild(before.as_ref());
-            if let Some(reference) = subject(&change) {
+            if let Some(reference) = change.object_id() {
                 tracing::error!(object = %reference, "the translation fails on this change; it is left out");
                 outcome.faults.push(reference);
             }
@@ -88,7 +80,7 @@ impl Translator {
         }
         let before = changes
             .iter()
-            .filter_map(subject)
+            .filter_map(Change::object_id)
             .map(|id| {
                 let object = world.object(&id).cloned();
                 (id, object)
@@ -104,7 +96,7 @@ impl Translator {
         // The engine is discarded after a panic, so its partial state is never published.
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
-            assert!(!changes.iter().filter_map(subject).any(|o| Some(&*o.key().name) == poison), "poison");
+            assert!(!changes.iter().filter_map(Change::object_id).any(|o| Some(&*o.key().name) == poison), "poison");
             engine.apply(changes)
         }))
         .ok()

@@ -11,13 +11,19 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use translate::objects::NO_TIME;
-use translate::{Change, FleetName, Settings};
+use translate::{Change, ObjectId, Settings};
 
-use super::translator::{Translator, subject};
+use super::publisher::Publisher;
+use super::translator::Translator;
 use crate::deletion_guard::{Gates, Memory};
+use crate::fleets::Target;
 use crate::fleets::declared::Declared;
-use crate::hub::Hub;
+use crate::report::Report;
+use crate::source::cluster::Stored;
 use crate::source::{Batch, Seen, Source};
+
+/// The maximum number of objects updated per acquisition of the report lock.
+const PART: usize = 256;
 
 /// The result of a rescan.
 #[derive(Clone, Debug)]
@@ -26,17 +32,6 @@ pub enum Scan {
     Published(Vec<Target>),
     /// The mass-deletion guard paused updates for this reason.
     Held(String),
-}
-
-/// The versions that a fleet's agents must reach to include a scan.
-#[derive(Clone, Debug)]
-pub struct Target {
-    /// The fleet.
-    pub fleet: FleetName,
-    /// Epoch and generation.
-    pub version: push::Version,
-    /// The member version.
-    pub member_version: u64,
 }
 
 /// A debug endpoint that the pipeline thread serves.
@@ -50,7 +45,7 @@ pub enum Debug {
 
 /// A request to the pipeline thread. See the methods of [`WorkerHandle`].
 #[derive(Debug)]
-pub enum Command {
+enum Command {
     Rescan(oneshot::Sender<Scan>),
     CatchUp(oneshot::Sender<Result<(), String>>),
     Confirm(oneshot::Sender<Scan>),
@@ -124,7 +119,7 @@ pub struct Worker {
     gates: Gates,
     memory: Memory,
     translator: Translator,
-    hub: Arc<Hub>,
+    publisher: Publisher,
     commands: Receiver<Command>,
     wake: Arc<OwnedFd>,
     /// Callers whose rescan has not started.
@@ -147,7 +142,7 @@ impl Worker {
         settings: Settings,
         memory: Memory,
         allow_empty: bool,
-        hub: Arc<Hub>,
+        publisher: Publisher,
     ) -> std::io::Result<(Worker, WorkerHandle)> {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (sender, commands) = mpsc::channel();
@@ -157,7 +152,7 @@ impl Worker {
             source,
             memory,
             translator: Translator::new(settings),
-            hub,
+            publisher,
             commands,
             wake: Arc::clone(&wake),
             waiting: Vec::new(),
@@ -256,7 +251,7 @@ impl Worker {
             Command::Debug(view, answer) => {
                 let _ = answer.send(match view {
                     Debug::World => self.world(),
-                    Debug::Config => self.hub.debug_config(),
+                    Debug::Config => self.publisher.fleets.debug_config(),
                 });
             }
         }
@@ -280,21 +275,26 @@ impl Worker {
                 oldest = oldest.with(seen);
             }
             if !findings.is_empty() {
-                self.hub.files(findings);
+                self.publisher.report.update(|report| report.files(findings));
             }
         }
         self.publish(passed, oldest);
-        self.hub.set_stored(&versions, self.translator.world());
+        let world = self.translator.world();
+        for part in versions.chunks(PART) {
+            self.publisher
+                .report
+                .update(|report| part.iter().for_each(|(object, new)| report.set_stored(object, new.clone(), world)));
+        }
     }
 
     /// Translates and publishes changes. The initial state is published even if it is empty.
     fn publish(&mut self, passed: Vec<Change>, seen: Seen) {
-        self.hub.set_held(self.gates.held());
+        self.publisher.report.update(|report| report.set_held(self.gates.held()));
         if !self.gates.is_open() || (passed.is_empty() && self.published) {
             return;
         }
         // Push lag is meaningless for the initial sync and on a follower.
-        let timed = self.published && self.hub.leads();
+        let timed = self.published && self.publisher.report.read(Report::leads);
         if !self.published {
             self.published = true;
             // Save first, so that the counts survive a crash right after publishing.
@@ -303,23 +303,41 @@ impl Worker {
             }
         }
         let outcome = self.translator.apply(passed);
-        let mut passage = timed.then(|| self.hub.timeline().translated(seen, &outcome.applied));
-        self.hub.changed(&outcome.applied, &outcome.faults);
+        let mut passage =
+            timed.then(|| self.publisher.timeline.translated(seen.at, seen.after_write, &outcome.applied));
+        self.publisher.changed(&outcome.applied, &outcome.faults);
         for delta in outcome.deltas {
-            self.hub.publish_timed(delta, passage.as_mut());
+            self.publisher.publish_timed(delta, passage.as_mut());
         }
-        let changed: Vec<_> = outcome.applied.iter().filter_map(subject).collect();
+        let changed: Vec<_> = outcome.applied.iter().filter_map(Change::object_id).collect();
         if !self.declared || changed.iter().any(|object| Declared::depends_on(object.kind())) {
             self.declared = true;
-            self.hub.declare(Declared::of(self.translator.world()));
+            self.publisher.fleets.declare(Declared::of(self.translator.world()));
         }
-        self.hub.settle(changed, self.translator.world());
+        self.update_status_inputs(changed);
+    }
+
+    /// Updates what only status writes depend on. Runs after publishing, so that it does not delay the push.
+    fn update_status_inputs(&self, mut changed: Vec<ObjectId>) {
+        let world = self.translator.world();
+        if changed.iter().any(|object| matches!(object.kind(), "ProxyFleet" | "Service")) {
+            let addresses = world.addresses();
+            self.publisher.report.update(|report| report.set_addresses(addresses));
+        }
+        if changed.iter().any(|object| matches!(object.kind(), "GatewayClass" | "Gateway")) {
+            let gateways = world.our_gateways();
+            self.publisher.report.update(|report| report.set_gateways(gateways));
+        }
+        changed.retain(|object| Stored::is_kept_of(object.kind()));
+        for part in changed.chunks(PART) {
+            self.publisher.report.update(|report| part.iter().for_each(|object| report.settle(object, world)));
+        }
     }
 
     fn outcome(&self) -> Scan {
         match self.gates.held() {
             Some(why) => Scan::Held(why),
-            None => Scan::Published(self.hub.targets()),
+            None => Scan::Published(self.publisher.fleets.targets()),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Tracks each agent's connection and the version it has applied.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use proxy_api::Digest;
@@ -9,8 +9,20 @@ use push::{Version, limits};
 use status::AgentState;
 use translate::FleetName;
 
+use super::Report;
 use super::marks::Marks;
-use super::{ProxyPod, Report};
+
+/// A running pod of a fleet's workload.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProxyPod {
+    /// `spec.nodeName`.
+    pub node: String,
+    /// Whether the pod's `Ready` condition is true, so that Services route to it.
+    pub ready: bool,
+}
+
+/// The running pods of a fleet by name. They let a new leader report agents that never connected.
+pub type ExpectedPods = BTreeMap<String, ProxyPod>;
 
 /// An agent's NACK of a whole generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,6 +91,11 @@ pub struct Agent {
 }
 
 impl Agent {
+    /// Returns the pod's node, or "" if unknown.
+    pub fn node(&self) -> &str {
+        self.pod.as_ref().map_or("", |pod| &pod.node)
+    }
+
     /// Returns the agent's key in [`AppliedCounts`], or `None` while it is disconnected.
     fn stands(&self) -> Option<Option<Version>> {
         self.connected.then_some(self.applied)
@@ -202,6 +219,18 @@ fn forget_some(agents: &mut BTreeMap<String, Agent>, standing: &Standing) {
 }
 
 impl Report {
+    /// Replaces a fleet's expected pods, and drops agents that have neither a pod nor a stream.
+    pub fn set_expected_pods(&mut self, name: &FleetName, mut roster: ExpectedPods, now_us: u64) {
+        let Some(fleet) = self.fleet_mut(name) else { return };
+        fleet.has_expected_pods = true;
+        fleet.agents.retain(|name, agent| {
+            agent.pod = roster.remove(name);
+            agent.has_stream || agent.pod.is_some()
+        });
+        let new = |(name, pod)| (name, Agent { pod: Some(pod), came_us: now_us, ..Agent::default() });
+        fleet.agents.extend(roster.into_iter().map(new));
+    }
+
     /// Records an agent event. Events for unknown fleets are ignored.
     pub fn news(&mut self, name: &FleetName, agent_name: &str, now_us: u64, news: AgentNews) {
         let Some(super::FleetReport { agents, standing, generations, has_expected_pods, .. }) =
@@ -297,13 +326,7 @@ impl Report {
                 }
                 self.log_landed(name, now_us);
             }
-            AgentNews::Refused(refusal) => {
-                tracing::warn!(
-                    agent = agent_name, fleet = %name, version = %refusal.version, code = %refusal.code,
-                    transient = refusal.transient, repeats = refusal.transient, why = refusal.message, "agent refused a generation"
-                );
-                agent.refused = Some(refusal);
-            }
+            AgentNews::Refused(refusal) => agent.record_rejection(name, agent_name, refusal),
             AgentNews::Members { member_version } => {
                 agent.member_version = member_version;
                 agent.owes_members_us = None;
@@ -311,31 +334,7 @@ impl Report {
             AgentNews::MembersStillRefused(sets) => {
                 agent.refused_sets.retain(|set, _| sets.binary_search_by(|still| (**still).cmp(set)).is_ok());
             }
-            AgentNews::MembersRefused { set, message } => {
-                tracing::warn!(agent = agent_name, fleet = %name, set, why = message, "agent refused a member set");
-                if agent.refused_sets.len() < limits::NOT_LIVE {
-                    agent.refused_sets.insert(set, message);
-                }
-            }
-        }
-    }
-
-    /// Logs the resources that became live or not live on an agent.
-    fn log_not_live(&self, name: &FleetName, agent_name: &str, old: &BTreeMap<String, NotLive>) {
-        let Some(agent) = self.fleets.get(name).and_then(|fleet| fleet.agents.get(agent_name)) else { return };
-        for (resource, entry) in &agent.not_live {
-            if old.get(resource) != Some(entry) {
-                let objects: Vec<String> =
-                    self.users_of(name, resource).take(super::objects::TALK).map(ToString::to_string).collect();
-                tracing::warn!(
-                    agent = agent_name, resource, code = %entry.code, objects = objects.join(" "),
-                    why = entry.message, "resource is not live"
-                );
-            }
-        }
-        let now: BTreeSet<&String> = agent.not_live.keys().collect();
-        for resource in old.keys().filter(|resource| !now.contains(resource)) {
-            tracing::info!(agent = agent_name, resource, "live again, or gone");
+            AgentNews::MembersRefused { set, message } => agent.record_rejected_set(name, agent_name, set, message),
         }
     }
 }

@@ -3,20 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use manifests::FileFinding;
 use push::server_session::Role;
 use status::{
     AgentStatus, BackendStatus, ConditionStatus, Document, Event, EventType, FileFindingStatus, FileStatus,
-    FleetStatus, ObjectStatus, Overview, RefusedStatus, Served,
+    FleetStatus, ObjectStatus, Overview, Served,
 };
-use translate::{BackendRef, FleetName, Members, NamespacedName, ObjectId, Severity, reasons};
+use translate::{BackendRef, FleetName, NamespacedName, ObjectId, Severity, reasons};
 
-use super::{Agent, Desired, FleetReport, Report};
-use manifests::FileFinding;
-
-/// The maximum number of failing objects in a response, and of rejections per agent.
-pub(crate) const TROUBLES: usize = 100;
-/// The maximum number of objects listed for a rejected resource.
-const USERS: usize = 10;
+use super::liveness::backend_status;
+use super::{FleetReport, Report, TROUBLES};
+use crate::fleets::Fleets;
 
 impl Report {
     /// Returns the status document without objects and backends, which are read in chunks.
@@ -89,29 +86,6 @@ impl Report {
         fleets.collect()
     }
 
-    fn refusals(&self, fleet: &FleetName, agent: &Agent) -> Vec<RefusedStatus> {
-        let refused = |resource: String, code: &str, message| RefusedStatus {
-            objects: self.users_of(fleet, &resource).take(USERS).map(ToString::to_string).collect(),
-            resource,
-            code: code.to_owned(),
-            message,
-        };
-        let whole = agent.refused.iter().map(|refusal| {
-            refused(
-                "*".to_owned(),
-                &refusal.code,
-                format!("generation {}: {}", refusal.version.generation, refusal.message),
-            )
-        });
-        let resources =
-            agent.not_live.values().map(|entry| refused(entry.resource.clone(), &entry.code, entry.message.clone()));
-        let sets = agent
-            .refused_sets
-            .iter()
-            .map(|(set, message)| refused(format!("members/{set}"), "members", message.clone()));
-        whole.chain(resources).chain(sets).take(TROUBLES).collect()
-    }
-
     /// Returns up to `count` objects that have a status and sort after `after`.
     pub fn objects_after(&self, after: Option<&ObjectId>, count: usize) -> Vec<ObjectId> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
@@ -152,7 +126,7 @@ impl Report {
     }
 
     /// Returns the status of an object.
-    pub fn object_status(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> ObjectStatus {
+    pub fn object_status(&self, object: &ObjectId, desired: &Fleets, now_us: u64) -> ObjectStatus {
         if self.is_foreign(object) {
             return ObjectStatus {
                 reference: object.to_string(),
@@ -207,10 +181,6 @@ impl Report {
             _ => Served::Partly,
         }
     }
-}
-
-pub(crate) fn backend_status(backend: &BackendRef, members: &Members) -> BackendStatus {
-    BackendStatus { service: backend.to_string(), endpoints: members.iter().map(ToString::to_string).collect() }
 }
 
 fn file_finding(finding: &FileFinding) -> FileFindingStatus {

@@ -1,8 +1,7 @@
 //! Derives an object's Events from its findings, its manifest files and the agents' rejections.
 
-use proxy_api::admin::codes;
 use status::{CertificateStatus, Event, EventType, Expiry};
-use translate::{FleetName, ObjectId, Served, Severity};
+use translate::{FleetName, ObjectId, Severity};
 
 use super::Report;
 
@@ -13,9 +12,9 @@ pub(crate) const PARTLY_LIVE: &str = "PartlyLive";
 /// The Service of a ProxyFleet has no address to give to Ingresses.
 const NO_ADDRESS: &str = "NoAddress";
 /// A proxy cannot serve a resource of the object.
-const NOT_LIVE: &str = "NotLive";
+pub(super) const NOT_LIVE: &str = "NotLive";
 /// A resource of the object crashed a proxy.
-const QUARANTINED: &str = "Quarantined";
+pub(super) const QUARANTINED: &str = "Quarantined";
 /// The object is served with an expired certificate.
 const EXPIRED: &str = "CertificateExpired";
 /// Translation panicked on the object.
@@ -58,7 +57,7 @@ impl Report {
         }
         events.extend(self.certificates_of(object).filter_map(expired));
         events.extend(self.file_events(object));
-        events.extend(self.not_live(object));
+        events.extend(self.rejection_events(object));
         let mut seen = std::collections::BTreeSet::new();
         events.retain(|event| seen.insert(event.clone()));
         events
@@ -82,43 +81,6 @@ impl Report {
                 Event { kind: EventType::Warning, reason: reason.to_owned(), message }
             })
             .collect()
-    }
-
-    /// Returns Events for the object's resources that proxies cannot serve, excluding failures of the proxy's
-    /// environment.
-    pub(crate) fn not_live(&self, object: &ObjectId) -> Vec<Event> {
-        let mut events = Vec::new();
-        let Some(draft) = self.drafts.get(object) else { return events };
-        if draft.served == Served::Refused {
-            // Only its claims were pushed, and a finding already gives the reason.
-            return events;
-        }
-        let warning = |reason: &str, message| Event { kind: EventType::Warning, reason: reason.to_owned(), message };
-        for (fleet, id) in &draft.resources {
-            let Some(fleet) = self.fleets.get(fleet) else { continue };
-            if fleet.quarantined.is_empty() && fleet.agents.values().all(|agent| agent.not_live.is_empty()) {
-                continue;
-            }
-            let resource = id.to_string();
-            if fleet.quarantined.contains_key(&resource) {
-                let whose = fleet.stopped.get(&resource).map(|agent| format!(" ({agent})")).unwrap_or_default();
-                events.push(warning(
-                    QUARANTINED,
-                    format!("{resource} stopped a proxy{whose} and all answer it with 503 until the object changes"),
-                ));
-                continue;
-            }
-            let verdicts = fleet.agents.iter().filter_map(|(name, agent)| Some((name, agent.not_live.get(&resource)?)));
-            for (agent, entry) in
-                verdicts.filter(|(_, entry)| !codes::is_environment(&entry.code)).take(super::liveness::NAMED)
-            {
-                events.push(warning(
-                    NOT_LIVE,
-                    format!("{resource} is not live at {agent}: {} ({})", entry.message, entry.code),
-                ));
-            }
-        }
-        events
     }
 }
 

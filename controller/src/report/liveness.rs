@@ -7,21 +7,14 @@ use std::collections::BTreeSet;
 
 use config::{Kind, PoolName, ResourceId};
 use proxy_api::admin::NotLive;
-use status::{AgentState, AtAgent, Liveness, Served, Why};
-use translate::{BackendRef, Draft, FleetName, ObjectId};
+use status::{AgentState, AtAgent, BackendStatus, Liveness, Served, Why};
+use translate::{BackendRef, Draft, FleetName, Members, ObjectId};
 
 use super::{Agent, FleetReport, Report};
+use crate::fleets::Fleets;
 
 /// The maximum number of agents named in an object's status.
 pub(crate) const NAMED: usize = 20;
-
-/// Since when the desired state holds what it holds.
-pub trait Desired {
-    /// The generation that brought the present bytes of a resource.
-    fn generation_of(&self, fleet: &FleetName, resource: &ResourceId) -> Option<u64>;
-    /// The member version that brought the present members of a set.
-    fn member_version_of(&self, fleet: &FleetName, set: &str) -> Option<u64>;
-}
 
 /// What an agent of one fleet must have applied for an object to be live.
 struct Needs<'a> {
@@ -97,7 +90,7 @@ impl Needs<'_> {
 
 impl Report {
     /// Returns the object's requirements in each of its fleets.
-    fn needs<'a>(&'a self, object: &'a ObjectId, desired: &'a dyn Desired) -> impl Iterator<Item = Needs<'a>> {
+    fn needs<'a>(&'a self, object: &'a ObjectId, desired: &'a Fleets) -> impl Iterator<Item = Needs<'a>> {
         let drafts = self.drafts.get(object).into_iter();
         drafts.flat_map(|draft| draft.fleets.iter().map(move |name| (draft, name))).filter_map(move |(draft, name)| {
             let fleet = self.fleets.get(name)?;
@@ -123,7 +116,7 @@ impl Report {
     }
 
     /// Counts the agents on which an object is live. Returns `None` on a follower.
-    pub(crate) fn liveness(&self, object: &ObjectId, desired: &dyn Desired, now_us: u64) -> Option<Liveness> {
+    pub(crate) fn liveness(&self, object: &ObjectId, desired: &Fleets, now_us: u64) -> Option<Liveness> {
         if !self.leads() || !self.drafts.contains_key(object) {
             return None;
         }
@@ -148,7 +141,7 @@ impl Report {
         resources: &BTreeSet<ResourceId>,
         generation: u64,
         sets: Vec<String>,
-        desired: &dyn Desired,
+        desired: &Fleets,
         now_us: u64,
     ) -> Vec<AtAgent> {
         let Some(fleet) = self.fleets.get(name) else { return Vec::new() };
@@ -175,17 +168,11 @@ impl Report {
     }
 
     /// Returns whether waiting cannot make an object live everywhere. `any_rejections` is [`Report::has_rejections`].
-    pub(crate) fn is_unserved(&self, object: &ObjectId, desired: &dyn Desired, verdicts: bool) -> bool {
+    pub(crate) fn is_unserved(&self, object: &ObjectId, desired: &Fleets, verdicts: bool) -> bool {
         let is_refused = |needs: Needs<'_>| {
             needs.fleet.agents.values().any(|agent| agent.connected && needs.refusal(agent).is_some())
         };
         !self.is_whole(object) || verdicts && self.needs(object, desired).any(is_refused)
-    }
-
-    /// Returns whether any agent rejected anything. If not, callers can skip per-object checks.
-    pub(crate) fn has_verdicts(&self) -> bool {
-        let mut agents = self.fleets.values().flat_map(|fleet| fleet.agents.values());
-        agents.any(|agent| agent.refused.is_some() || !agent.refused_sets.is_empty() || !agent.not_live.is_empty())
     }
 
     /// Names an unreadable manifest that may hold a newer version of the object or its backends.
@@ -198,13 +185,7 @@ impl Report {
     }
 
     /// Returns where an object is live and why not, or `None` if it has no status.
-    pub fn why(
-        &self,
-        object: &ObjectId,
-        unfollowed: Option<String>,
-        desired: &dyn Desired,
-        now_us: u64,
-    ) -> Option<Why> {
+    pub fn why(&self, object: &ObjectId, unfollowed: Option<String>, desired: &Fleets, now_us: u64) -> Option<Why> {
         let is_listed = self.in_force.contains_key(object) && super::LISTED_KINDS.contains(&object.kind());
         if !is_listed && !self.is_ours(object) {
             return None;
@@ -218,7 +199,7 @@ impl Report {
         agents.sort_by_key(|agent| agent.live);
         let backends = self.drafts.get(object).into_iter().flat_map(|draft| pools(draft)).filter_map(|pool| {
             let backend = BackendRef { namespace: pool.namespace, service: pool.service, port: pool.port };
-            Some(super::document::backend_status(&backend, self.backends.get(&backend)?))
+            Some(backend_status(&backend, self.backends.get(&backend)?))
         });
         let doubt = self.held.clone().or(unfollowed).or_else(|| self.unreadable_beside(object));
         Some(Why {
@@ -230,4 +211,8 @@ impl Report {
             backends: backends.collect(),
         })
     }
+}
+
+pub(crate) fn backend_status(backend: &BackendRef, members: &Members) -> BackendStatus {
+    BackendStatus { service: backend.to_string(), endpoints: members.iter().map(ToString::to_string).collect() }
 }

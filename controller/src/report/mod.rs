@@ -1,6 +1,6 @@
 //! Combines translation findings with the agents' ACKs and NACKs to report what is live.
 //!
-//! [`Report`] is the state, [`SharedReport`] its lock and [`StatusView`] the read-only handle. `rejections` records why
+//! [`Report`] is the state, [`SharedReport`] its lock and [`StatusView`] the handle for readers. `rejections` records why
 //! a push was rejected, `health` rates agents and `liveness` rates objects.
 
 mod agents;
@@ -10,29 +10,33 @@ pub(crate) mod events;
 mod health;
 mod liveness;
 mod marks;
+pub(crate) mod metrics;
 mod objects;
 mod proxy_fleets;
-mod roster;
-mod stream;
+mod rejections;
+mod shared;
 pub(crate) mod subjects;
+mod view;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use config::{Kind, Name, ObjectRef, ResourceId};
+use manifests::{FileFinding, display_path};
 use push::server_session::Role;
 use translate::few::Set;
 use translate::{BackendRef, Change, Delta, Draft, FleetName, Members, ObjectId};
 
-pub use agents::{Agent, AgentNews, Refusal};
-pub(crate) use document::TROUBLES;
-pub use liveness::Desired;
+pub use agents::{Agent, AgentNews, ExpectedPods, ProxyPod, Refusal};
 use marks::Marks;
-pub use roster::{ExpectedPods, ProxyPod};
-pub use stream::Stream;
+pub use shared::SharedReport;
+pub use view::StatusView;
 
-use crate::ca::Told;
-use manifests::{FileFinding, display_path};
+/// The result of publishing the CA bundle's ConfigMap, by namespace.
+pub(crate) type CaBundleStatus = BTreeMap<String, Result<(), String>>;
+
+/// The maximum number of failing objects in a response, and of rejections per agent.
+pub(crate) const TROUBLES: usize = 100;
 
 /// Kinds that the status document lists even if they belong to another controller.
 const LISTED_KINDS: [&str; 7] = ["Ingress", "Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
@@ -82,7 +86,7 @@ struct Waiting {
 /// The status of all objects, fleets and agents. It does no I/O except logging, and takes time as an argument.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    drafts: BTreeMap<ObjectId, Arc<Draft>>,
+    pub(crate) drafts: BTreeMap<ObjectId, Arc<Draft>>,
     /// Objects that have a warning or are not fully served.
     warned: BTreeSet<ObjectId>,
     /// All active objects, with the `metadata.generation` that their drafts describe.
@@ -91,7 +95,7 @@ pub struct Report {
     coming: Vec<(ObjectId, i64)>,
     objects_by_kind: BTreeMap<String, usize>,
     /// Objects whose last change made the translation panic.
-    faults: BTreeSet<ObjectId>,
+    pub(crate) faults: BTreeSet<ObjectId>,
     backends: BTreeMap<BackendRef, Members>,
     certificates: certificates::Certificates,
     /// File findings by path, relative to the manifest directory.
@@ -106,9 +110,9 @@ pub struct Report {
     role: Option<Role>,
     /// The time of the last [`Report::check_health`].
     reviewed_us: u64,
-    trust: Told,
+    ca_bundles: CaBundleStatus,
     /// The status writer's view of the API server.
-    subjects: subjects::Subjects,
+    pub(crate) subjects: subjects::Subjects,
     held: Option<String>,
     /// Whether the last stream to close did so because heartbeats timed out.
     lost_in_silence: bool,
@@ -207,7 +211,7 @@ impl Report {
     /// Records applied changes, and the objects whose change made the translation panic.
     pub fn changed(&mut self, changes: &[Change], faults: &[ObjectId]) {
         for change in changes {
-            let Some(id) = crate::pipeline::subject(change) else { continue };
+            let Some(id) = change.object_id() else { continue };
             self.faults.remove(&id);
             self.subjects.changes(&id);
             if !self.objects_by_kind.contains_key(id.kind()) {

@@ -74,7 +74,7 @@ impl Report {
             .into_iter()
             .filter(|object| self.drafts.get(object).is_some_and(|draft| draft.served != Served::Refused))
         {
-            let failing = self.not_live(&object);
+            let failing = self.rejection_events(&object);
             match failing.first() {
                 None => tracing::info!(%object, generation, agents, after_us, "live"),
                 Some(event) => tracing::warn!(%object, generation, agents, after_us, why = event.message, "not live"),

@@ -7,17 +7,16 @@ use translate::FleetName;
 use translate::objects::{FleetCondition, ProxyFleetStatus, StuckAgent};
 
 use super::health::rounded_seconds;
-use super::{Agent, FleetReport, Report};
-use crate::ca::Told;
+use super::{Agent, CaBundleStatus, FleetReport, Report};
 
 /// The maximum length of `status.stuckAgents`.
 const NAMED: usize = 20;
 
 impl Report {
     /// Records the result of publishing the CA bundle.
-    pub(crate) fn set_trust(&mut self, told: Told) {
-        if self.trust != told {
-            self.trust = told;
+    pub(crate) fn set_ca_bundles(&mut self, told: CaBundleStatus) {
+        if self.ca_bundles != told {
+            self.ca_bundles = told;
             self.revision += 1;
         }
     }
@@ -38,7 +37,7 @@ impl Report {
             // An invalid ProxyFleet has no agents and no generation.
             let figures = self.fleets.get(&name).map(|fleet| fleet.figures(self.reviewed_us)).unwrap_or_default();
             let of_draft = draft.conditions.iter().map(|c| condition(c.kind, c.status, c.reason, &c.message));
-            let of_trust = self.trust.get(&*name.namespace).map(|told| match told {
+            let of_trust = self.ca_bundles.get(&*name.namespace).map(|told| match told {
                 Ok(()) => condition("TrustPublished", true, "Published", "proxies are told whom to trust"),
                 Err(why) => condition("TrustPublished", false, "NotPublished", why),
             });

@@ -47,22 +47,22 @@ impl<'a> Driver<'a> {
 
     /// Writes the status of ProxyFleets.
     pub(super) async fn fleets(mut self) -> Infallible {
-        let mut news = self.writer.hub.subscribe();
+        let mut news = self.writer.report.subscribe();
         news.mark_changed();
         let mut sweep_us = 0;
         loop {
             let mut touched = Vec::new();
             if news.borrow_and_update().has_changed() {
                 let before = std::mem::take(&mut self.plan.fleets);
-                for (fleet, status) in self.writer.hub.read(Report::proxy_fleets) {
+                for (fleet, status) in self.writer.report.read(Report::proxy_fleets) {
                     let fleet = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
                     touched.extend((before.get(&fleet) != Some(&status)).then(|| fleet.clone()));
                     self.plan.fleets.insert(fleet, status);
                 }
             }
             // Another client may have overwritten the status.
-            if self.writer.hub.now_us() >= sweep_us {
-                sweep_us = self.writer.hub.now_us() + SECOND;
+            if self.writer.report.now_us() >= sweep_us {
+                sweep_us = self.writer.report.now_us() + SECOND;
                 touched = self.plan.fleets.keys().cloned().collect();
             }
             touched.into_iter().for_each(|fleet| self.look(&(fleet, Part::Status)));
@@ -72,14 +72,15 @@ impl<'a> Driver<'a> {
 
     /// Writes all other statuses and all Events.
     pub(super) async fn objects(mut self) -> Infallible {
-        let Writer { hub, namespaces, .. } = self.writer;
+        let Writer { report, namespaces, .. } = self.writer;
         // Without the list, each existing Event costs one request that fails with a name conflict.
         if let Err(error) = api::find_events(self.connections.client(), namespaces, &mut self.plan.inherited).await {
             tracing::warn!(%error, "the Events of earlier leaders cannot be listed");
         }
-        hub.tell(|report| report.note_touched(true));
+        report.update(|report| report.note_touched(true));
         loop {
-            let touched: Vec<_> = hub.tell(|report| std::iter::from_fn(|| report.next_touched()).take(PART).collect());
+            let touched: Vec<_> =
+                report.update(|report| std::iter::from_fn(|| report.next_touched()).take(PART).collect());
             for key in touched.iter().flat_map(|it| [Part::Status, Part::Events].map(|part| (it.clone(), part))) {
                 self.queue.touched(&key);
                 self.look(&key);
@@ -90,15 +91,15 @@ impl<'a> Driver<'a> {
 
     /// Sends due writes, then waits for a response or the next tick unless more work is ready.
     async fn step(&mut self, has_more: bool) {
-        let hub = &self.writer.hub;
-        let due: Vec<_> = std::iter::from_fn(|| self.queue.due(hub.now_us())).take(PART).collect();
+        let report = &self.writer.report;
+        let due: Vec<_> = std::iter::from_fn(|| self.queue.due(report.now_us())).take(PART).collect();
         due.iter().for_each(|key| self.look(key));
         for _ in 0..PART {
             let may_send = self.requests.len() < AT_ONCE && self.writer.term.holds();
-            let Some(key) = may_send.then(|| self.queue.turn(hub.now_us())).flatten() else { break };
+            let Some(key) = may_send.then(|| self.queue.turn(report.now_us())).flatten() else { break };
             match self.need(&key) {
                 Need::Write(write) => self.send(key, write),
-                need => self.queue.looked(&key, &need, hub.now_us()),
+                need => self.queue.looked(&key, &need, report.now_us()),
             }
         }
         self.show_depth(self.queue.depth());
@@ -112,19 +113,19 @@ impl<'a> Driver<'a> {
 
     /// Locks the report for one key at a time.
     fn need(&mut self, key: &Key) -> Need<Write> {
-        let hub = &*self.writer.hub;
-        let (now_us, time) = (hub.now_us(), Timestamp::now());
+        let Writer { report, fleets, .. } = self.writer;
+        let (now_us, time) = (report.now_us(), Timestamp::now());
         let awaited_us = self.queue.awaited_us(key, now_us);
-        hub.read(|report| self.plan.need(key, &Look { report, desired: hub, now_us, time, awaited_us }))
+        report.read(|report| self.plan.need(key, &Look { report, desired: fleets, now_us, time, awaited_us }))
     }
 
     fn look(&mut self, key: &Key) {
         let need = self.need(key);
-        self.queue.looked(key, &need, self.writer.hub.now_us());
+        self.queue.looked(key, &need, self.writer.report.now_us());
     }
 
     fn send(&mut self, key: Key, write: Write) {
-        self.queue.sent(&key, self.writer.hub.now_us());
+        self.queue.sent(&key, self.writer.report.now_us());
         let (client, instance) = (self.connections.client().clone(), Arc::clone(&self.writer.instance));
         self.requests.spawn(async move {
             let answer = api::send(&client, &key.0, &write, &instance).await;
@@ -133,7 +134,7 @@ impl<'a> Driver<'a> {
     }
 
     fn answered(&mut self, (key, write, answer): Answer) {
-        let (now_us, metrics) = (self.writer.hub.now_us(), self.writer.hub.metrics().statuses());
+        let (now_us, metrics) = (self.writer.report.now_us(), &self.writer.metrics);
         let kind = if key.1 == Part::Events { "Event" } else { key.0.kind() };
         metrics.count(kind, answer.as_ref().map_or_else(Fault::as_str, |_| "written"));
         match (&write, &answer) {
@@ -169,7 +170,7 @@ impl<'a> Driver<'a> {
 
     fn show_depth(&mut self, depth: usize) {
         let depth = i64::try_from(depth).unwrap_or(0);
-        self.writer.hub.metrics().statuses().depth.inc_by(depth - std::mem::replace(&mut self.depth, depth));
+        self.writer.metrics.depth.inc_by(depth - std::mem::replace(&mut self.depth, depth));
     }
 }
 

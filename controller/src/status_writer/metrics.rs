@@ -8,7 +8,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 
-use crate::telemetry::metrics::Table;
+use crate::telemetry::metrics::Registry;
 
 /// Histogram bucket bounds in seconds.
 const LAG_BUCKETS: [f64; 13] = [0.01, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 1800.0];
@@ -20,7 +20,7 @@ struct WriteLabels {
 }
 
 /// Metrics of status and Event writes. Labels never contain tenant input.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct StatusMetrics {
     lag: Histogram,
     writes: Family<WriteLabels, Counter>,
@@ -28,21 +28,21 @@ pub(crate) struct StatusMetrics {
 }
 
 impl StatusMetrics {
-    pub(crate) fn new(table: &mut Table) -> StatusMetrics {
+    pub(crate) fn new(registry: &mut Registry) -> StatusMetrics {
         StatusMetrics {
-            lag: table.add(
+            lag: registry.add(
                 "status_lag_seconds",
                 &[],
                 "From noticing that a status or an Event is missing until the API server has it",
                 Histogram::new(LAG_BUCKETS),
             ),
-            writes: table.add(
+            writes: registry.add(
                 "status_writes",
                 &["kind", "result"],
                 "Writes of statuses and Events: `written`, `conflict` (somebody else was first), `gone` or `failed`",
                 Family::default(),
             ),
-            depth: table.add(
+            depth: registry.add(
                 "status_queue_depth",
                 &[],
                 "Statuses and Events that wait to be written",

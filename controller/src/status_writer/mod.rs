@@ -5,11 +5,11 @@
 mod api;
 mod driver;
 mod event;
-pub(crate) mod file;
 mod metrics;
 mod patch;
 mod plan;
 mod queue;
+pub(crate) mod state_files;
 
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -22,8 +22,9 @@ use driver::Driver;
 pub(crate) use metrics::StatusMetrics;
 use queue::{Pace, Rate, SECOND};
 
-use crate::hub::Hub;
+use crate::fleets::Fleets;
 use crate::leader::election::Term;
+use crate::report::SharedReport;
 use crate::source::api_server::Connections;
 
 /// How long a new leader waits for agents to reconnect. Until then the previous leader's status is more accurate.
@@ -39,7 +40,9 @@ const EACH: Rate = Rate { burst: 5, every_us: 10 * SECOND };
 
 /// The status writer task.
 pub(crate) struct Writer {
-    pub(crate) hub: Arc<Hub>,
+    pub(crate) report: Arc<SharedReport>,
+    pub(crate) fleets: Arc<Fleets>,
+    pub(crate) metrics: StatusMetrics,
     pub(crate) term: Arc<Term>,
     pub(crate) connections: Connections,
     /// The `reportingInstance` of Events.
@@ -60,7 +63,7 @@ impl Writer {
                 role = role.wait_for(|role| *role != Role::Leading) => role.is_err(),
                 () = self.lead() => true,
             };
-            self.hub.tell(|report| report.note_touched(false));
+            self.report.update(|report| report.note_touched(false));
             if has_ended {
                 return;
             }

@@ -12,9 +12,10 @@ use translate::{Object, ObjectId, Served};
 use super::event::{self, EventId};
 use super::patch::{self, Claim};
 use super::queue::{Key, Need, Part, SECOND};
+use crate::fleets::Fleets;
+use crate::report::Report;
 use crate::report::events::{LIVE, PARTLY_LIVE};
 use crate::report::subjects::Subject;
-use crate::report::{Desired, Report};
 use crate::source::cluster::Stored;
 
 /// How long after a spec change a `Live` Event is still written. Half the default `--event-ttl`, so that a new leader
@@ -37,7 +38,7 @@ pub(super) enum Write {
 /// The inputs for checking one object.
 pub(super) struct Look<'a> {
     pub(super) report: &'a Report,
-    pub(super) desired: &'a dyn Desired,
+    pub(super) desired: &'a Fleets,
     /// The report's monotonic clock.
     pub(super) now_us: u64,
     /// The wall clock.

@@ -11,9 +11,10 @@ use translate::{FleetName, NamespacedName, ObjectId, Settings};
 
 use super::*;
 use crate::deletion_guard::Memory;
-use crate::pipeline::{Worker, WorkerHandle};
+use crate::pipeline::{Publisher, Worker, WorkerHandle};
 use crate::report::AgentNews;
 use crate::source::cluster::{Cluster, KindWatchSettings};
+use crate::telemetry::metrics::Registry;
 
 const PROXY_FLEETS: &str = "proxyfleets.scalws.io";
 const INGRESSES: &str = "ingresses.networking.k8s.io";
@@ -22,7 +23,8 @@ const EVENTS: &str = "events.events.k8s.io";
 /// A new leader, and an API server with one ProxyFleet and one Ingress.
 struct Scene {
     api: Running,
-    hub: Arc<Hub>,
+    publisher: Publisher,
+    metrics: StatusMetrics,
     term: Arc<Term>,
     role: watch::Sender<Role>,
     _parts: (AbortOnDropHandle<()>, WorkerHandle, tempfile::TempDir),
@@ -54,17 +56,29 @@ impl Scene {
         let mut config = kube::Config::new(api.url().parse().unwrap());
         config.default_retry = false;
         let connections = Connections::new(config).unwrap();
-        let (hub, folder) = (Arc::new(Hub::new([fleet()], 1)), tempfile::tempdir().unwrap());
-        let cluster = Cluster::start(&connections, &KindWatchSettings::default(), hub.metrics().watch_states());
+        let (publisher, folder) =
+            (Publisher::new([fleet()], 1, &mut Registry::default()), tempfile::tempdir().unwrap());
+        let cluster = Cluster::start(&connections, &KindWatchSettings::default(), &Arc::default());
         let (settings, memory) = (Settings::local(80, 443), Memory::new(folder.path(), folder.path()));
-        let (worker, handle) = Worker::new(cluster.unwrap(), settings, memory, false, Arc::clone(&hub)).unwrap();
+        let (worker, handle) = Worker::new(cluster.unwrap(), settings, memory, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
         handle.catch_up().await.unwrap();
         let (term, role) = (Arc::new(Term::endless()), watch::Sender::new(Role::Leading));
         let (instance, namespaces, rate) = ("one".into(), Vec::new(), NonZeroU16::MAX);
-        let writer = Writer { hub: Arc::clone(&hub), term: Arc::clone(&term), connections, instance, namespaces, rate };
+        let (Publisher { report, fleets, .. }, metrics) =
+            (publisher.clone(), StatusMetrics::new(&mut Registry::default()));
+        let writer = Writer {
+            report,
+            fleets,
+            metrics: metrics.clone(),
+            term: Arc::clone(&term),
+            connections,
+            instance,
+            namespaces,
+            rate,
+        };
         let writing = AbortOnDropHandle::new(tokio::spawn(writer.run(role.subscribe())));
-        Scene { api, hub, term, role, _parts: (writing, handle, folder) }
+        Scene { api, publisher, metrics, term, role, _parts: (writing, handle, folder) }
     }
 
     fn object(&self, resource: &str) -> Value {
@@ -81,16 +95,16 @@ impl Scene {
     }
 
     fn depth(&self) -> i64 {
-        self.hub.metrics().statuses().depth.get()
+        self.metrics.depth.get()
     }
 
     /// Connects an agent and acknowledges the published state.
     fn applies(&self, agent: &str, not_live: Vec<NotLive>) {
-        let published = self.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.published());
+        let published = self.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.published());
         let applied = AgentNews::Applied { version: published.version, root: published.root, not_live };
         let members = AgentNews::Members { member_version: published.member_version };
         for news in [AgentNews::Welcomed { session: 1 }, applied, members] {
-            self.hub.news(&fleet(), agent, news);
+            self.publisher.report.news(&fleet(), agent, news);
         }
     }
 }
@@ -100,12 +114,7 @@ fn ingress() -> ObjectId {
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
-    let end = tokio::time::Instant::now() + Duration::from_secs(60);
-    while !holds() {
-        assert!(tokio::time::Instant::now() < end, "never: {what}");
-        // sleep: looks again until it holds, within the limit.
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    testkit::until_async(Duration::from_secs(60), what, async || holds()).await;
 }
 
 #[tokio::test]
@@ -114,7 +123,7 @@ async fn a_write_that_failed_is_repeated_and_one_whose_answer_was_lost_is_not() 
     let scene = Scene::start(faults.map(|what| Fault::of(INGRESSES, what).verb(Verb::Patch).once())).await;
     until("the address is there, and nothing waits", || scene.address() == "192.0.2.1" && scene.depth() == 0).await;
     assert_eq!(scene.count(Verb::Patch, INGRESSES), 2);
-    let why = scene.hub.read(|report| report.why(&ingress(), None, &*scene.hub, 0)).unwrap();
+    let why = scene.publisher.report.read(|report| report.why(&ingress(), None, &scene.publisher.fleets, 0)).unwrap();
     assert_eq!(why.object.addresses, ["192.0.2.1"]);
 }
 
@@ -159,7 +168,7 @@ async fn a_new_leader_says_nothing_before_the_agents_have_come_to_it() {
 async fn the_same_verdict_of_twenty_agents_is_one_event() {
     let scene = Scene::start([]).await;
     until("all is written", || scene.address() == "192.0.2.1" && scene.depth() == 0).await;
-    let resource = scene.hub.read(|report| report.drafts[&ingress()].resources[0].1.to_string());
+    let resource = scene.publisher.report.read(|report| report.drafts[&ingress()].resources[0].1.to_string());
     let verdict = NotLive { resource, code: "invalid".to_owned(), message: "no".to_owned() };
     for agent in 0..20 {
         scene.applies(&agent.to_string(), vec![verdict.clone()]);
@@ -173,10 +182,16 @@ async fn the_same_verdict_of_twenty_agents_is_one_event() {
 async fn live_is_said_of_every_proxy_late_ones_are_named_and_old_news_is_none() {
     let scene = Scene::start([]).await;
     let next = |age_s, awaited_us| {
-        scene.hub.read(|report| {
+        scene.publisher.report.read(|report| {
             let written_s = report.subjects.all[&ingress()].stored.spec_written_s;
             let time = k8s_openapi::jiff::Timestamp::from_second(written_s + age_s).unwrap();
-            let look = plan::Look { report, desired: &*scene.hub, now_us: scene.hub.now_us(), time, awaited_us };
+            let look = plan::Look {
+                report,
+                desired: &scene.publisher.fleets,
+                now_us: scene.publisher.report.now_us(),
+                time,
+                awaited_us,
+            };
             match plan::Plan::default().need(&(ingress(), queue::Part::Events), &look) {
                 queue::Need::Write(plan::Write::Event(_, event)) => format!("{}: {}", event.reason, event.message),
                 other => format!("{other:?}"),
@@ -185,7 +200,7 @@ async fn live_is_said_of_every_proxy_late_ones_are_named_and_old_news_is_none() 
     };
     assert_eq!(next(0, 60 * SECOND), "Later", "without a proxy");
     scene.applies("a", Vec::new());
-    scene.hub.news(&fleet(), "b", AgentNews::Welcomed { session: 1 });
+    scene.publisher.report.news(&fleet(), "b", AgentNews::Welcomed { session: 1 });
     assert_eq!(next(0, SECOND), "Later");
     assert_eq!(next(0, 10 * SECOND), "PartlyLive: generation 1 is live on 1 of 2 proxies; not on b");
     scene.applies("b", Vec::new());

@@ -1,4 +1,5 @@
 //! Provides the Prometheus metrics registry and measures each change on its way to the agents.
 
 pub mod metrics;
+pub(crate) mod process;
 pub mod timeline;

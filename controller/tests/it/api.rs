@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use controller::admin::{self, Api};
 use controller::deletion_guard::Memory;
-use controller::hub::Hub;
-use controller::pipeline::{Worker, WorkerHandle};
+use controller::pipeline::{Publisher, Worker, WorkerHandle};
 use controller::report::{AgentNews, Refusal};
 use http::Request;
 use http_body_util::{BodyExt, Full};
@@ -29,7 +28,7 @@ const LIMIT: Duration = Duration::from_secs(10);
 
 struct Controller {
     outer: tempfile::TempDir,
-    hub: Arc<Hub>,
+    publisher: Publisher,
     worker: WorkerHandle,
     socket: PathBuf,
     sessions: std::sync::atomic::AtomicU64,
@@ -59,20 +58,23 @@ impl Controller {
 
     fn over(outer: tempfile::TempDir, epoch: u64) -> Controller {
         let settings = Settings::local(80, 443);
-        let hub = Arc::new(Hub::new(settings.fleets.keys().cloned(), epoch));
+        let mut registry = Default::default();
+        let publisher = Publisher::new(settings.fleets.keys().cloned(), epoch, &mut registry);
         let directory = Directory::open(&outer.path().join("manifests")).unwrap();
         let memory = Memory::new(&outer.path().join("state"), outer.path());
-        let (worker, handle) = Worker::new(directory, settings, memory, false, Arc::clone(&hub)).unwrap();
+        let (worker, handle) = Worker::new(directory, settings, memory, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
         let socket = outer.path().join(format!("c{epoch}.sock"));
         let api = Api {
-            hub: Arc::clone(&hub),
+            status: publisher.status(),
+            watches: Arc::default(),
+            registry: Arc::new(registry),
             worker: handle.clone(),
             page: false,
             confirm_with: "scalwsctl confirm --state S".to_owned(),
         };
         tokio::spawn(admin::serve(admin::bind(&socket).unwrap(), api));
-        Controller { outer, hub, worker: handle, socket, sessions: 0.into() }
+        Controller { outer, publisher, worker: handle, socket, sessions: 0.into() }
     }
 
     async fn call(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
@@ -113,7 +115,7 @@ impl Controller {
     }
 
     fn news(&self, agent: &str, news: AgentNews) {
-        self.hub.news(&fleet(), agent, news);
+        self.publisher.report.news(&fleet(), agent, news);
     }
 
     fn connect(&self, agent: &str) -> u64 {
@@ -126,20 +128,24 @@ impl Controller {
 
     /// Acknowledges everything that is currently published.
     fn apply(&self, agent: &str, not_live: Vec<NotLive>) -> Version {
-        let published = self.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.published());
+        let published = self.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.published());
         let (version, root) = (published.version, published.root);
         self.news(agent, AgentNews::Members { member_version: published.member_version });
         self.news(agent, AgentNews::Applied { version, root, not_live });
         version
     }
 
+    fn active_objects(&self) -> usize {
+        self.publisher.report.read(|report| report.objects_by_kind().values().sum())
+    }
+
     fn generation(&self) -> u64 {
-        self.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.version().generation)
+        self.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.version().generation)
     }
 
     /// Waits for a condition, rechecking it on every report change.
     async fn until(&self, what: &str, condition: impl Fn() -> bool) {
-        let mut changed = self.hub.subscribe();
+        let mut changed = self.publisher.report.subscribe();
         let holds = async {
             loop {
                 changed.mark_unchanged();
@@ -264,7 +270,7 @@ async fn a_refused_generation_ends_a_wait_only_when_it_is_for_good() {
     let controller = Controller::start(&two());
     controller.until("the first publication", || controller.generation() == 1).await;
     controller.connect("replica-0");
-    let published = controller.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.published());
+    let published = controller.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.published());
     controller.news("replica-0", AgentNews::Members { member_version: published.member_version });
     let refusal = |transient| {
         let (code, message) = ("volume".to_owned(), "the volume is full".to_owned());
@@ -321,13 +327,13 @@ async fn a_vanished_folder_is_held_and_a_wait_says_how_to_confirm() {
     assert_eq!(controller.generation(), 1);
     assert!(controller.status().await["held"].is_string());
     fs::rename(&away, &manifests).unwrap();
-    controller.until("not held any more", || controller.hub.read(|report| report.held().is_none())).await;
+    controller.until("not held any more", || controller.publisher.report.read(|report| report.held().is_none())).await;
     assert_eq!(controller.generation(), 1, "restored before anything was lost");
     fs::rename(&manifests, &away).unwrap();
-    controller.until("held again", || controller.hub.read(|report| report.held().is_some())).await;
+    controller.until("held again", || controller.publisher.report.read(|report| report.held().is_some())).await;
     assert_eq!(controller.call("POST", "/v1/confirm", Value::Null).await.0, 200);
     assert_eq!(controller.generation(), 2);
-    assert_eq!(controller.hub.objects_in_force(), 0);
+    assert_eq!(controller.active_objects(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -338,7 +344,7 @@ async fn after_a_restart_an_empty_folder_is_held_before_anything_is_published() 
     for entry in fs::read_dir(outer.path().join("manifests")).unwrap() {
         fs::remove_file(entry.unwrap().path()).unwrap();
     }
-    controller.until("removals that are seen pass", || controller.hub.objects_in_force() == 0).await;
+    controller.until("removals that are seen pass", || controller.active_objects() == 0).await;
     let second = Controller::over(outer, 2);
     let (code, answer) = second.wait(&[], 10_000).await;
     assert_eq!(code, 409, "{answer}");
@@ -354,19 +360,19 @@ async fn a_resource_that_killed_a_proxy_is_claims_only_until_its_object_changes(
     let controller = Controller::start(&two());
     controller.until("the first publication", || controller.generation() == 1).await;
     let key = proxy_api::Key::new("fragment", "Ingress/default/a/a.example");
-    let body = || controller.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.body(&key).cloned().unwrap());
+    let body = || controller.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.body(&key).cloned().unwrap());
     let leaf: Digest = proxy_api::digest::leaf(&key, &body());
     for agent in ["replica-0", "replica-1"] {
         controller.connect(agent);
         controller.apply(agent, Vec::new());
     }
-    assert!(controller.hub.quarantine(&fleet(), "replica-1", &[leaf]));
+    assert!(controller.publisher.quarantine(&fleet(), "replica-1", &[leaf]));
     assert_eq!(controller.generation(), 2);
     for agent in ["replica-0", "replica-1"] {
         controller.apply(agent, Vec::new());
     }
     assert!(String::from_utf8_lossy(&body()).contains("\"disabled\""));
-    assert!(controller.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.may_push()));
+    assert!(controller.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.may_push()));
     let a = controller.object("Ingress/default/a").await;
     assert!(events(&a).contains(&("Warning".to_owned(), "Quarantined".to_owned())), "{a}");
     // Both agents applied the generation but return 503, so the object is not live.
@@ -375,7 +381,7 @@ async fn a_resource_that_killed_a_proxy_is_claims_only_until_its_object_changes(
     assert!(a.to_string().contains("stopped a proxy (replica-1) and all answer it with 503"), "{a}");
     let other = controller.object("Ingress/default/b").await;
     assert_eq!((&other["served"], &other["liveness"]["live"]), (&json!("full"), &json!(2)), "{other}");
-    assert!(!controller.hub.quarantine(&fleet(), "replica-1", &[leaf]), "said twice, done once");
+    assert!(!controller.publisher.quarantine(&fleet(), "replica-1", &[leaf]), "said twice, done once");
     controller.place("a.yaml", &ingress("a", "other.example"));
     controller.until("another version", || controller.generation() == 3).await;
     let a = controller.object("Ingress/default/a").await;
@@ -430,9 +436,13 @@ async fn many_edits_at_once_lead_to_few_generations_and_none_is_lost() {
         controller.place(&format!("i{i}.yaml"), &ingress(&format!("i{i}"), &format!("h{i}.example")));
     }
     controller.worker.rescan().await.unwrap();
-    assert_eq!(controller.hub.objects_in_force(), 204);
-    let resources =
-        controller.hub.fleet(&fleet()).unwrap().with(|f| f.resources().filter(|(k, _)| &*k.kind == "fragment").count());
+    assert_eq!(controller.active_objects(), 204);
+    let resources = controller
+        .publisher
+        .fleets
+        .get(&fleet())
+        .unwrap()
+        .with(|f| f.resources().filter(|(k, _)| &*k.kind == "fragment").count());
     assert_eq!(resources, 202);
     assert!(controller.generation() <= 202, "{} generations in {:?}", controller.generation(), begun.elapsed());
 }
@@ -533,8 +543,12 @@ async fn what_was_applied_is_not_live_where_the_proxy_cannot_serve_it() {
     controller.apply("other", vec![NotLive { resource, code, message: "in use".to_owned() }]);
     assert!(controller.lack("a").await.contains("listener/tcp/80"));
 
-    let set =
-        controller.hub.fleet(&fleet()).unwrap().with(|fleet| fleet.members().iter().next().unwrap().0.to_string());
+    let set = controller
+        .publisher
+        .fleets
+        .get(&fleet())
+        .unwrap()
+        .with(|fleet| fleet.members().iter().next().unwrap().0.to_string());
     controller.news("other", AgentNews::MembersRefused { set, message: "too many".to_owned() });
     controller.apply("other", Vec::new());
     assert!(controller.lack("a").await.contains("too many"), "an acknowledgement takes no refusal back");
@@ -556,7 +570,7 @@ async fn nothing_is_live_without_a_proxy_and_a_follower_claims_nothing() {
     assert_eq!(controller.call("GET", "/v1/objects/Ingress/default/none", Value::Null).await.0, 404);
 
     let controller = served(&two()).await;
-    controller.hub.set_role(push::server_session::Role::Unsure);
+    controller.publisher.report.set_role(push::server_session::Role::Unsure);
     assert_eq!(controller.wait(&[], 10_000).await.0, 421);
     assert_eq!(controller.call("GET", "/v1/objects/Ingress/default/a", Value::Null).await.0, 421);
     assert!(controller.object("Ingress/default/a").await["liveness"].is_null());

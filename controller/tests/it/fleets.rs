@@ -4,14 +4,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use controller::deletion_guard::Memory;
 use controller::fleets::declared::{Declaration, Workload, WorkloadKind};
-use controller::hub::Hub;
-use controller::pipeline::{Worker, WorkerHandle};
+use controller::pipeline::{Publisher, Worker, WorkerHandle};
 use controller::report::AgentNews;
+use controller::telemetry::metrics::Registry;
 use manifests::Directory;
 use push::Version;
 use serde_json::{Value, json};
@@ -23,7 +22,8 @@ const LIMIT: Duration = Duration::from_secs(10);
 
 struct Controller {
     outer: TempDir,
-    hub: Arc<Hub>,
+    publisher: Publisher,
+    registry: Registry,
     worker: WorkerHandle,
 }
 
@@ -66,12 +66,13 @@ impl Controller {
             fs::write(manifests(outer.path()).join(name), object.to_string()).unwrap();
         }
         let settings = Settings::local(80, 443);
-        let hub = Arc::new(Hub::new(settings.fleets.keys().cloned(), 3));
+        let mut registry = Registry::default();
+        let publisher = Publisher::new(settings.fleets.keys().cloned(), 3, &mut registry);
         let directory = Directory::open(&manifests(outer.path())).unwrap();
         let memory = Memory::new(&outer.path().join("state"), outer.path());
-        let (worker, handle) = Worker::new(directory, settings, memory, false, Arc::clone(&hub)).unwrap();
+        let (worker, handle) = Worker::new(directory, settings, memory, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
-        Controller { outer, hub, worker: handle }
+        Controller { outer, publisher, registry, worker: handle }
     }
 
     /// Writes (`Some`) or deletes (`None`) a manifest and waits until the change is published.
@@ -93,25 +94,29 @@ impl Controller {
     }
 
     fn fleets(&self) -> Vec<String> {
-        self.hub.status().fleets.into_iter().map(|fleet| fleet.name).collect()
+        self.publisher.status().document().fleets.into_iter().map(|fleet| fleet.name).collect()
     }
 
     fn resources(&self, fleet: &FleetName) -> Vec<String> {
-        self.hub.fleet(fleet).unwrap().with(|fleet| fleet.resources().map(|(key, _)| key.to_string()).collect())
+        self.publisher
+            .fleets
+            .get(fleet)
+            .unwrap()
+            .with(|fleet| fleet.resources().map(|(key, _)| key.to_string()).collect())
     }
 
     fn version(&self, fleet: &FleetName) -> Version {
-        self.hub.fleet(fleet).unwrap().with(|fleet| fleet.version())
+        self.publisher.fleets.get(fleet).unwrap().with(|fleet| fleet.version())
     }
 
     fn events_of(&self, reference: &str) -> Vec<String> {
-        let status = self.hub.status();
+        let status = self.publisher.status().document();
         let object = status.objects.into_iter().find(|object| object.reference == reference).unwrap();
         object.events.into_iter().map(|event| event.reason).collect()
     }
 
     fn metrics(&self) -> String {
-        self.hub.metrics().text(&self.hub)
+        self.registry.text()
     }
 }
 
@@ -120,7 +125,7 @@ async fn a_fleet_comes_with_its_object_is_served_and_goes_with_it() {
     let controller = Controller::start(&[("class.yaml", class("edge")), ("ingress.yaml", ingress("web", "edge"))]);
     controller.catch_up().await;
     let (default, edge) = (FleetName::new("scalws", "default"), FleetName::new("proxies", "edge"));
-    let mut declared = controller.hub.declared();
+    let mut declared = controller.publisher.fleets.declared();
     assert_eq!(controller.fleets(), ["scalws/default"]);
     assert!(controller.events_of("Ingress/shop/web").contains(&"Rejected".to_owned()), "its fleet is not there yet");
     assert_eq!(declared.borrow_and_update().fleets.keys().collect::<Vec<_>>(), [&default]);
@@ -140,18 +145,18 @@ async fn a_fleet_comes_with_its_object_is_served_and_goes_with_it() {
     assert!((1..20).contains(&series), "{series} series of a fleet that no agent came to");
 
     let hello = AgentNews::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
-    controller.hub.news(&edge, "edge-0", hello);
-    controller.hub.news(&edge, "edge-0", AgentNews::Welcomed { session: 1 });
-    let held = controller.hub.fleet(&edge).unwrap();
+    controller.publisher.report.news(&edge, "edge-0", hello);
+    controller.publisher.report.news(&edge, "edge-0", AgentNews::Welcomed { session: 1 });
+    let held = controller.publisher.fleets.get(&edge).unwrap();
     controller.place("fleet.yaml", None).await;
     assert_eq!(controller.fleets(), ["scalws/default"]);
     assert!(held.with(|fleet| fleet.is_ended()), "whoever is served from it is told");
     assert!(held.with(|fleet| fleet.resources().next().is_some()), "and that is no removal");
     assert!(!declared.borrow_and_update().fleets.contains_key(&edge));
     let gone = AgentNews::Gone { session: 1, why: "told".to_owned(), silent: false };
-    controller.hub.news(&edge, "edge-0", gone);
+    controller.publisher.report.news(&edge, "edge-0", gone);
     assert_eq!(controller.fleets(), ["scalws/default"], "what is said of a fleet that ended makes none");
-    assert!(!controller.hub.quarantine(&edge, "edge-0", &[]));
+    assert!(!controller.publisher.quarantine(&edge, "edge-0", &[]));
     assert!(!controller.metrics().contains("proxies/edge"), "{}", controller.metrics());
     assert_eq!(controller.version(&default), before, "nothing of another fleet changed");
 
@@ -196,6 +201,6 @@ async fn what_is_wrong_with_a_fleet_is_said_and_it_is_none() {
     controller.place("fleet.yaml", Some(wrong)).await;
     assert_eq!(controller.fleets(), ["proxies/edge", "scalws/default"]);
     assert!(controller.events_of("ProxyFleet/proxies/edge").contains(&"NoClass".to_owned()));
-    let declared = controller.hub.declared();
+    let declared = controller.publisher.fleets.declared();
     assert!(!declared.borrow().get(&FleetName::new("proxies", "edge")).unwrap().consented);
 }

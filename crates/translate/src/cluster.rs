@@ -110,6 +110,17 @@ pub enum Change {
     Settings(Settings),
 }
 
+impl Change {
+    /// Returns the ID of the changed object, or `None` for a settings change.
+    pub fn object_id(&self) -> Option<ObjectId> {
+        match self {
+            Change::Put(object) => Some(object.id()),
+            Change::Delete(reference) => Some(reference.into()),
+            Change::Settings(_) => None,
+        }
+    }
+}
+
 type Objects = Table<NamespacedName, Arc<Object>>;
 
 /// Everything that is known of the cluster.

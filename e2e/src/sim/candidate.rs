@@ -197,9 +197,9 @@ impl Candidate {
         let duty = self.office.stands(standing);
         self.set(duty.role);
         if let Some(epoch) = duty.epoch
-            && self.pipeline.hub.epoch() < epoch
+            && self.pipeline.publisher.fleets.epoch() < epoch
         {
-            self.pipeline.hub.raise_epoch(epoch);
+            self.pipeline.publisher.raise_epoch(epoch);
         }
         self.proving = None;
         if let Some(epoch) = duty.epoch.filter(|_| duty.prove) {
@@ -226,10 +226,10 @@ impl Candidate {
             }
             Event::EpochRejected(epoch) => panic!("{agent} reports epoch {epoch}"),
             Event::Quarantined { leaves, .. } => {
-                self.pipeline.hub.quarantine(fleet, agent, &leaves);
+                self.pipeline.publisher.quarantine(fleet, agent, &leaves);
             }
             Event::Applied { version, root, not_live, .. } => {
-                self.pipeline.hub.news(fleet, agent, AgentNews::Applied { version, root, not_live });
+                self.pipeline.publisher.report.news(fleet, agent, AgentNews::Applied { version, root, not_live });
             }
             Event::Hello(_)
             | Event::Refused { .. }

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use controller::deletion_guard::{Before, Gates};
 use controller::fleets::convert;
-use controller::hub::Hub;
-use controller::pipeline::Translator;
+use controller::pipeline::{Publisher, Translator};
 use controller::source::Listing;
 use controller::source::cluster::Out;
 use proxy_api::Key;
@@ -22,7 +21,7 @@ pub(crate) type Memory = BTreeMap<String, usize>;
 /// One controller's pipeline.
 pub(crate) struct Pipeline {
     /// Its fleets.
-    pub(crate) hub: Hub,
+    pub(crate) publisher: Publisher,
     gates: Gates,
     translator: Translator,
     published: bool,
@@ -33,7 +32,7 @@ impl Pipeline {
     pub(crate) fn new(memory: &Memory) -> Pipeline {
         let before = |kind: &str| Before { objects: memory.get(kind).copied().unwrap_or(0) };
         Pipeline {
-            hub: Hub::new(manifests::fleets(), 0),
+            publisher: Publisher::new(manifests::fleets(), 0, &mut Default::default()),
             gates: Gates::new(&api::KINDS, before, false),
             translator: Translator::new(manifests::settings()),
             published: false,
@@ -68,8 +67,8 @@ impl Pipeline {
         let memory = (!std::mem::replace(&mut self.published, true)).then(|| self.gates.objects());
         let outcome = self.translator.apply(passed);
         assert!(outcome.faults.is_empty(), "the engine panicked on {:?}", outcome.faults);
-        self.hub.changed(&outcome.applied, &outcome.faults);
-        outcome.deltas.into_iter().for_each(|delta| self.hub.publish(delta));
+        self.publisher.changed(&outcome.applied, &outcome.faults);
+        outcome.deltas.into_iter().for_each(|delta| self.publisher.publish(delta));
         memory
     }
 
@@ -85,7 +84,7 @@ impl Pipeline {
 
     /// One step with a fleet.
     pub(crate) fn with<T>(&self, fleet: &FleetName, step: impl FnOnce(&mut Fleet) -> T) -> T {
-        self.hub.fleet(fleet).expect("both fleets are declared").with(step)
+        self.publisher.fleets.get(fleet).expect("both fleets are declared").with(step)
     }
 
     /// Why the desired state is not what a cold start gives; nothing when it is. What is quarantined is left aside on both

@@ -11,7 +11,7 @@ use prometheus_client::metrics::gauge::Gauge;
 
 use super::state::{WatchState, WatchStates};
 use super::talk::Standing;
-use crate::telemetry::metrics::Table;
+use crate::telemetry::metrics::Registry;
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct KindLabels {
@@ -72,17 +72,17 @@ fn raise(counter: &Counter, to: u64) {
 
 impl WatchMetrics {
     /// Declares them.
-    pub fn new(table: &mut Table) -> WatchMetrics {
+    pub fn new(registry: &mut Registry) -> WatchMetrics {
         WatchMetrics {
-            watches: table.add("watches", &["kind", "state"], "Watches of the API server: `listing`, `watching`, `waiting` (something failed and is tried again; what \
+            watches: registry.add("watches", &["kind", "state"], "Watches of the API server: `listing`, `watching`, `waiting` (something failed and is tried again; what \
                  was known stays in force) or `absent` (the kind is not served, and looked for again). None with a folder", Family::default()),
-            objects: table.add("watch_objects", &["kind"], "Objects that the API server has, readable or not", Family::default()),
-            lists: table.add("watch_lists", &["kind"], "Lists that were read to their end; more than one a watch means that it had to begin anew", Family::default()),
-            comparisons: table.add("watch_comparisons", &["kind"], "Comparisons of uids and versions with the API server that found no difference", Family::default()),
-            restarts: table.add("watch_restarts", &["kind", "reason"], "Watches and lists that ended: `ended` (properly), `expired` (410), `forbidden` (403), `not_served` (404), \
+            objects: registry.add("watch_objects", &["kind"], "Objects that the API server has, readable or not", Family::default()),
+            lists: registry.add("watch_lists", &["kind"], "Lists that were read to their end; more than one a watch means that it had to begin anew", Family::default()),
+            comparisons: registry.add("watch_comparisons", &["kind"], "Comparisons of uids and versions with the API server that found no difference", Family::default()),
+            restarts: registry.add("watch_restarts", &["kind", "reason"], "Watches and lists that ended: `ended` (properly), `expired` (410), `forbidden` (403), `not_served` (404), \
                  `busy` (429), `refused` (any other status), `unreachable`, `broken` (cut or no sense), `silent`, `differs` \
                  (a comparison found what no event had told)", Family::default()),
-            silence: table.add("watch_silence_seconds", &["kind"], "Since the API server said something last, of the most silent watch of the kind", Family::default()),
+            silence: registry.add("watch_silence_seconds", &["kind"], "Since the API server said something last, of the most silent watch of the kind", Family::default()),
         }
     }
 

@@ -9,8 +9,8 @@ use opentelemetry_otlp::{SpanExporter, WithExportConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
 
+use super::Timeline;
 use super::spans::Spans;
-use crate::hub::Hub;
 
 /// The polling interval for finished traces.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -49,7 +49,7 @@ fn ratio(text: &str) -> Result<f64, &'static str> {
 ///
 /// # Errors
 /// Fails if the `OTEL_EXPORTER_OTLP_*` environment variables are invalid.
-pub(crate) fn start(args: &TraceArgs, hub: &Arc<Hub>) -> anyhow::Result<()> {
+pub(crate) fn start(args: &TraceArgs, timeline: &Arc<Timeline>) -> anyhow::Result<()> {
     let Some(endpoint) = &args.trace_endpoint else { return Ok(()) };
     let exporter = |resource: Resource| {
         let built = SpanExporter::builder().with_tonic().with_endpoint(endpoint).with_timeout(TIMEOUT).build();
@@ -62,14 +62,14 @@ pub(crate) fn start(args: &TraceArgs, hub: &Arc<Hub>) -> anyhow::Result<()> {
         exporter(Resource::builder().with_service_name("scalws-controller").with_attribute(version).build())?;
     // Resource attributes from this process's environment do not apply to agents.
     let agent = exporter(Resource::builder_empty().with_service_name("scalws-agent").build())?;
-    hub.timeline().sampled.get_or_init(|| args.trace_sample_ratio);
-    tokio::spawn(run(Arc::clone(hub), endpoint.clone(), controller, agent));
+    timeline.sampled.get_or_init(|| args.trace_sample_ratio);
+    tokio::spawn(run(Arc::clone(timeline), endpoint.clone(), controller, agent));
     Ok(())
 }
 
-async fn run(hub: Arc<Hub>, endpoint: String, controller: SpanExporter, agent: SpanExporter) {
-    let (exported, failed) = (hub.metrics().traces("exported"), hub.metrics().traces("failed"));
-    let (timeline, mut failing) = (hub.timeline(), false);
+async fn run(timeline: Arc<Timeline>, endpoint: String, controller: SpanExporter, agent: SpanExporter) {
+    let (exported, failed) = (timeline.traces.of(["exported"]), timeline.traces.of(["failed"]));
+    let mut failing = false;
     loop {
         let now_us = timeline.clock.now_us();
         let zero = SystemTime::now() - Duration::from_micros(now_us);

@@ -1,15 +1,16 @@
 //! Feeds a fleet's publications and session events into its two lanes and records the resulting metrics.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use push::agent_session::Timings;
 use push::server_session::measure::{Measurement, Position, Push};
 use push::server_session::{BUSY, Close, Event};
 
 use super::line::Line;
-use super::{Clock, Lane, Origin, lock, spans};
-use crate::telemetry::metrics::FleetSeries;
+use super::metrics::FleetSeries;
+use super::{Clock, Lane, Origin, spans};
 
 /// Both lanes of a fleet. No other lock may be taken while a lane is locked.
 #[derive(Debug)]
@@ -26,7 +27,7 @@ impl FleetLine {
     }
 
     pub(super) fn line(&self, lane: Lane) -> MutexGuard<'_, Line> {
-        lock(&self.lines[lane as usize])
+        self.lines[lane as usize].lock()
     }
 
     pub(super) fn published(&self, position: Position, origin: &Origin) {

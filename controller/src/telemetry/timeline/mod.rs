@@ -7,24 +7,25 @@ mod branch;
 pub mod export;
 mod fleet;
 mod line;
+mod metrics;
 mod spans;
 mod stages;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use push::server_session::measure::Position;
 use translate::{Change, FleetName};
 
 pub(crate) use fleet::FleetLine;
+use metrics::PushMetrics;
 use spans::Trace;
 pub use stages::{Lane, Origin, Stage};
 
-use crate::pipeline::subject;
-use crate::source::Seen;
-use crate::telemetry::metrics::{Metrics, PushMetrics};
+use crate::telemetry::metrics::{Registry, Series};
 
 /// The maximum number of unexported traces. Further traces are dropped.
 const OPEN: usize = 256;
@@ -34,10 +35,6 @@ const PATIENCE_US: u64 = 30_000_000;
 const BRANCHES: usize = 32;
 /// The maximum number of objects named in one trace.
 const OBJECTS: usize = 10;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
@@ -73,49 +70,54 @@ pub struct Timeline {
     /// The fraction of changes to trace; unset without a collector.
     sampled: OnceLock<f64>,
     open: Mutex<Vec<Open>>,
+    traces: Series<Counter, 1>,
     dropped: Counter,
 }
 
 impl Timeline {
     /// Creates an empty timeline with tracing off, and registers its metrics.
-    pub(crate) fn new(metrics: &Metrics) -> Timeline {
+    pub(crate) fn new(registry: &mut Registry) -> Timeline {
+        let help = "Sampled traces: `exported`, `failed` (export error) or `dropped` (queue full)";
+        let traces = registry.series("traces", ["result"], help, Counter::default);
         Timeline {
             clock: Clock(Instant::now()),
             fleets: Mutex::default(),
-            metrics: metrics.pushes().clone(),
+            metrics: PushMetrics::new(registry),
             sampled: OnceLock::new(),
             open: Mutex::default(),
-            dropped: metrics.traces("dropped"),
+            dropped: traces.of(["dropped"]),
+            traces,
         }
     }
 
     /// Creates a fleet's timeline and series. Must precede the first event from its agents.
     pub(crate) fn begin_fleet(&self, name: &FleetName) {
         let line = FleetLine::new(name.to_string(), self.metrics.begin(&name.to_string()), self.clock);
-        lock(&self.fleets).insert(name.clone(), Arc::new(line));
+        self.fleets.lock().insert(name.clone(), Arc::new(line));
     }
 
     /// Removes a fleet's timeline and series.
     pub(crate) fn end_fleet(&self, name: &FleetName) {
-        lock(&self.fleets).remove(name);
+        self.fleets.lock().remove(name);
         self.metrics.end(&name.to_string());
     }
 
     pub(crate) fn fleet(&self, name: &FleetName) -> Option<Arc<FleetLine>> {
-        lock(&self.fleets).get(name).cloned()
+        self.fleets.lock().get(name).cloned()
     }
 
     /// Starts timing a batch of changes that was just translated, and decides whether to trace it.
-    pub fn translated(&self, seen: Seen, changes: &[Change]) -> Passage<'_> {
-        let (seen_us, translated_us) = (self.clock.at(seen.at), self.clock.now_us());
-        let origin = Origin { watch_us: seen.after_write.map(micros), seen_us, translated_us, trace: None };
+    pub fn translated(&self, seen: Instant, watch_delay: Option<Duration>, changes: &[Change]) -> Passage<'_> {
+        let (seen_us, translated_us) = (self.clock.at(seen), self.clock.now_us());
+        let origin = Origin { watch_us: watch_delay.map(micros), seen_us, translated_us, trace: None };
         let mut sampled = self.sampled.get().is_some_and(|share| rand::random::<f64>() < *share);
         if sampled && self.open_traces() >= OPEN {
             self.dropped.inc();
             sampled = false;
         }
         let open = sampled.then(|| {
-            let objects = changes.iter().filter_map(subject).take(OBJECTS).map(|object| object.to_string()).collect();
+            let objects =
+                changes.iter().filter_map(Change::object_id).take(OBJECTS).map(|object| object.to_string()).collect();
             let id = rand::random::<u128>().max(1);
             let trace = Trace { id, origin, objects, changes: changes.len(), left_out: 0, branches: Vec::new() };
             Open { trace, lanes: Vec::new() }
@@ -125,13 +127,13 @@ impl Timeline {
 
     /// Counts the agents with an unacknowledged push.
     pub(crate) fn awaited(&self) -> usize {
-        let fleets: Vec<_> = lock(&self.fleets).values().cloned().collect();
+        let fleets: Vec<_> = self.fleets.lock().values().cloned().collect();
         fleets.iter().map(|fleet| fleet.awaited()).sum()
     }
 
     /// Counts the traces that wait for agents or for export.
     pub(crate) fn open_traces(&self) -> usize {
-        lock(&self.open).len()
+        self.open.lock().len()
     }
 
     /// Removes the oldest trace that is complete or has timed out.
@@ -140,7 +142,7 @@ impl Timeline {
             now_us >= trace.origin.translated_us + PATIENCE_US
                 || !lanes.iter().any(|(fleet, lane)| fleet.line(*lane).holds_up(trace.id))
         };
-        let Open { mut trace, lanes } = lock(&self.open).extract_if(.., is_over).next()?;
+        let Open { mut trace, lanes } = self.open.lock().extract_if(.., is_over).next()?;
         for (fleet, lane) in lanes {
             trace
                 .branches
@@ -179,7 +181,7 @@ impl Drop for Passage<'_> {
     fn drop(&mut self) {
         // Most cluster changes affect no proxy and are not worth a trace.
         if let Some(open) = self.open.take().filter(|open| !open.lanes.is_empty()) {
-            lock(&self.timeline.open).push(open);
+            self.timeline.open.lock().push(open);
         }
     }
 }
@@ -193,13 +195,13 @@ mod tests {
 
     /// Pushes changes to an agent that never responds, and counts the pushes with a trace context.
     fn changed(share: Option<f64>, changes: u64) -> (Timeline, usize) {
-        let (timeline, name) = (Timeline::new(&Metrics::default()), FleetName::new("scalws", "default"));
+        let (timeline, name) = (Timeline::new(&mut Registry::default()), FleetName::new("scalws", "default"));
         share.into_iter().for_each(|share| timeline.sampled.set(share).unwrap());
         timeline.begin_fleet(&name);
         let fleet = timeline.fleet(&name).unwrap();
         fleet.event(1, "pod", &Event::Welcomed);
         let traced = (1..=changes).map(Position::Members).filter_map(|towards| {
-            timeline.translated(Seen::at(Instant::now()), &[]).published(&name, towards);
+            timeline.translated(Instant::now(), None, &[]).published(&name, towards);
             fleet.pushing(1, Push { towards, full: false, bytes: 1, items: 1 })
         });
         let traced = traced.count();

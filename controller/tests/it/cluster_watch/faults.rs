@@ -67,13 +67,13 @@ async fn nothing_is_published_before_every_kind_has_listed() {
             c.watch("Secret").standing == Standing::Waiting && c.watch("Ingress").standing == Standing::Watching
         })
         .await;
-    assert!(!controller.hub.is_published());
-    let troubles = controller.hub.metrics().watch_states().troubles();
+    assert!(!controller.publisher.fleets.is_published());
+    let troubles = controller.watches.troubles();
     assert!(troubles.contains("Secret has not been listed: HTTP 403"), "{troubles}");
     controller.api.with(|server| server.faults.remove(fault));
     controller.ready().await;
     assert!(controller.has("Ingress/shop/i0").await);
-    assert_eq!(controller.hub.metrics().watch_states().troubles(), "");
+    assert_eq!(controller.watches.troubles(), "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -159,8 +159,8 @@ async fn an_api_server_that_is_away_takes_nothing_with_it() {
     controller.api.stop().await;
     controller.until("it is noticed", async |c| c.watch("Ingress").standing == Standing::Waiting).await;
     assert_eq!(controller.world().await, before);
-    assert!(controller.hub.is_published());
-    assert!(controller.hub.metrics().watch_states().troubles().contains("Ingress is not followed"));
+    assert!(controller.publisher.fleets.is_published());
+    assert!(controller.watches.troubles().contains("Ingress is not followed"));
     controller.apply(ingress("meanwhile"));
     controller.remove(INGRESSES, "i1");
     controller.api.start_again().await.unwrap();
@@ -180,9 +180,11 @@ async fn an_empty_answer_after_an_outage_empties_nothing() {
         server.cut_watches(Some(INGRESSES));
         server.faults.add(Fault::of(INGRESSES, What::EmptyList))
     });
-    controller.until("an empty list was taken for what it is", async |c| c.hub.read(|r| r.held().is_some())).await;
+    controller
+        .until("an empty list was taken for what it is", async |c| c.publisher.report.read(|r| r.held().is_some()))
+        .await;
     assert_eq!(controller.world().await, before);
-    let held = controller.hub.read(|report| report.held().unwrap().to_owned());
+    let held = controller.publisher.report.read(|report| report.held().unwrap().to_owned());
     assert!(held.contains("the API server has no Ingress any more"), "{held}");
     controller.api.with(|server| {
         server.faults.remove(fault);
@@ -203,7 +205,7 @@ async fn a_kind_that_is_forbidden_later_keeps_what_it_had() {
     });
     controller.until("it is told", async |c| c.restarts("Ingress", "forbidden") > 1).await;
     assert!(controller.has("Ingress/shop/i0").await);
-    let troubles = controller.hub.metrics().watch_states().troubles();
+    let troubles = controller.watches.troubles();
     assert!(troubles.starts_with("Ingress is not followed; what was known stays in force: HTTP 403"), "{troubles}");
     controller.apply(ingress("late"));
     controller.apply(config_map("other", "1"));
@@ -225,12 +227,12 @@ async fn while_nobody_knows_us_any_more_everything_stays_and_is_followed_again_a
     controller.until("it is told", async |c| c.restarts("Ingress", "refused") > 4).await;
     controller.apply(ingress("late"));
     assert_eq!(controller.world().await, before);
-    let troubles = controller.hub.metrics().watch_states().troubles();
+    let troubles = controller.watches.troubles();
     assert!(troubles.contains("Secret is not followed; what was known stays in force: HTTP 401"), "{troubles}");
     controller.api.with(|server| server.faults.clear());
     controller.until_has("Ingress/shop/late").await;
     controller.caught_up().await;
-    assert_eq!(controller.hub.metrics().watch_states().troubles(), "");
+    assert_eq!(controller.watches.troubles(), "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -277,13 +279,15 @@ async fn an_object_that_cannot_be_read_keeps_its_last_good_version_and_is_named(
     controller.apply(ingress("after"));
     controller.until_has("Ingress/shop/after").await;
     assert!(controller.has("Ingress/shop/i0").await);
-    let status = || serde_json::to_string(&controller.hub.status()).unwrap();
+    let status = || serde_json::to_string(&controller.publisher.status().document()).unwrap();
     assert!(status().contains("ObjectUnreadable"), "{}", status());
     let mut mended = ingress("i0");
     mended["metadata"]["labels"]["mended"] = "yes".into();
     controller.apply(mended);
     controller
-        .until("it is mended", async |c| !serde_json::to_string(&c.hub.status()).unwrap().contains("ObjectUnreadable"))
+        .until("it is mended", async |c| {
+            !serde_json::to_string(&c.publisher.status().document()).unwrap().contains("ObjectUnreadable")
+        })
         .await;
 }
 
@@ -295,8 +299,8 @@ async fn after_a_restart_a_world_that_shrank_too_much_waits_for_somebody() {
     controller.ready().await;
     (0..20).for_each(|number| controller.remove("configmaps", &format!("n{number}")));
     let controller = controller.again(&settings());
-    controller.until("it is held", async |c| c.hub.read(|report| report.held().is_some())).await;
-    assert!(!controller.hub.is_published());
+    controller.until("it is held", async |c| c.publisher.report.read(|report| report.held().is_some())).await;
+    assert!(!controller.publisher.fleets.is_published());
     let held = controller.worker.catch_up().await.unwrap_err();
     assert!(held.contains("the API server has only 3 objects of kind ConfigMap of 23"), "{held}");
     controller.worker.confirm().await.unwrap();

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use controller::deletion_guard::Memory;
-use controller::hub::Hub;
-use controller::pipeline::{Debug, Scan, Worker, WorkerHandle};
+use controller::pipeline::{Debug, Publisher, Scan, Worker, WorkerHandle};
 use controller::source::api_server::Connections;
-use controller::source::cluster::{Cluster, KindWatchSettings, Pace, WatchState};
+use controller::source::cluster::{Cluster, KindWatchSettings, Pace, WatchState, WatchStates};
 use fake_apiserver::http::Running;
 use fake_apiserver::{Kind, Server};
 use serde_json::{Value, json};
@@ -56,7 +55,8 @@ pub(crate) fn gateway_kinds() -> Vec<Kind> {
 pub(crate) struct Controller {
     outer: tempfile::TempDir,
     pub(crate) api: Running,
-    pub(crate) hub: Arc<Hub>,
+    pub(crate) publisher: Publisher,
+    pub(crate) watches: Arc<WatchStates>,
     pub(crate) worker: WorkerHandle,
 }
 
@@ -72,12 +72,13 @@ impl Controller {
         config.default_retry = false;
         let connections = Connections::new(config).unwrap();
         let world = Settings::local(80, 443);
-        let hub = Arc::new(Hub::new(world.fleets.keys().cloned(), 1));
-        let cluster = Cluster::start(&connections, settings, hub.metrics().watch_states()).unwrap();
+        let publisher = Publisher::new(world.fleets.keys().cloned(), 1, &mut Default::default());
+        let watches = Arc::default();
+        let cluster = Cluster::start(&connections, settings, &watches).unwrap();
         let memory = Memory::new(outer.path(), outer.path());
-        let (worker, handle) = Worker::new(cluster, world, memory, false, Arc::clone(&hub)).unwrap();
+        let (worker, handle) = Worker::new(cluster, world, memory, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
-        Controller { outer, api, hub, worker: handle }
+        Controller { outer, api, publisher, watches, worker: handle }
     }
 
     /// The same state directory and API server with another controller; the first one ends.
@@ -91,11 +92,7 @@ impl Controller {
         let deadline = tokio::time::Instant::now() + LIMIT;
         while !holds(self).await {
             if tokio::time::Instant::now() >= deadline {
-                panic!(
-                    "never: {what}; world {:?}, watches {:?}",
-                    self.world().await,
-                    self.hub.metrics().watch_states().all()
-                );
+                panic!("never: {what}; world {:?}, watches {:?}", self.world().await, self.watches.all());
             }
             // sleep: the world is asked for, and tells nobody when it changes.
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -119,13 +116,13 @@ impl Controller {
 
     /// Waits until the first world is published.
     pub(crate) async fn ready(&self) {
-        self.until("the first world is published", async |controller| controller.hub.is_published()).await;
+        self.until("the first world is published", async |controller| controller.publisher.fleets.is_published()).await;
     }
 
     /// Waits until everything that the API server has is published.
     pub(crate) async fn caught_up(&self) {
         let caught_up = tokio::time::timeout(LIMIT, self.worker.catch_up()).await;
-        let states = || self.hub.metrics().watch_states().all();
+        let states = || self.watches.all();
         caught_up.unwrap_or_else(|_| panic!("never caught up: {:?}", states())).unwrap();
     }
 
@@ -139,7 +136,7 @@ impl Controller {
 
     /// How it stands with a kind.
     pub(crate) fn watch(&self, kind: &'static str) -> WatchState {
-        self.hub.metrics().watch_states().all().remove(&(kind, String::new())).unwrap()
+        self.watches.all().remove(&(kind, String::new())).unwrap()
     }
 
     pub(crate) fn restarts(&self, kind: &'static str, reason: &str) -> u64 {

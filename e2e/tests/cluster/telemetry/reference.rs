@@ -59,7 +59,7 @@ fn all_in(text: &str, registry: &impl Debug) -> Result<Vec<Row>> {
 pub(crate) fn declared() -> Result<[Vec<Row>; 3]> {
     let (proxy, agent) = (scalwsd::metrics::Metrics::new(), agent::status::Status::default());
     Ok([
-        controller::telemetry::metrics::Metrics::default().rows(),
+        controller::declared_metrics(),
         all_in(&proxy.text(), &proxy)?,
         all_in(&agent.metrics().context("no metrics")?, &agent)?,
     ])

@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use controller::hub::Hub;
-use controller::pipeline::{Outcome, Translator};
-use controller::source::Seen;
+use controller::pipeline::{Outcome, Publisher, Translator};
 use e2e::swarm::manifest_set::ManifestSet;
 use manifests::Directory;
 use prost::Message;
@@ -62,7 +60,7 @@ fn costing<T>(cost: &mut Cost, stage: impl FnOnce() -> T) -> T {
 pub(super) struct Chain {
     directory: Directory,
     translator: Translator,
-    hub: Arc<Hub>,
+    publisher: Publisher,
     fleet: SharedFleet,
     session: ServerSession,
     agent: Agent,
@@ -83,10 +81,10 @@ fn stage_translate(translator: &mut Translator, changes: Vec<Change>) -> Outcome
 }
 
 #[inline(never)]
-fn stage_publish(hub: &Hub, outcome: Outcome) {
-    let mut passage = hub.timeline().translated(Seen::at(Instant::now()), &outcome.applied);
-    hub.changed(&outcome.applied, &outcome.faults);
-    outcome.deltas.into_iter().for_each(|delta| hub.publish_timed(delta, Some(&mut passage)));
+fn stage_publish(publisher: &Publisher, outcome: Outcome) {
+    let mut passage = publisher.timeline.translated(Instant::now(), None, &outcome.applied);
+    publisher.changed(&outcome.applied, &outcome.faults);
+    outcome.deltas.into_iter().for_each(|delta| publisher.publish_timed(delta, Some(&mut passage)));
 }
 
 #[inline(never)]
@@ -119,19 +117,19 @@ impl Chain {
     pub(super) fn over(workload: &ManifestSet, measured: bool) -> Result<Chain> {
         let settings = Settings::local(8080, 8443);
         let name: FleetName = settings.fleets.keys().next().context("no fleet")?.clone();
-        let hub = Arc::new(Hub::new([name.clone()], 1));
+        let publisher = Publisher::new([name.clone()], 1, &mut Default::default());
         let mut directory = Directory::open(workload.folder())?;
         let mut translator = Translator::new(settings);
         let first = directory.rescan(Instant::now()).listed.context("nothing was listed")?;
         let outcome = translator.apply(first.changes);
-        hub.changed(&outcome.applied, &outcome.faults);
-        outcome.deltas.into_iter().for_each(|delta| hub.publish(delta));
-        let fleet = hub.fleet(&name).context("no fleet")?.clone();
+        publisher.changed(&outcome.applied, &outcome.faults);
+        outcome.deltas.into_iter().for_each(|delta| publisher.publish(delta));
+        let fleet = publisher.fleets.get(&name).context("no fleet")?.clone();
         let peer = Peer { uid: "counts".into(), name: "counts".to_owned() };
         let session = ServerSession::new(peer, Role::Leading, 0);
         let agent = Agent::connect()?;
         let costs = [Cost { measured, ..Cost::default() }; STAGES.len()];
-        let mut chain = Chain { directory, translator, hub, fleet, session, agent, sent: 0, costs };
+        let mut chain = Chain { directory, translator, publisher, fleet, session, agent, sent: 0, costs };
         let mut answers = chain.agent.answers();
         loop {
             let messages = encode(&mut chain.session, &chain.fleet, &answers)?;
@@ -147,7 +145,7 @@ impl Chain {
         let [read, translate, publish, encode, apply] = &mut self.costs;
         let changes = costing(read, || stage_read(&mut self.directory));
         let outcome = costing(translate, || stage_translate(&mut self.translator, changes));
-        costing(publish, || stage_publish(&self.hub, outcome));
+        costing(publish, || stage_publish(&self.publisher, outcome));
         let mut answers = Vec::new();
         loop {
             let messages = costing(encode, || stage_encode(&mut self.session, &self.fleet, &answers))?;

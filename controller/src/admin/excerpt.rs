@@ -10,11 +10,11 @@ use push::grpc::SharedFleet;
 use status::Excerpt;
 use translate::FleetName;
 
-use super::Hub;
 use super::redact::redact;
 use crate::fleets::convert;
+use crate::report::StatusView;
 
-impl Hub {
+impl StatusView {
     /// Returns each fleet's excerpt for a lowercase host name, or `None` if it changed while being read.
     pub(crate) fn excerpts(&self, name: &str) -> Option<Vec<Excerpt>> {
         let domains = covering(name);
@@ -48,7 +48,9 @@ impl Hub {
             excerpt.resources.insert(id.to_string(), String::from_utf8_lossy(&bytes).into_owned());
         }
         let sets = excerpt.members.keys().cloned().collect();
-        excerpt.agents = self.read(|report| report.agents_with(name, &seen, newest, sets, self, self.now_us()));
+        excerpt.agents = self
+            .report
+            .read(|report| report.agents_with(name, &seen, newest, sets, &self.fleets, self.report.now_us()));
         Some(excerpt)
     }
 
@@ -64,7 +66,7 @@ impl Hub {
             };
             let is_there = |domain: &&Domain| fleet.with(|fleet| fleet.body(&convert::key(&host(domain))).is_some());
             let Some(domain) = domains.iter().find(is_there) else { continue };
-            for user in self.read(|report| report.objects_of(name, [&host(domain)])) {
+            for user in self.report.read(|report| report.objects_of(name, [&host(domain)])) {
                 let fragment = FragmentName { source: user.reference(), domain: domain.clone() };
                 roots.insert(ResourceId { kind: Kind::Fragment, name: fragment.to_name() });
             }

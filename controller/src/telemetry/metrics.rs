@@ -4,11 +4,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, text};
 use prometheus_client::metrics::{MetricType, TypedMetric};
-use prometheus_client::registry::{Metric, Registry};
+use prometheus_client::registry::{self, Metric};
 
 /// A metric's entry in the reference documentation.
 #[derive(Clone, Debug)]
@@ -24,19 +26,27 @@ pub struct Row {
 }
 
 /// A Prometheus registry that can also list metrics that have no series yet.
-#[derive(Debug, Default)]
-pub struct Table {
-    registry: Registry,
+#[derive(Default)]
+pub struct Registry {
+    inner: registry::Registry,
     rows: Vec<Row>,
+    /// Locked for a whole scrape, so that it never sees series that another scrape is rebuilding.
+    hooks: Mutex<Vec<Box<dyn Fn() + Send>>>,
 }
 
-impl Table {
+impl fmt::Debug for Registry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.fmt(f)
+    }
+}
+
+impl Registry {
     /// Registers and returns the metric `scalws_controller_NAME`. The name must end in its unit.
     pub fn add<M: Metric + Clone>(&mut self, name: &str, labels: &[&str], help: &str, metric: M) -> M {
         self.add_unprefixed(&format!("scalws_controller_{name}"), labels, help, metric)
     }
 
-    pub(super) fn add_unprefixed<M: Metric + Clone>(
+    pub(crate) fn add_unprefixed<M: Metric + Clone>(
         &mut self,
         name: &str,
         labels: &[&str],
@@ -46,12 +56,12 @@ impl Table {
         let (kind, labels) =
             (metric.metric_type().as_str().to_owned(), labels.iter().map(ToString::to_string).collect());
         self.rows.push(Row { name: name.to_owned(), kind, labels, help: help.to_owned() });
-        self.registry.register(name, help, metric.clone());
+        self.inner.register(name, help, metric.clone());
         metric
     }
 
     /// Registers a labeled metric. `new` creates each series.
-    pub(super) fn series<M, const N: usize>(
+    pub(crate) fn series<M, const N: usize>(
         &mut self,
         name: &str,
         labels: [&'static str; N],
@@ -64,14 +74,21 @@ impl Table {
         self.add(name, &labels, help, Series { labels, new, all: Arc::default() })
     }
 
-    pub(super) fn rows(&self) -> &[Row] {
+    /// Runs `hook` before each scrape, to compute gauges from the current state.
+    pub(crate) fn on_scrape(&mut self, hook: impl Fn() + Send + 'static) {
+        self.hooks.get_mut().push(Box::new(hook));
+    }
+
+    pub(crate) fn rows(&self) -> &[Row] {
         &self.rows
     }
 
     /// Runs the scrape hooks and returns the OpenMetrics text. The caller must not hold the report lock.
-    pub(super) fn text(&self) -> String {
+    pub fn text(&self) -> String {
+        let hooks = self.hooks.lock();
+        hooks.iter().for_each(|hook| hook());
         let mut out = String::new();
-        if let Err(error) = text::encode(&mut out, &self.registry) {
+        if let Err(error) = text::encode(&mut out, &self.inner) {
             tracing::error!(%error, "metrics cannot be written");
             out.clear();
         }
@@ -81,35 +98,31 @@ impl Table {
 
 /// A labeled metric. Unlike a `Family`, it can remove all series that share their first label.
 #[derive(Clone, Debug)]
-pub(super) struct Series<M, const N: usize> {
+pub(crate) struct Series<M, const N: usize> {
     labels: [&'static str; N],
     new: fn() -> M,
     all: Arc<Mutex<BTreeMap<[String; N], M>>>,
 }
 
 impl<M: Clone, const N: usize> Series<M, N> {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<[String; N], M>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the series with these label values, creating it if necessary.
-    pub(super) fn of(&self, values: [&str; N]) -> M {
-        self.all().entry(values.map(str::to_owned)).or_insert_with(self.new).clone()
+    pub(crate) fn of(&self, values: [&str; N]) -> M {
+        self.all.lock().entry(values.map(str::to_owned)).or_insert_with(self.new).clone()
     }
 
-    pub(super) fn forget(&self, first: &str) {
-        self.all().retain(|values, _| values.first().is_none_or(|value| value != first));
+    pub(crate) fn forget(&self, first: &str) {
+        self.all.lock().retain(|values, _| values.first().is_none_or(|value| value != first));
     }
 
-    pub(super) fn clear(&self) {
-        self.all().clear();
+    pub(crate) fn clear(&self) {
+        self.all.lock().clear();
     }
 }
 
 impl<M: EncodeMetric + TypedMetric + Clone, const N: usize> EncodeMetric for Series<M, N> {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         // Encode a copy, so that a scrape does not block the creation of a fleet.
-        let all = self.all().clone();
+        let all = self.all.lock().clone();
         all.iter().try_for_each(|(values, metric)| {
             let labels: Vec<_> = self.labels.into_iter().zip(values).collect();
             metric.encode(encoder.encode_family(&labels)?)
@@ -121,6 +134,11 @@ impl<M: EncodeMetric + TypedMetric + Clone, const N: usize> EncodeMetric for Ser
     }
 
     fn is_empty(&self) -> bool {
-        self.all().is_empty()
+        self.all.lock().is_empty()
     }
+}
+
+/// Converts microseconds to the seconds that Prometheus expects.
+pub(crate) fn seconds(us: u64) -> f64 {
+    Duration::from_micros(us).as_secs_f64()
 }

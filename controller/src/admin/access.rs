@@ -7,7 +7,7 @@ use http::{Method, header};
 
 /// What the clients of a listener may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum Access {
     /// Everything. Only its owner can open the Unix socket.
     Owner,
     /// Everything, for local and port-forwarded clients, but not for third-party web pages in their browser.
@@ -20,24 +20,24 @@ pub(super) enum Reach {
     Probes,
 }
 
-impl Reach {
+impl Access {
     /// Returns why a request is denied. Not applied to health and metrics.
-    pub(super) fn refuses(self, head: &http::request::Parts) -> Option<&'static str> {
+    pub(super) fn denial(self, head: &http::request::Parts) -> Option<&'static str> {
         let reads = head.method == Method::GET;
         // A host's configuration reveals its access rules.
         let is_private = ["/debug/", super::HOSTS].iter().any(|below| head.uri.path().starts_with(below));
         match self {
             // Prevents DNS rebinding.
-            Reach::Loopback | Reach::SharedLoopback if !is_for_loopback(head) => {
+            Access::Loopback | Access::SharedLoopback if !is_for_loopback(head) => {
                 Some("the Host has to be localhost or a loopback address")
             }
             // Browsers send `Origin` with every method except GET and HEAD (Fetch Standard, "Origin header").
-            Reach::Loopback if !reads && head.headers.contains_key(header::ORIGIN) => Some("web pages may only read"),
-            Reach::Network | Reach::SharedLoopback if !reads || is_private => {
+            Access::Loopback if !reads && head.headers.contains_key(header::ORIGIN) => Some("web pages may only read"),
+            Access::Network | Access::SharedLoopback if !reads || is_private => {
                 Some("at this address only the status can be read; use the socket, or loopback in a pod")
             }
-            Reach::Probes => Some("GET /healthz, /readyz and /metrics are what there is"),
-            Reach::Owner | Reach::Loopback | Reach::SharedLoopback | Reach::Network => None,
+            Access::Probes => Some("GET /healthz, /readyz and /metrics are what there is"),
+            Access::Owner | Access::Loopback | Access::SharedLoopback | Access::Network => None,
         }
     }
 }
@@ -56,28 +56,28 @@ mod tests {
 
     #[test]
     fn foreign_pages_get_nothing_and_the_network_changes_nothing() {
-        for (reach, method, path, host, origin, answered) in [
-            (Reach::Loopback, "POST", "/v1/confirm", "localhost:9446", false, true),
-            (Reach::Loopback, "GET", "/v1/status", "[::1]:1", true, true),
-            (Reach::Loopback, "POST", "/v1/confirm", "127.0.0.1:9446", true, false),
-            (Reach::Loopback, "GET", "/v1/status", "localhost.example.com", false, false),
-            (Reach::Network, "GET", "/v1/status", "status.example.com", false, true),
-            (Reach::Network, "POST", "/v1/confirm", "localhost", false, false),
-            (Reach::Network, "GET", "/debug/world", "localhost", false, false),
-            (Reach::SharedLoopback, "GET", "/v1/overview", "localhost", false, true),
-            (Reach::SharedLoopback, "GET", "/v1/overview", "example.com", false, false),
-            (Reach::SharedLoopback, "POST", "/v1/confirm", "localhost", false, false),
-            (Reach::Loopback, "GET", "/v1/hosts/a.example", "localhost", false, true),
-            (Reach::SharedLoopback, "GET", "/v1/hosts/a.example", "localhost", false, false),
-            (Reach::Network, "GET", "/v1/hosts/a.example", "localhost", false, false),
-            (Reach::Probes, "GET", "/v1/status", "localhost", false, false),
+        for (access, method, path, host, origin, answered) in [
+            (Access::Loopback, "POST", "/v1/confirm", "localhost:9446", false, true),
+            (Access::Loopback, "GET", "/v1/status", "[::1]:1", true, true),
+            (Access::Loopback, "POST", "/v1/confirm", "127.0.0.1:9446", true, false),
+            (Access::Loopback, "GET", "/v1/status", "localhost.example.com", false, false),
+            (Access::Network, "GET", "/v1/status", "status.example.com", false, true),
+            (Access::Network, "POST", "/v1/confirm", "localhost", false, false),
+            (Access::Network, "GET", "/debug/world", "localhost", false, false),
+            (Access::SharedLoopback, "GET", "/v1/overview", "localhost", false, true),
+            (Access::SharedLoopback, "GET", "/v1/overview", "example.com", false, false),
+            (Access::SharedLoopback, "POST", "/v1/confirm", "localhost", false, false),
+            (Access::Loopback, "GET", "/v1/hosts/a.example", "localhost", false, true),
+            (Access::SharedLoopback, "GET", "/v1/hosts/a.example", "localhost", false, false),
+            (Access::Network, "GET", "/v1/hosts/a.example", "localhost", false, false),
+            (Access::Probes, "GET", "/v1/status", "localhost", false, false),
         ] {
             let mut request = http::Request::builder().method(method).uri(path).header("host", host);
             if origin {
                 request = request.header("origin", "https://example.com");
             }
             let (head, ()) = request.body(()).unwrap().into_parts();
-            assert_eq!(reach.refuses(&head).is_none(), answered, "{reach:?}: {head:?}");
+            assert_eq!(access.denial(&head).is_none(), answered, "{access:?}: {head:?}");
         }
     }
 }

@@ -5,9 +5,8 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use push::server_session::measure::Push;
 use push::server_session::{Close, FLEET_ENDED};
 
-use super::seconds;
-use super::table::{Series, Table};
-use crate::telemetry::timeline::{Lane, Stage};
+use super::stages::{Lane, Stage};
+use crate::telemetry::metrics::{Registry, Series, seconds};
 
 /// Histogram bucket bounds in seconds.
 const TIMES: [f64; 16] =
@@ -56,63 +55,66 @@ pub(crate) struct PushMetrics {
 }
 
 impl PushMetrics {
-    pub(super) fn new(table: &mut Table) -> PushMetrics {
+    pub(super) fn new(registry: &mut Registry) -> PushMetrics {
         let times = || Histogram::new(TIMES);
         PushMetrics {
-            lag: table.series(
+            lag: registry.series(
                 "push_lag_seconds",
                 ["fleet", "lane"],
                 "From seeing a change to an agent's acknowledgement that it is applied; once for each acknowledgement, \
                  from the oldest change that it covers",
                 times,
             ),
-            stages: table.series(
+            stages: registry.series(
                 "push_stage_seconds",
                 ["fleet", "lane", "stage"],
                 &format!("Time in each stage of a change: {}", listed(&Stage::ALL.map(Stage::as_str))),
                 times,
             ),
-            pushes: table.series(
+            pushes: registry.series(
                 "pushes",
                 ["fleet", "lane", "mode"],
                 "Transfers of configuration, and messages about one member set, to one agent: `delta`, or `full` \
                  (everything, whole buckets or a whole set)",
                 Counter::default,
             ),
-            sizes: table.series("push_size_bytes", ["fleet", "lane"], "Length of a push, before gRPC and TLS", || {
-                Histogram::new(exponential_buckets(64.0, 4.0, 11))
-            }),
-            items: table.series(
+            sizes: registry.series(
+                "push_size_bytes",
+                ["fleet", "lane"],
+                "Length of a push, before gRPC and TLS",
+                || Histogram::new(exponential_buckets(64.0, 4.0, 11)),
+            ),
+            items: registry.series(
                 "push_items",
                 ["fleet", "lane"],
                 "Resources and secrets, or members, that a push puts or removes",
                 || Histogram::new(exponential_buckets(1.0, 4.0, 9)),
             ),
-            resyncs: table.series(
+            resyncs: registry.series(
                 "resyncs",
                 ["fleet", "lane"],
                 "Times that an agent had to say what it holds, because no difference was known to fit",
                 Counter::default,
             ),
-            refusals: table.series(
+            refusals: registry.series(
                 "refusals",
                 ["fleet", "code"],
                 &format!("Generations and member sets that an agent refused: {}", listed(&CODES)),
                 Counter::default,
             ),
-            connects: table.series(
+            connects: registry.series(
                 "connects",
                 ["fleet"],
                 "Streams of agents that began to be served",
                 Counter::default,
             ),
-            disconnects: table.series(
+            disconnects: registry.series(
                 "disconnects",
                 ["fleet", "reason"],
                 &format!("Served streams that ended: {}", listed(&REASONS)),
                 Counter::default,
             ),
-            not_admitted: table.series(
+            not_admitted: registry.series(
                 "admission_refusals",
                 ["fleet"],
                 "Agents that were told to come again, because too many were being brought up",
@@ -233,13 +235,13 @@ mod tests {
 
     #[test]
     fn an_agent_chooses_no_label_and_a_fleet_that_ended_leaves_no_series() {
-        let mut table = Table::default();
-        let metrics = PushMetrics::new(&mut table);
+        let mut registry = Registry::default();
+        let metrics = PushMetrics::new(&mut registry);
         let [ends, stays] = ["a/ends", "a/stays"].map(|fleet| metrics.begin(fleet));
         stays.refused("made_up");
         metrics.end("a/ends");
         ends.disconnected(&Close::Gone);
-        let text = table.text();
+        let text = registry.text();
         assert!(text.contains("refusals_total{fleet=\"a/stays\",code=\"other\"} 1"), "{text}");
         assert!(!text.contains("made_up") && !text.contains("a/ends"), "{text}");
     }

@@ -1,0 +1,231 @@
+//! Routes and handles the requests of the admin API.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use http::{Method, StatusCode, Uri, header};
+use serde_json::{Value, json};
+use status::{Excerpts, Failure, Held, Overview, WaitAnswer, WaitRequest};
+use translate::{NamespacedName, ObjectId};
+
+use super::access::Access;
+use super::wait::{self, Unanswered};
+use super::{HOSTS, page};
+use crate::pipeline::{Debug, Scan, Stopped, WorkerHandle};
+use crate::report::{Report, StatusView};
+use crate::source::cluster::WatchStates;
+use crate::telemetry::metrics::Registry;
+
+const MAX_BODY_BYTES: usize = 64 * 1024;
+/// RFC 1035 section 2.3.4.
+const MAX_HOST_BYTES: usize = 255;
+const OBJECTS: &str = "/v1/objects/";
+
+/// The state of the admin API's handlers.
+#[derive(Clone, Debug)]
+pub struct Api {
+    /// The status of fleets and objects.
+    pub status: StatusView,
+    /// The pipeline thread, for rescans and confirmations.
+    pub worker: WorkerHandle,
+    /// The health of the API server watches; empty for a manifest directory.
+    pub watches: Arc<WatchStates>,
+    /// The metrics to export.
+    pub registry: Arc<Registry>,
+    /// The command that error messages suggest for approving a mass deletion.
+    pub confirm_with: String,
+    /// Whether to serve the status page.
+    pub page: bool,
+}
+
+pub(super) fn router(api: Api, access: Access) -> Router {
+    let disabled = (StatusCode::NOT_FOUND, "the status page is disabled; enable it with --status-page\n");
+    let page = if api.page { page::router() } else { Router::new().route("/", get(disabled)) };
+    Router::new()
+        .route("/healthz", get("ok\n"))
+        .route("/readyz", get(ready))
+        .route("/metrics", get(metrics))
+        .route("/v1/status", get(|State(api): State<Api>| blocking(move || json(StatusCode::OK, &api.status))))
+        .route("/v1/overview", get(overview))
+        .route(OBJECTS, get(object))
+        .route("/v1/objects/{*object}", get(object))
+        .route(HOSTS, get(host))
+        .route("/v1/hosts/{*name}", get(host))
+        .route("/v1/wait", post(wait))
+        .route("/v1/confirm", post(confirm))
+        .route("/debug/world", get(|api| debug(api, Debug::World)))
+        .route("/debug/config", get(|api| debug(api, Debug::Config)))
+        .route("/debug/agents", get(debug_agents))
+        .with_state(api)
+        .merge(page)
+        .fallback((StatusCode::NOT_FOUND, "not found\n"))
+        // Must come last: a layer does not cover routes that are added after it.
+        .layer(middleware::from_fn_with_state(access, authorize))
+}
+
+async fn authorize(State(access): State<Access>, request: Request, next: Next) -> Response {
+    let (head, body) = request.into_parts();
+    let is_probe = head.method == Method::GET && matches!(head.uri.path(), "/healthz" | "/readyz" | "/metrics");
+    match access.denial(&head).filter(|_| !is_probe) {
+        Some(why) if access == Access::Probes => failure(StatusCode::NOT_FOUND, why),
+        Some(why) => failure(StatusCode::FORBIDDEN, why),
+        None => next.run(Request::from_parts(head, body)).await,
+    }
+}
+
+/// Ready after the initial sync. Later source errors are listed but do not affect readiness.
+async fn ready(State(api): State<Api>) -> impl IntoResponse {
+    let (code, first) = match api.status.fleets.is_published() {
+        true => (StatusCode::OK, "ready\n"),
+        false => (StatusCode::SERVICE_UNAVAILABLE, "the first world was not published yet\n"),
+    };
+    let held = api.status.report.read(|report| report.held().map(|why| format!("held: {why}\n")));
+    (code, format!("{first}{}{}", held.unwrap_or_default(), api.watches.troubles()))
+}
+
+async fn metrics(State(api): State<Api>) -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], api.registry.text())
+}
+
+async fn overview(State(api): State<Api>) -> Response {
+    blocking(move || json(StatusCode::OK, &Overview { doubt: api.watch_error(), ..api.status.overview() })).await
+}
+
+async fn object(State(api): State<Api>, uri: Uri) -> Response {
+    let reference = uri.path().strip_prefix(OBJECTS).unwrap_or_default();
+    let [kind, namespace, name] = reference.splitn(3, '/').collect::<Vec<_>>()[..] else {
+        return failure(StatusCode::BAD_REQUEST, "expected KIND/NAMESPACE/NAME, such as Ingress/shop/web");
+    };
+    let (object, error) = (ObjectId::new(kind, NamespacedName::new(namespace, name)), api.watch_error());
+    let StatusView { report: shared, fleets } = &api.status;
+    match shared.read(|report| report.leads().then(|| report.why(&object, error, fleets, shared.now_us()))) {
+        None => not_leading(),
+        Some(None) => failure(
+            StatusCode::NOT_FOUND,
+            format!(
+                "the controller has no status for {object}: it does not exist, its namespace is not watched, or its kind \
+                 has no status; run `scalwsctl status -o wide` to list all objects"
+            ),
+        ),
+        Some(Some(why)) => json(StatusCode::OK, &why),
+    }
+}
+
+async fn host(State(api): State<Api>, uri: Uri) -> Response {
+    let name = uri.path().strip_prefix(HOSTS).unwrap_or_default().to_ascii_lowercase();
+    if name.len() > MAX_HOST_BYTES {
+        return failure(StatusCode::BAD_REQUEST, format!("the host name is longer than {MAX_HOST_BYTES} bytes"));
+    }
+    if !api.status.report.read(Report::leads) {
+        return not_leading();
+    }
+    let doubt = api.status.report.read(|report| report.held().map(str::to_owned)).or_else(|| api.watch_error());
+    blocking(move || match api.status.fleets.is_published().then(|| api.status.excerpts(&name)) {
+        Some(Some(fleets)) => json(StatusCode::OK, &Excerpts { fleets, doubt }),
+        Some(None) => failure(StatusCode::SERVICE_UNAVAILABLE, "the host changed while it was being read; try again"),
+        None => failure(StatusCode::SERVICE_UNAVAILABLE, "the first world was not published yet"),
+    })
+    .await
+}
+
+async fn wait(State(api): State<Api>, body: Body) -> Response {
+    let Ok(body) = axum::body::to_bytes(body, MAX_BODY_BYTES).await else {
+        return (StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large or incomplete\n").into_response();
+    };
+    let request: WaitRequest = match serde_json::from_slice(&body) {
+        Ok(request) => request,
+        Err(error) => return failure(StatusCode::BAD_REQUEST, error.to_string()),
+    };
+    match wait::wait(&api.status, &api.worker, &request).await {
+        Ok(answer) => json(if answer.live { StatusCode::OK } else { StatusCode::REQUEST_TIMEOUT }, &answer),
+        Err(Unanswered::Held(message)) => api.held(&message),
+        Err(Unanswered::NotLeading) => not_leading(),
+        Err(Unanswered::Stopping) => Stopped.into_response(),
+    }
+}
+
+async fn confirm(State(api): State<Api>) -> Result<Response, Stopped> {
+    Ok(match api.worker.confirm().await? {
+        Scan::Published(_) => json(StatusCode::OK, &json!({ "confirmed": true })),
+        Scan::Held(message) => api.held(&message),
+    })
+}
+
+async fn debug(State(api): State<Api>, view: Debug) -> Result<Response, Stopped> {
+    Ok(json(StatusCode::OK, &api.worker.debug(view).await?))
+}
+
+async fn debug_agents(State(api): State<Api>) -> Response {
+    json(StatusCode::OK, &api.status.report.read(agents))
+}
+
+fn agents(report: &Report) -> Value {
+    let fleets = report.fleets().iter().map(|(name, fleet)| {
+        let agents = fleet.agents.iter().map(|(name, agent)| {
+            json!({
+                "name": name,
+                "uid": agent.uid,
+                "connected": agent.connected,
+                "scalwsd": agent.scalwsd_version,
+                "applied": agent.applied.map(|v| v.to_string()),
+                "root": agent.root.map(|root| root.to_string()),
+                "memberVersion": agent.member_version,
+                "notLive": agent.not_live.values().collect::<Vec<_>>(),
+                "refused": agent.refused.as_ref().map(|r| json!({
+                    "version": r.version.to_string(), "code": r.code, "message": r.message, "transient": r.transient,
+                })),
+                "refusedSets": agent.refused_sets,
+                "lastSeenUs": agent.last_seen_us,
+                "lagUs": agent.lag_us,
+            })
+        });
+        json!({ "fleet": name.to_string(), "version": fleet.version.to_string(), "agents": agents.collect::<Vec<_>>() })
+    });
+    json!({ "fleets": fleets.collect::<Vec<_>>() })
+}
+
+impl Api {
+    /// Describes the first failing watch.
+    fn watch_error(&self) -> Option<String> {
+        self.watches.troubles().lines().next().map(str::to_owned)
+    }
+
+    fn held(&self, message: &str) -> Response {
+        let message = format!("{message}; to approve the deletion: {}", self.confirm_with);
+        json(StatusCode::CONFLICT, &WaitAnswer { held: Some(Held { message }), ..WaitAnswer::default() })
+    }
+}
+
+/// Builds a large response on the blocking pool, so that it cannot delay sessions.
+async fn blocking(build: impl FnOnce() -> Response + Send + 'static) -> Response {
+    tokio::task::spawn_blocking(build).await.unwrap_or_else(internal_error)
+}
+
+fn json(code: StatusCode, value: &impl serde::Serialize) -> Response {
+    let headers = [(header::CONTENT_TYPE, "application/json")];
+    serde_json::to_vec(value).map_or_else(internal_error, |body| (code, headers, body).into_response())
+}
+
+fn internal_error(error: impl std::error::Error) -> Response {
+    tracing::error!(%error, "failed to build an admin API response");
+    (StatusCode::INTERNAL_SERVER_ERROR, "failed to build the response\n").into_response()
+}
+
+fn failure(code: StatusCode, error: impl Into<String>) -> Response {
+    json(code, &Failure { error: error.into() })
+}
+
+fn not_leading() -> Response {
+    failure(StatusCode::MISDIRECTED_REQUEST, "this controller replica is not the leader; query the holder of the Lease")
+}
+
+impl IntoResponse for Stopped {
+    fn into_response(self) -> Response {
+        (StatusCode::SERVICE_UNAVAILABLE, format!("{self}\n")).into_response()
+    }
+}

@@ -1,0 +1,199 @@
+//! Changes the fleets' desired state and records each change in the report and the timeline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use config::{ObjectRef, ResourceId};
+use k8s_openapi::jiff::Timestamp;
+use prometheus_client::metrics::counter::Counter;
+use proxy_api::{Digest, Key};
+use push::fleet::{Fleet, FleetChange, Published};
+use push::grpc::SharedFleet;
+use push::server_session::measure::Position;
+use translate::{Change, Delta, FleetName, ObjectId};
+
+use crate::fleets::{Fleets, convert, quarantine};
+use crate::report::certificates::{self, Dates};
+use crate::report::{self, FleetReport, Report, SharedReport, StatusView};
+use crate::telemetry::metrics::Registry;
+use crate::telemetry::timeline::{Passage, Timeline};
+
+/// The write handle for the desired state. Every change is made under the report lock.
+///
+/// Only the pipeline thread, the sessions (quarantine) and the election (epochs) need it. Give other tasks one of its
+/// fields or a [`StatusView`].
+#[derive(Clone, Debug)]
+pub struct Publisher {
+    /// The desired state.
+    pub fleets: Arc<Fleets>,
+    /// The status of objects and agents.
+    pub report: Arc<SharedReport>,
+    /// The timing of changes.
+    pub timeline: Arc<Timeline>,
+    changes: Counter,
+    coalesced: Counter,
+}
+
+impl Publisher {
+    /// Creates empty fleets in `epoch` with their report and timeline, and registers their metrics.
+    pub fn new(names: impl IntoIterator<Item = FleetName>, epoch: u64, registry: &mut Registry) -> Publisher {
+        let (fleets, timeline) = (Arc::new(Fleets::new(names, epoch)), Arc::new(Timeline::new(registry)));
+        let mut report = Report::default();
+        for (name, _) in fleets.all() {
+            timeline.begin_fleet(&name);
+            report.begin_fleet(&name, push::Version::new(epoch, 0));
+        }
+        let mut counter = |name, help| registry.add(name, &[], help, Counter::default());
+        let changes = counter("changes", "Object changes applied");
+        let coalesced = counter("changes_coalesced", "Changes batched with an earlier one");
+        let publisher = Publisher { fleets, report: Arc::new(SharedReport::new(report)), timeline, changes, coalesced };
+        report::metrics::register(registry, publisher.status());
+        publisher
+    }
+
+    /// Returns a handle for reading status.
+    pub fn status(&self) -> StatusView {
+        StatusView { report: Arc::clone(&self.report), fleets: Arc::clone(&self.fleets) }
+    }
+
+    /// Records a translated batch, and the objects that failed to translate. Call this before publishing its deltas.
+    pub fn changed(&self, changes: &[Change], faults: &[ObjectId]) {
+        self.changes.inc_by(changes.len() as u64);
+        self.coalesced.inc_by(changes.len().saturating_sub(1) as u64);
+        self.report.update(|report| report.changed(changes, faults));
+    }
+
+    /// Moves all fleets to `epoch` if it is higher than the current one.
+    pub fn raise_epoch(&self, epoch: u64) {
+        // Fleets are created under the same lock, so none can stay in the old epoch.
+        self.report.update(|report| {
+            self.fleets.raise_epoch(epoch);
+            for (name, fleet) in self.fleets.all() {
+                let published = fleet.with(|fleet| fleet.published());
+                report.published(&name, &published, self.report.now_us(), BTreeSet::new());
+            }
+        });
+    }
+
+    /// Makes a translation result the desired state and wakes the sessions.
+    pub fn publish(&self, delta: Delta) {
+        self.publish_timed(delta, None);
+    }
+
+    /// Like [`Publisher::publish`], and records the publication in `timer`.
+    pub fn publish_timed(&self, mut delta: Delta, mut passage: Option<&mut Passage<'_>>) {
+        let certificates = certificates::changed(&delta);
+        self.report.update(|report| {
+            // ACKs need this lock, so none is recorded before its publication.
+            let mut steps = Vec::new();
+            for (name, fleet_delta) in std::mem::take(&mut delta.fleets) {
+                if fleet_delta.ended {
+                    if self.fleets.end(&name) {
+                        tracing::warn!(fleet = %name, "the fleet is none any more; its agents keep what they run");
+                        report.end_fleet(&name);
+                        self.timeline.end_fleet(&name);
+                    }
+                    continue;
+                }
+                let fleet = self.fleets.get(&name).unwrap_or_else(|| {
+                    tracing::info!(fleet = %name, "a new fleet");
+                    let fleet = self.fleets.begin(&name);
+                    report.begin_fleet(&name, fleet.with(|fleet| fleet.version()));
+                    fleet
+                });
+                let puts = fleet_delta.puts.iter().map(|resource| resource.id.clone());
+                let ids: Vec<ResourceId> = puts.chain(fleet_delta.removes.iter().cloned()).collect();
+                let moved = |to| passage.iter_mut().for_each(|passage| passage.published(&name, to));
+                let step = self.step(&fleet, convert::change(fleet_delta), moved);
+                steps.push((name, ids, step));
+            }
+            let redrafted = report.translated(&delta);
+            for (name, ids, step) in steps {
+                let objects = report.objects_of(&name, &ids);
+                note(report, &name, step, objects);
+            }
+            report.redrafted(redrafted);
+            // Publish empty fleets too, so that their agents become ready.
+            for (name, fleet) in self.fleets.all() {
+                if !fleet.with(|fleet| fleet.is_published()) {
+                    note(report, &name, self.step(&fleet, FleetChange::default(), |_| ()), BTreeSet::new());
+                }
+            }
+            self.fleets.all_are_known();
+        });
+        // Parse certificates outside the lock, after the sessions were woken.
+        let dates: Vec<_> =
+            certificates.into_iter().map(|(key, put)| (key, put.as_ref().and_then(Dates::of))).collect();
+        if !dates.is_empty() {
+            self.report.update(|report| report.set_certificates(dates, Timestamp::now().as_second()));
+        }
+    }
+
+    /// Publishes to one fleet. Calls `moved` for each changed lane before any session can see it.
+    fn step(&self, fleet: &SharedFleet, mut change: FleetChange, moved: impl FnMut(Position)) -> Step {
+        let touched = change.puts.iter().map(|item| &item.key).chain(&change.removes).cloned().collect();
+        let (published, quarantined) = fleet.with(|fleet| {
+            quarantine::withhold_in(&mut change, fleet);
+            // Avoid decoding bodies unless something is quarantined.
+            let quarantined = if fleet.quarantines() { quarantine::origins(&change) } else { BTreeMap::new() };
+            let lanes = |fleet: &Fleet| {
+                [Position::Configuration(fleet.version()), Position::Members(fleet.members().version())]
+            };
+            let before = lanes(fleet);
+            let published = fleet.publish(change);
+            lanes(fleet).into_iter().filter(|position| !before.contains(position)).for_each(moved);
+            (published, quarantined)
+        });
+        fleet.wake();
+        Step { at_us: self.report.now_us(), published, touched, quarantined }
+    }
+
+    /// Disables the resources that crashed an agent's proxy. Returns whether the desired state changed.
+    pub fn quarantine(&self, name: &FleetName, agent: &str, leaves: &[Digest]) -> bool {
+        let Some(fleet) = self.fleets.get(name) else { return false };
+        self.report.update(|report| {
+            let change = fleet.with(|fleet| quarantine::quarantine(fleet, leaves));
+            if fleet.with(|fleet| fleet.is_ended()) {
+                return false;
+            }
+            if change.puts.is_empty() && change.removes.is_empty() {
+                return false;
+            }
+            let keys: Vec<String> = change.puts.iter().map(|item| item.key.to_string()).collect();
+            tracing::error!(
+                fleet = %name, resources = keys.join(" "), "these stopped a proxy; they answer 503 until their objects change"
+            );
+            note(report, name, self.step(&fleet, change, |_| ()), BTreeSet::new());
+            report.touch_users(name, &keys);
+            if let Some(fleet) = report.fleet_mut(name) {
+                fleet.stopped.extend(keys.into_iter().map(|key| (key, agent.to_owned())));
+            }
+            true
+        })
+    }
+}
+
+/// A publication that is not yet recorded in the report.
+struct Step {
+    at_us: u64,
+    published: Published,
+    touched: Vec<Key>,
+    quarantined: BTreeMap<String, BTreeSet<ObjectRef>>,
+}
+
+fn note(report: &mut Report, name: &FleetName, step: Step, objects: BTreeSet<ObjectId>) {
+    let Step { at_us, published, touched, quarantined } = step;
+    if !published.missing_secrets.is_empty() {
+        tracing::error!(fleet = %name, secrets = ?published.missing_secrets, "resources name secrets that nobody gave");
+    }
+    // The fleet exists, because deleting it needs this lock.
+    let Some(fleet) = report.fleet_mut(name) else { return };
+    if !fleet.quarantined.is_empty() {
+        touched.iter().for_each(|resource| drop(fleet.quarantined.remove(&resource.to_string())));
+    }
+    fleet.quarantined.extend(quarantined);
+    let FleetReport { quarantined, stopped, .. } = fleet;
+    stopped.retain(|resource, _| quarantined.contains_key(resource));
+    report.published(name, &published, at_us, objects);
+    tracing::debug!(fleet = %name, version = %published.version, root = %published.root.short(), "published");
+}

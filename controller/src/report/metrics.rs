@@ -1,0 +1,159 @@
+//! Computes the gauges for fleets, agents, objects and certificates on each scrape.
+
+use std::sync::atomic::AtomicU64;
+
+use prometheus_client::metrics::gauge::Gauge;
+use push::grpc::server;
+use status::{AgentState, Expiry, FleetStatus};
+
+use super::{Report, SharedReport, StatusView};
+use crate::telemetry::metrics::{Registry, Series, seconds};
+use crate::telemetry::timeline::Lane;
+
+/// The maximum number of `agent_stuck` series per fleet.
+const NAMED: usize = 20;
+/// The maximum number of expiry series on each side of now.
+const MAX_EXPIRY_SERIES: usize = 50;
+
+type Count = Gauge<u64, AtomicU64>;
+
+pub(crate) fn register(registry: &mut Registry, status: StatusView) {
+    let gauges = Gauges::new(registry);
+    registry.on_scrape(move || gauges.update(&status));
+}
+
+struct Gauges {
+    oldest: Series<Gauge<f64, AtomicU64>, 2>,
+    agents: Series<Count, 2>,
+    stuck: Series<Count, 4>,
+    leader: Count,
+    generation: Series<Count, 1>,
+    epoch: Series<Count, 1>,
+    resources: Series<Count, 1>,
+    member_sets: Series<Count, 1>,
+    objects: Series<Count, 1>,
+    findings: Series<Count, 1>,
+    held: Count,
+    certificates: Series<Count, 1>,
+    certificate_ends: Series<Gauge, 2>,
+}
+
+impl Gauges {
+    fn new(registry: &mut Registry) -> Gauges {
+        let new = Count::default;
+        Gauges {
+            oldest: registry.series("oldest_unacknowledged_seconds", ["fleet", "lane"], "Age of the oldest publication that a connected agent has not acknowledged; 0 without one. On the leader only", Gauge::default),
+            agents: registry.series("agents", ["fleet", "state"], &format!("Agents by state: `{}`. On the leader only", AgentState::ALL.map(AgentState::as_str).join("`, `")), new),
+            stuck: registry.series("agent_stuck", ["fleet", "agent", "node", "state"], &format!("1 for an agent that is not current; at most {NAMED} of a fleet. On the leader only"), new),
+            leader: registry.add("leader", &[], "1 while this replica is the leader. If the sum over all replicas stays 0, no changes are being pushed", new()),
+            generation: registry.series("generation", ["fleet"], "Generation of the desired configuration in its epoch", new),
+            epoch: registry.series("epoch", ["fleet"], "Epoch of the desired configuration; each new leader raises it", new),
+            resources: registry.series("resources", ["fleet"], "Resources of the desired configuration", new),
+            member_sets: registry.series("member_sets", ["fleet"], "Member sets that are desired", new),
+            objects: registry.series("objects", ["kind"], "Objects in force", new),
+            findings: registry.series("findings", ["reason"], "Findings about objects and files that hold now", new),
+            held: registry.add("updates_paused", &[], "1 while the shrink guard holds the world back, or a part of it", new()),
+            certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for each fleet, by state: `valid`, `expiring`, `expired`", new),
+            certificate_ends: registry.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("When a certificate from a Secret ends; of the {MAX_EXPIRY_SERIES} that end next and the {MAX_EXPIRY_SERIES} that expired last"), Gauge::default),
+        }
+    }
+
+    /// Locks the report only while copying values out of it.
+    fn update(&self, StatusView { report, fleets }: &StatusView) {
+        for series in [&self.generation, &self.epoch, &self.resources, &self.member_sets, &self.objects, &self.findings]
+        {
+            series.clear();
+        }
+        for (kind, count) in report.read(|report| report.objects_by_kind().clone()) {
+            self.objects.of([&kind]).set(count as u64);
+        }
+        let (findings, held) = report.read(|report| (report.findings_by_reason(), report.held().is_some()));
+        for (reason, count) in findings {
+            self.findings.of([reason]).set(count as u64);
+        }
+        self.held.set(held.into());
+        self.update_certificates(report);
+        for target in fleets.targets() {
+            let (name, Some(fleet)) = (target.fleet.to_string(), fleets.get(&target.fleet)) else { continue };
+            let (resources, sets) = fleet.with(|fleet| (fleet.tree().len(), fleet.members().tree().len()));
+            self.generation.of([&name]).set(target.version.generation);
+            self.epoch.of([&name]).set(target.version.epoch);
+            self.resources.of([&name]).set(resources as u64);
+            self.member_sets.of([&name]).set(sets as u64);
+        }
+
+        self.oldest.clear();
+        self.agents.clear();
+        self.stuck.clear();
+        let leads = report.read(Report::leads);
+        self.leader.set(leads.into());
+        // On a follower, every agent would count as absent.
+        if leads {
+            self.update_agents(report);
+        }
+    }
+
+    fn update_certificates(&self, report: &SharedReport) {
+        for state in Expiry::ALL {
+            self.certificates.of([state.as_str()]).set(report.read(|report| report.count_certificates(state)) as u64);
+        }
+        self.certificate_ends.clear();
+        for ((fleet, id), end) in report.read(|report| report.nearest_ends(MAX_EXPIRY_SERIES)) {
+            self.certificate_ends.of([&fleet.to_string(), id.name.as_str()]).set(end);
+        }
+    }
+
+    fn update_agents(&self, report: &SharedReport) {
+        let now = report.now_us();
+        report.read(|report| report.fleet_statuses(now)).iter().for_each(|fleet| self.count(fleet));
+        for (lane, on_the_wire) in
+            [(Lane::Configuration, server::Lane::Configuration), (Lane::Members, server::Lane::Members)]
+        {
+            let ages: Vec<_> = report.read(|report| {
+                report
+                    .fleets()
+                    .iter()
+                    .map(|(name, fleet)| (name.to_string(), fleet.oldest_unacknowledged_us(on_the_wire, now)))
+                    .collect()
+            });
+            for (fleet, age_us) in ages {
+                self.oldest.of([&fleet, lane.as_str()]).set(seconds(age_us));
+            }
+        }
+    }
+
+    fn count(&self, fleet: &FleetStatus) {
+        let mut stuck = Vec::new();
+        for state in AgentState::ALL {
+            let agents = fleet.agents.iter().filter(|agent| agent.state == state);
+            self.agents.of([&fleet.name, state.as_str()]).set(agents.clone().count() as u64);
+            if state != AgentState::Current {
+                stuck.extend(agents.take(NAMED).enumerate());
+            }
+        }
+        // Interleave the states, so that many absent agents cannot hide one that rejects pushes.
+        stuck.sort_by_key(|(turn, _)| *turn);
+        for (_, agent) in stuck.iter().take(NAMED) {
+            self.stuck.of([&fleet.name, &agent.name, &agent.node, agent.state.as_str()]).set(1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use status::AgentStatus;
+
+    use super::*;
+
+    #[test]
+    fn few_agents_are_named_and_one_of_each_state_is_among_them() {
+        let states = std::iter::repeat_n(AgentState::Absent, 100).chain([AgentState::Refused, AgentState::Current]);
+        let agent = |(number, state)| AgentStatus { name: format!("pod-{number}"), state, ..AgentStatus::default() };
+        let mut registry = Registry::default();
+        Gauges::new(&mut registry)
+            .count(&FleetStatus { agents: states.enumerate().map(agent).collect(), ..FleetStatus::default() });
+        let text = registry.text();
+        assert_eq!(text.matches("agent_stuck{").count(), NAMED);
+        assert!(text.contains("pod-100") && !text.contains("pod-101"), "{text}");
+    }
+}

@@ -1,0 +1,124 @@
+//! Records and reports why an agent rejected a push.
+//!
+//! The agent and its proxy make the decision and send a code and a message. They can reject a whole generation (a NACK),
+//! a member set, or single resources of a generation that they otherwise apply. Each rejection is logged, listed under
+//! `agents[].refused` in the status API and, if an object is at fault, reported as an Event on that object.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proxy_api::admin::{NotLive, codes};
+use push::limits;
+use status::{Event, EventType, RefusedStatus};
+use translate::{FleetName, ObjectId, Served};
+
+use super::events::{NOT_LIVE, QUARANTINED};
+use super::{Agent, Refusal, Report, TROUBLES};
+
+/// The maximum number of objects listed for a rejected resource.
+const USERS: usize = 10;
+
+impl Agent {
+    /// Records a NACK. The agent keeps its previous generation.
+    pub(super) fn record_rejection(&mut self, fleet: &FleetName, agent: &str, refusal: Refusal) {
+        tracing::warn!(
+            agent, %fleet, version = %refusal.version, code = %refusal.code, transient = refusal.transient,
+            repeats = refusal.transient, why = refusal.message, "agent refused a generation"
+        );
+        self.refused = Some(refusal);
+    }
+
+    pub(super) fn record_rejected_set(&mut self, fleet: &FleetName, agent: &str, set: String, message: String) {
+        tracing::warn!(agent, %fleet, set, why = message, "agent refused a member set");
+        if self.refused_sets.len() < limits::NOT_LIVE {
+            self.refused_sets.insert(set, message);
+        }
+    }
+}
+
+impl Report {
+    /// Returns an agent's rejections for the status API.
+    pub(super) fn refusals(&self, fleet: &FleetName, agent: &Agent) -> Vec<RefusedStatus> {
+        let refused = |resource: String, code: &str, message| RefusedStatus {
+            objects: self.users_of(fleet, &resource).take(USERS).map(ToString::to_string).collect(),
+            resource,
+            code: code.to_owned(),
+            message,
+        };
+        let whole = agent.refused.iter().map(|refusal| {
+            refused(
+                "*".to_owned(),
+                &refusal.code,
+                format!("generation {}: {}", refusal.version.generation, refusal.message),
+            )
+        });
+        let resources =
+            agent.not_live.values().map(|entry| refused(entry.resource.clone(), &entry.code, entry.message.clone()));
+        let sets = agent
+            .refused_sets
+            .iter()
+            .map(|(set, message)| refused(format!("members/{set}"), "members", message.clone()));
+        whole.chain(resources).chain(sets).take(TROUBLES).collect()
+    }
+
+    /// Returns Events for the object's resources that proxies cannot serve, excluding failures of the proxy's
+    /// environment.
+    pub(crate) fn rejection_events(&self, object: &ObjectId) -> Vec<Event> {
+        let mut events = Vec::new();
+        let Some(draft) = self.drafts.get(object) else { return events };
+        if draft.served == Served::Refused {
+            // Only its claims were pushed, and a finding already gives the reason.
+            return events;
+        }
+        let warning = |reason: &str, message| Event { kind: EventType::Warning, reason: reason.to_owned(), message };
+        for (fleet, id) in &draft.resources {
+            let Some(fleet) = self.fleets.get(fleet) else { continue };
+            if fleet.quarantined.is_empty() && fleet.agents.values().all(|agent| agent.not_live.is_empty()) {
+                continue;
+            }
+            let resource = id.to_string();
+            if fleet.quarantined.contains_key(&resource) {
+                let whose = fleet.stopped.get(&resource).map(|agent| format!(" ({agent})")).unwrap_or_default();
+                events.push(warning(
+                    QUARANTINED,
+                    format!("{resource} stopped a proxy{whose} and all answer it with 503 until the object changes"),
+                ));
+                continue;
+            }
+            let verdicts = fleet.agents.iter().filter_map(|(name, agent)| Some((name, agent.not_live.get(&resource)?)));
+            for (agent, entry) in
+                verdicts.filter(|(_, entry)| !codes::is_environment(&entry.code)).take(super::liveness::NAMED)
+            {
+                events.push(warning(
+                    NOT_LIVE,
+                    format!("{resource} is not live at {agent}: {} ({})", entry.message, entry.code),
+                ));
+            }
+        }
+        events
+    }
+
+    /// Returns whether any agent rejected anything. If not, callers can skip per-object checks.
+    pub(crate) fn has_verdicts(&self) -> bool {
+        let mut agents = self.fleets.values().flat_map(|fleet| fleet.agents.values());
+        agents.any(|agent| agent.refused.is_some() || !agent.refused_sets.is_empty() || !agent.not_live.is_empty())
+    }
+
+    /// Logs the resources that became live or not live on an agent.
+    pub(super) fn log_not_live(&self, name: &FleetName, agent_name: &str, old: &BTreeMap<String, NotLive>) {
+        let Some(agent) = self.fleets.get(name).and_then(|fleet| fleet.agents.get(agent_name)) else { return };
+        for (resource, entry) in &agent.not_live {
+            if old.get(resource) != Some(entry) {
+                let objects: Vec<String> =
+                    self.users_of(name, resource).take(super::objects::TALK).map(ToString::to_string).collect();
+                tracing::warn!(
+                    agent = agent_name, resource, code = %entry.code, objects = objects.join(" "),
+                    why = entry.message, "resource is not live"
+                );
+            }
+        }
+        let now: BTreeSet<&String> = agent.not_live.keys().collect();
+        for resource in old.keys().filter(|resource| !now.contains(resource)) {
+            tracing::info!(agent = agent_name, resource, "live again, or gone");
+        }
+    }
+}

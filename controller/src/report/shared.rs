@@ -1,0 +1,83 @@
+//! Shares the [`Report`] between tasks and notifies them when it changes.
+//!
+//! The lock order is report, then fleet, then timeline. No lock is held across an `await`.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::jiff::Timestamp;
+use parking_lot::FairMutex;
+use push::server_session::Role;
+use tokio::sync::watch;
+use translate::FleetName;
+
+use super::{AgentNews, ExpectedPods, Report};
+
+const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The report with its lock and its clock.
+#[derive(Debug)]
+pub struct SharedReport {
+    /// Fair, so that a reader that relocks for each chunk of objects cannot starve a publication.
+    report: FairMutex<Report>,
+    revision: watch::Sender<u64>,
+    started: Instant,
+}
+
+impl SharedReport {
+    pub(crate) fn new(report: Report) -> SharedReport {
+        SharedReport { report: FairMutex::new(report), revision: watch::Sender::new(0), started: Instant::now() }
+    }
+
+    /// Calls `read` with the report locked.
+    pub fn read<T>(&self, read: impl FnOnce(&Report) -> T) -> T {
+        read(&self.report.lock())
+    }
+
+    /// Modifies the report and notifies subscribers if its revision changed.
+    pub(crate) fn update<T>(&self, change: impl FnOnce(&mut Report) -> T) -> T {
+        let mut report = self.report.lock();
+        let value = change(&mut report);
+        let revision = report.revision();
+        drop(report);
+        self.revision.send_if_modified(|old| std::mem::replace(old, revision) != revision);
+        value
+    }
+
+    /// Subscribes to the report's revision.
+    pub fn subscribe(&self) -> watch::Receiver<u64> {
+        self.revision.subscribe()
+    }
+
+    /// Returns the microseconds since the report was created.
+    pub fn now_us(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+
+    /// Sets this replica's role. Until the first call, the replica counts as the leader.
+    pub fn set_role(&self, role: Role) {
+        self.update(|report| report.set_role(role, self.now_us()));
+    }
+
+    /// Replaces a fleet's expected pods.
+    pub fn set_expected_pods(&self, fleet: &FleetName, roster: ExpectedPods) {
+        self.update(|report| report.set_expected_pods(fleet, roster, self.now_us()));
+    }
+
+    /// Records an agent event.
+    pub fn news(&self, name: &FleetName, agent: &str, news: AgentNews) {
+        let now = self.now_us();
+        self.update(|report| report.news(name, agent, now, news));
+    }
+
+    /// Periodically checks for unresponsive or lagging agents and for expired certificates.
+    pub(crate) async fn keep_reviewing(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(HEALTH_CHECK_INTERVAL).await;
+            self.update(|report| {
+                report.review(self.now_us());
+                report.set_calendar(Timestamp::now().as_second());
+            });
+        }
+    }
+}

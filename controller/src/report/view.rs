@@ -1,0 +1,96 @@
+//! Reads the status of all objects in chunks, releasing the report lock in between so that publishing is not blocked.
+
+use std::sync::Arc;
+
+use serde::ser::SerializeStruct;
+use serde::{Serialize, Serializer};
+use status::{BackendStatus, Document, ObjectStatus, Overview};
+use translate::ObjectId;
+
+use super::{Report, SharedReport};
+use crate::fleets::Fleets;
+
+/// The maximum number of objects read per lock acquisition.
+const PART: usize = 64;
+/// The maximum number of object-agent pairs evaluated per lock acquisition.
+const PAIRS: usize = 2_048;
+
+/// Compares the report with the fleets' desired state. Serializes as a [`Document`] without building it in memory.
+#[derive(Clone, Debug)]
+pub struct StatusView {
+    pub(crate) report: Arc<SharedReport>,
+    pub(crate) fleets: Arc<Fleets>,
+}
+
+impl StatusView {
+    /// Maps every object that has a status, in order. The result is not a consistent snapshot.
+    pub(crate) fn objects<T>(&self, mut map: impl FnMut(&Report, &ObjectId) -> T) -> impl Iterator<Item = T> {
+        let mut after = None;
+        let parts = std::iter::from_fn(move || {
+            self.report.read(|report| {
+                let agents: usize = report.fleets().values().map(|fleet| fleet.agents.len()).sum();
+                let part = report.objects_after(after.as_ref(), (PAIRS / agents.max(1)).clamp(1, PART));
+                after = Some(part.last()?.clone());
+                Some(part.iter().map(|object| map(report, object)).collect::<Vec<_>>())
+            })
+        });
+        parts.flatten()
+    }
+
+    pub(crate) fn object_statuses(&self) -> impl Iterator<Item = ObjectStatus> {
+        self.objects(|report, object| report.object_status(object, &self.fleets, self.report.now_us()))
+            .chain(self.report.read(Report::file_objects))
+    }
+
+    pub(crate) fn backend_statuses(&self) -> impl Iterator<Item = BackendStatus> {
+        let mut after = None;
+        let parts = std::iter::from_fn(move || {
+            let part = self.report.read(|report| report.backends_after(after.as_ref(), PART));
+            after = Some(part.last()?.0.clone());
+            Some(part)
+        });
+        parts.flatten().map(|(_, backend)| backend)
+    }
+
+    /// Returns the fleets, their agents and the first objects with a warning.
+    pub(crate) fn overview(&self) -> Overview {
+        let (mut overview, first) = self.report.read(|report| report.overview(self.report.now_us()));
+        overview.troubles.extend(
+            first.iter().map(|object| {
+                self.report.read(|report| report.object_status(object, &self.fleets, self.report.now_us()))
+            }),
+        );
+        overview
+    }
+
+    /// Returns the complete status document.
+    pub fn document(&self) -> Document {
+        let head = self.report.read(|report| report.document(self.report.now_us()));
+        Document { objects: self.object_statuses().collect(), backends: self.backend_statuses().collect(), ..head }
+    }
+}
+
+/// A sequence that is produced during serialization.
+struct Lazy<F>(F);
+
+impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Lazy<F> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0())
+    }
+}
+
+impl Serialize for StatusView {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let head = self.report.read(|report| report.document(self.report.now_us()));
+        let mut document = serializer.serialize_struct("Document", 5)?;
+        document.serialize_field("fleets", &head.fleets)?;
+        document.serialize_field("objects", &Lazy(|| self.object_statuses()))?;
+        document.serialize_field("backends", &Lazy(|| self.backend_statuses()))?;
+        match &head.held {
+            Some(held) => document.serialize_field("held", held)?,
+            None => document.skip_field("held")?,
+        }
+        document.serialize_field("files", &head.files)?;
+        document.end()
+    }
+}
