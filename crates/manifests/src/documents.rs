@@ -1,6 +1,6 @@
-//! The bytes of one manifest file in, one outcome per object out. Pure.
+//! Decodes the bytes of a manifest file into one outcome per object.
 //!
-//! The file is cut at its `---` lines first, so that a document that does not parse hides only itself.
+//! The file is split at `---` first, so that a syntax error affects only its own document.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use translate::{DecodeError, Object};
 
 use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError, yaml};
 
-/// One object of a file, or one document that holds none.
+/// One object in a file, or one invalid document.
 #[derive(Clone, Debug)]
 pub struct Document {
-    /// Its number in the file, counted from 1. Objects of one list share it.
+    /// The 1-based document number. Items of one list share it.
     pub number: usize,
-    /// The line on which it begins, counted from 1.
+    /// The 1-based line where the document starts.
     pub line: usize,
-    /// What it holds.
+    /// The decoding result.
     pub outcome: Outcome,
 }
 
@@ -33,32 +33,33 @@ impl Document {
     }
 }
 
-/// What a document holds.
+/// The result of decoding one object.
 #[derive(Clone, Debug)]
 pub enum Outcome {
     /// An object that an API server would admit.
     Object(Arc<Object>),
-    /// An object of a kind that is not read.
+    /// An object of an unsupported kind.
     Ignored {
         /// Its kind.
         kind: String,
-        /// The object, when it is of a kind that people expect to be served: it is not.
+        /// Set for Gateway API kinds, which get a finding because users expect them to be served.
         expected: Option<Box<ObjectRef>>,
     },
-    /// What an API server would refuse.
+    /// A document that an API server would reject.
     Refused {
-        /// The object, when so much could be read.
+        /// The object, if it could be identified.
         object: Option<Box<ObjectRef>>,
-        /// Why, and the way out. Nothing of the values of a Secret is in it.
+        /// The cause and fix. Never contains Secret values.
         message: String,
     },
 }
 
-/// What is said of a document on which reading panics: nothing that anybody writes should be able to do that.
-pub const PANIC_MESSAGE: &str = "a fault of this program: it cannot read this document; please report it";
+/// The message for a document whose parsing panicked, which is always a bug.
+pub const PANIC_MESSAGE: &str = "internal error while parsing this document; please report this bug";
 
-/// The documents of a file. A panic costs the document that it happens on: the file stays where it is, and whoever died
-/// on it would die again, for all that is in the other files.
+/// Decodes every document in a file.
+///
+/// Panics are caught per document, because the file would otherwise crash the process again after every restart.
 pub fn documents(bytes: &[u8]) -> Vec<Document> {
     let whole = |error: ManifestError| {
         let outcome = Outcome::Refused { object: None, message: error.to_string() };
@@ -79,7 +80,7 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
     let mut documents = Vec::new();
     for (index, (line, chunk)) in chunks.into_iter().enumerate() {
         let number = index + 1;
-        // Nothing is shared with what may panic.
+        // The closure shares no mutable state.
         let outcomes = catch_unwind(AssertUnwindSafe(|| outcomes(chunk, line)))
             .unwrap_or_else(|_| vec![Outcome::Refused { object: None, message: PANIC_MESSAGE.to_owned() }]);
         documents.extend(outcomes.into_iter().map(|outcome| Document { number, line, outcome }));
@@ -90,7 +91,7 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
     documents
 }
 
-/// The objects of a file as they are written, of whatever kind. A document that does not parse is one error among them.
+/// Parses a file into undecoded objects of any kind, with one error per invalid document.
 pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
     let read = |(line, chunk)| match yaml::values(chunk) {
         Ok(values) => values.into_iter().map(Ok).collect(),
@@ -102,10 +103,9 @@ pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
     }
 }
 
-/// What one document holds.
 fn outcomes(chunk: &str, line: usize) -> Vec<Outcome> {
     #[cfg(test)]
-    assert!(!chunk.contains(tests::PANICS), "as the test wants");
+    assert!(!chunk.contains(tests::PANICS), "injected panic");
     match yaml::values(chunk) {
         Ok(values) => values.into_iter().map(decode).collect(),
         Err(error) => {
@@ -114,8 +114,8 @@ fn outcomes(chunk: &str, line: usize) -> Vec<Outcome> {
     }
 }
 
-/// The texts of the documents of a file, each with the line on which it begins (YAML 1.2, section 9.1.4). A marker at
-/// the beginning of a line is one wherever it stands: the texts of scalars may not have it there (section 9.1.2).
+/// Splits a file into documents with their starting lines (YAML 1.2, section 9.1.4). `---` at the start of a line is
+/// always a marker, even inside a scalar (section 9.1.2).
 fn chunks(text: &str) -> Vec<(usize, &str)> {
     let mut out = Vec::new();
     let (mut start, mut start_line, mut offset) = (0, 1, 0);
@@ -133,12 +133,12 @@ fn chunks(text: &str) -> Vec<(usize, &str)> {
     out
 }
 
-/// Without a byte order mark. Files that were joined have one before each of their documents (YAML 1.2, section 5.2).
+/// Strips a byte order mark. Concatenated files may have one before each document (YAML 1.2, section 5.2).
 fn strip_bom(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
-/// Whether a document holds nothing but comments, directives and markers.
+/// Returns whether a document contains only comments, directives and markers.
 fn is_blank(chunk: &str) -> bool {
     chunk.lines().all(|line| {
         let line = line.trim();
@@ -168,13 +168,12 @@ fn decode(value: Value) -> Outcome {
     }
 }
 
-/// The group of kinds that are not read yet although they belong to a gateway.
+/// The `apiVersion` prefix of the Gateway API.
 const GATEWAY_API: &str = "gateway.networking.k8s.io/";
 
-/// Kinds without a namespace.
 const CLUSTER_SCOPED: [&str; 3] = ["IngressClass", "GatewayClass", "Namespace"];
 
-/// Who an object says it is, as far as that can be read from something that may be broken.
+/// Extracts the kind, namespace and name from a possibly invalid object.
 fn reference(value: &Value) -> Option<ObjectRef> {
     let kind = value.get("kind")?.as_str()?;
     let metadata = value.get("metadata")?;
@@ -182,7 +181,7 @@ fn reference(value: &Value) -> Option<ObjectRef> {
     let namespace = match metadata.get("namespace") {
         _ if CLUSTER_SCOPED.contains(&kind) => "",
         None | Some(Value::Null) => "default",
-        // What is no text may have been meant as any namespace.
+        // A non-string namespace leaves the object unidentified.
         Some(given) => match given.as_str()? {
             "" => "default",
             given => given,
@@ -200,11 +199,11 @@ fn reference(value: &Value) -> Option<ObjectRef> {
 mod tests {
     use super::*;
 
-    /// A document with this in it makes reading panic.
+    /// Parsing panics on a document that contains this.
     pub(crate) const PANICS: &str = "panics-in-a-test";
 
     #[test]
-    fn a_document_on_which_reading_panics_hides_only_itself() {
+    fn a_panic_affects_only_its_document() {
         let map = |name: &str| format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\n");
         let text = [map("a"), map(PANICS), map("c")].join("---\n");
         let read: Vec<(usize, String)> = documents(text.as_bytes())

@@ -1,7 +1,7 @@
-//! Which file of a folder holds which object, the last good version of each, and what is wrong with the files.
+//! Tracks which file owns each object, the object's last valid version, and the findings per file.
 //!
-//! What an API server would have refused changes nothing: the objects that the file held before stay. An object has one
-//! holder; a second file that names it is refused until the holder lets go, as a second `create` would be.
+//! As with an API server, an invalid edit leaves the previous object in place, and a second definition is rejected
+//! until the first is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -15,30 +15,30 @@ use crate::documents::{Document, Outcome};
 use crate::path::{FilePath, display_path};
 use crate::rules::Unreadable;
 
-/// So many findings of one file are told; of more, only how many there are.
+/// The maximum findings reported per file. The rest are only counted.
 const MAX_FINDINGS: usize = 1_000;
 
-/// The reason of findings about a file or folder that cannot be read.
+/// The finding reason for an unreadable file or directory.
 pub const UNREADABLE: &str = "ManifestUnreadable";
-/// The reason of findings about what an API server would refuse.
+/// The finding reason for a document that an API server would reject.
 const INVALID: &str = "ManifestInvalid";
-/// The reason of findings about an object that is there twice.
+/// The finding reason for an object defined twice.
 const DUPLICATE: &str = "ManifestDuplicate";
-/// The reason of findings about kinds that are not read although people expect them to be served.
+/// The finding reason for an unsupported Gateway API kind.
 const NOT_BUILT: &str = "NotBuilt";
 
-/// Something that is wrong with a file.
+/// A problem with a manifest file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileFinding {
-    /// The document, counted from 1; 0 when it is the file as a whole.
+    /// The 1-based document number, or 0 for the whole file.
     pub document: usize,
-    /// The line on which that document begins; 0 when it is the file as a whole.
+    /// The line where the document starts, or 0 for the whole file.
     pub line: usize,
-    /// The object it is about, if that is known.
+    /// The affected object, if known.
     pub object: Option<ObjectRef>,
-    /// A stable word: `ManifestInvalid`, `ManifestDuplicate`, `ManifestUnreadable` or `NotBuilt`.
+    /// `ManifestInvalid`, `ManifestDuplicate`, `ManifestUnreadable` or `NotBuilt`.
     pub reason: &'static str,
-    /// Why, and the way out. What stays in force is not said: that depends on who reads.
+    /// The cause and fix.
     pub message: String,
 }
 
@@ -48,12 +48,12 @@ impl FileFinding {
     }
 }
 
-/// What was found in a file.
+/// The result of reading a file.
 #[derive(Clone, Debug)]
 pub enum Content {
-    /// Its documents.
+    /// The decoded documents.
     Documents(Vec<Document>),
-    /// It is there and could not be read.
+    /// The file exists but could not be read.
     Unreadable(Unreadable),
 }
 
@@ -62,9 +62,9 @@ struct FileState {
     content: Vec<Document>,
     unreadable: Option<Box<Unreadable>>,
     findings: Vec<FileFinding>,
-    /// The objects it holds.
+    /// The objects that this file owns.
     owns: Set<ObjectId>,
-    /// The objects it names while another file holds them.
+    /// The objects that this file defines but another file owns.
     contends: Set<ObjectId>,
 }
 
@@ -74,46 +74,44 @@ struct Owned {
     object: Arc<Object>,
 }
 
-/// What the documents of one file come to.
+/// The result of evaluating one file's documents.
 #[derive(Debug, Default)]
 struct Claims {
     findings: Vec<FileFinding>,
     /// The document in which each object was first seen.
     seen: BTreeMap<ObjectId, usize>,
-    /// The objects that the file gets, and where they stand among its documents.
+    /// The objects that the file will own, with their document index.
     wins: Map<ObjectId, usize>,
-    /// Objects whose last good version stays, if this file held one.
+    /// Objects that keep their last valid version, if this file owned one.
     kept: BTreeSet<ObjectId>,
-    /// A document did not say which object it is: whatever the file held before may be meant.
+    /// Set if an invalid document is unidentified, since it could be any object that the file owned.
     keep_all: bool,
 }
 
-/// A folder as it was last read. Whoever reads it once takes a new one; whoever follows it keeps the one they have, and
-/// with it the last good objects.
+/// The objects and findings of a manifest directory.
 ///
-/// An object that several files name belongs to the one that had it first; of files that are read for the first time, to
-/// the first in the order in which they are taken in. So that this does not depend on who reads, that is the order of
-/// their paths.
+/// An object defined in several files belongs to the file that was indexed first. Callers add new files in path order,
+/// so that the owner is deterministic.
 #[derive(Debug, Default)]
 pub struct Index {
     files: BTreeMap<FilePath, FileState>,
-    /// Files that are no longer there; their objects stay until [`Index::sweep`], or until another file names them.
+    /// Deleted files. Their objects remain until [`Index::sweep`], or until another file defines them.
     gone: BTreeSet<FilePath>,
     objects: BTreeMap<ObjectId, Owned>,
-    /// Files that name an object which another file holds.
+    /// The files that define an object owned by another file.
     contenders: BTreeMap<ObjectId, BTreeSet<FilePath>>,
-    /// Objects that changed since [`Index::take_changes`], with what they were before.
+    /// Objects changed since [`Index::take_changes`], with their previous versions.
     touched: BTreeMap<ObjectId, Option<Arc<Object>>>,
-    /// Files and folders that have findings or had some.
+    /// Paths whose findings may have changed.
     dirty_findings: BTreeSet<FilePath>,
-    /// Folders that could not be listed.
+    /// Directories that could not be listed.
     unreadable: BTreeMap<PathBuf, Unreadable>,
-    /// Files that name an object which got another holder, or none.
+    /// Files to reevaluate because an object they define changed owner.
     waiting: BTreeSet<FilePath>,
 }
 
 impl Index {
-    /// Takes in a look at everything: what was read of each file, and the folders that could not be listed.
+    /// Applies a full scan, given every file's content and the directories that could not be listed.
     pub fn replace_all(&mut self, files: BTreeMap<PathBuf, Content>, unreadable: BTreeMap<PathBuf, Unreadable>) {
         self.set_unreadable_directories(unreadable);
         for path in self.missing_files(|path| files.contains_key(path)) {
@@ -125,7 +123,7 @@ impl Index {
         self.sweep(|_| true);
     }
 
-    /// Takes in what was read of a file.
+    /// Applies the content of one file.
     pub fn update(&mut self, path: impl Into<FilePath>, content: Content) {
         let path = path.into();
         self.gone.remove(&path);
@@ -142,32 +140,32 @@ impl Index {
         self.evaluate_waiting();
     }
 
-    /// Notes which folders cannot be listed now.
+    /// Replaces the set of directories that cannot be listed.
     pub fn set_unreadable_directories(&mut self, directories: BTreeMap<PathBuf, Unreadable>) {
         let affected = self.unreadable.keys().chain(directories.keys());
         self.dirty_findings.extend(affected.map(|directory| FilePath::from(directory.as_path())));
         self.unreadable = directories;
     }
 
-    /// The files that a look at everything did not find. What is below a folder that cannot be listed is not lost.
+    /// Returns the indexed files that no longer exist, excluding those below an unreadable directory.
     pub fn missing_files(&self, exists: impl Fn(&Path) -> bool) -> Vec<FilePath> {
         let hidden = |path: &Path| self.unreadable.keys().any(|directory| path.starts_with(directory));
         self.files.keys().filter(|path| !exists(path) && !hidden(path)).cloned().collect()
     }
 
-    /// Notes that a file is not there any more.
+    /// Marks a file as deleted.
     pub fn mark_gone(&mut self, path: &FilePath) {
         if let Some((path, _)) = self.files.get_key_value(path) {
             self.gone.insert(path.clone());
         }
     }
 
-    /// The files that are marked as gone and not swept yet.
+    /// Returns the files that are marked as deleted but not yet swept.
     pub fn gone(&self) -> &BTreeSet<FilePath> {
         &self.gone
     }
 
-    /// Lets go of the objects of the gone files for which `which` holds.
+    /// Removes the objects of the deleted files that `which` selects.
     pub fn sweep(&mut self, which: impl Fn(&Path) -> bool) {
         let (swept, kept): (BTreeSet<FilePath>, _) =
             std::mem::take(&mut self.gone).into_iter().partition(|path| which(path));
@@ -185,7 +183,7 @@ impl Index {
         self.evaluate_waiting();
     }
 
-    /// All files below a folder.
+    /// Returns all indexed files below a directory.
     pub fn files_below(&self, directory: &Path) -> Vec<FilePath> {
         self.files
             .range(FilePath::from(directory)..)
@@ -195,27 +193,27 @@ impl Index {
             .collect()
     }
 
-    /// How many files the folder has, readable or not.
+    /// Returns the number of files, including unreadable ones.
     pub fn files(&self) -> usize {
         self.files.len()
     }
 
-    /// How many objects the folder has.
+    /// Returns the number of objects.
     pub fn len(&self) -> usize {
         self.objects.len()
     }
 
-    /// Whether the folder has no object.
+    /// Returns whether there are no objects.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
 
-    /// The objects that are in force, in the order of their names.
+    /// Returns the active objects, sorted by ID.
     pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.objects.values().map(|owned| &owned.object)
     }
 
-    /// Kinds that are not read, and the files with such objects.
+    /// Returns the ignored kinds and the files that contain them.
     pub fn ignored(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut out: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (path, state) in &self.files {
@@ -228,7 +226,7 @@ impl Index {
         out
     }
 
-    /// What changed since the last call, one change per object.
+    /// Returns one change per object modified since the last call.
     pub fn take_changes(&mut self) -> Vec<Change> {
         let touched = std::mem::take(&mut self.touched);
         let mut changes = Vec::with_capacity(touched.len());
@@ -243,7 +241,7 @@ impl Index {
         changes
     }
 
-    /// The files and folders whose findings may have changed since the last call, with the findings they have now.
+    /// Returns the current findings of each path whose findings may have changed since the last call.
     pub fn take_findings(&mut self) -> Vec<(PathBuf, Vec<FileFinding>)> {
         std::mem::take(&mut self.dirty_findings)
             .into_iter()
@@ -263,7 +261,7 @@ impl Index {
         }
     }
 
-    /// Works out what a file holds now.
+    /// Recomputes a file's owned objects and findings.
     fn evaluate(&mut self, path: &FilePath) {
         self.forget_contender(path);
         let Some(state) = self.files.get_mut(path) else { return };
@@ -282,11 +280,11 @@ impl Index {
         if claims.findings.len() > MAX_FINDINGS {
             let more = claims.findings.len() - MAX_FINDINGS;
             claims.findings.truncate(MAX_FINDINGS);
-            let message = format!("{more} more findings in this file; mend those that are named first");
+            let message = format!("{more} more findings in this file; fix the listed ones first");
             claims.findings.push(FileFinding::whole(INVALID, message));
         }
         for (reference, position) in claims.wins.iter() {
-            // Of an object that is there twice, the last good version stays; without one, the first counts.
+            // A duplicate keeps its last valid version. Without one, the first definition wins.
             if claims.kept.contains(reference) && before.contains(reference) {
                 continue;
             }
@@ -319,7 +317,7 @@ impl Index {
         }
     }
 
-    /// Decides about one document of a file.
+    /// Evaluates one document.
     fn claim(&mut self, path: &FilePath, position: usize, document: &Document, claims: &mut Claims) {
         let finding = |object: Option<ObjectRef>, reason, message| FileFinding {
             document: document.number,
@@ -382,19 +380,19 @@ impl Index {
         }
     }
 
-    /// Lets go of an object; the first other file that names it takes over when those that wait have their turn.
+    /// Removes an object and queues the other files that define it.
     fn release(&mut self, reference: &ObjectId) {
         self.touch(reference);
         self.objects.remove(reference);
         self.queue_contenders(reference);
     }
 
-    /// An object has another holder, or none: what those say that name it too is not true any more.
+    /// Queues the files whose duplicate findings are outdated because the owner changed.
     fn queue_contenders(&mut self, reference: &ObjectId) {
         self.waiting.extend(self.contenders.get(reference).into_iter().flatten().cloned());
     }
 
-    /// Gives the files that wait their turn, each once however many objects it waits for. One that is gone gets nothing.
+    /// Reevaluates the queued files, skipping deleted ones.
     fn evaluate_waiting(&mut self) {
         while let Some(path) = self.waiting.pop_first() {
             if !self.gone.contains(&path) {

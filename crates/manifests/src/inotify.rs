@@ -1,6 +1,6 @@
-//! Which files and folders below a root changed, as the kernel tells it (inotify, recursive).
+//! Watches a directory tree with inotify.
 //!
-//! A folder is watched before it is listed, so nothing that appears in between is missed.
+//! Callers watch each directory before listing it, so that no new entry is missed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -12,22 +12,22 @@ use std::path::{Path, PathBuf};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
 use rustix::io::Errno;
 
-/// Something that changed. Paths are relative to the root.
+/// A file system change. Paths are relative to the root.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Event {
     /// A file was written and closed, moved here, linked, or its mode changed.
     File(PathBuf),
     /// A file was unlinked or moved away.
     FileRemoved(PathBuf),
-    /// A folder is new here.
+    /// A directory was created or moved in.
     Directory(PathBuf),
-    /// A folder was removed or moved away.
+    /// A directory was removed or moved away.
     DirectoryRemoved(PathBuf),
-    /// Look at everything: events were lost, the root moved, or something that links may lead through changed.
+    /// The event queue overflowed, the root moved, or a mounted volume was updated.
     Rescan,
 }
 
-/// What a folder is watched for. Plain writes are not: a file counts when its writer closed it.
+/// The watched events. `MODIFY` is omitted so that a file is read only after its writer closes it.
 const DIRECTORY_EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
     .union(WatchFlags::CREATE)
     .union(WatchFlags::DELETE)
@@ -44,15 +44,15 @@ pub(crate) struct Watcher {
     root: PathBuf,
     directories: BTreeMap<i32, PathBuf>,
     descriptors: BTreeMap<PathBuf, i32>,
-    /// The folder that the root stands in, to see the root come back.
+    /// A watch on the root's parent, and the root's name, to detect its recreation.
     parent: Option<(i32, OsString)>,
 }
 
 impl Watcher {
-    /// Watches nothing yet.
+    /// Creates a watcher with no directories.
     ///
     /// # Errors
-    /// When the kernel gives no inotify instance (`fs.inotify.max_user_instances`).
+    /// Fails if `fs.inotify.max_user_instances` is reached.
     pub(crate) fn new(root: &Path) -> Result<Watcher, Errno> {
         let fd = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
         let mut watcher = Watcher {
@@ -70,19 +70,19 @@ impl Watcher {
         let (Some(parent), Some(name)) = (self.root.parent(), self.root.file_name()) else { return };
         let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
         let flags = WatchFlags::CREATE | WatchFlags::MOVED_TO | WatchFlags::ONLYDIR;
-        // Without it the root's return is seen at the next scan.
+        // If this fails, polling detects a recreated root.
         self.parent = inotify::add_watch(&self.fd, parent, flags).ok().map(|wd| (wd, name.to_owned()));
     }
 
-    /// The descriptor: readable when there are signals.
+    /// Returns a descriptor that is readable when events are pending.
     pub(crate) fn fd(&self) -> BorrowedFd<'_> {
         self.fd.as_fd()
     }
 
-    /// Watches one folder, not what is below it.
+    /// Watches one directory, non-recursively.
     ///
     /// # Errors
-    /// When the folder is gone or the limit of watches is reached (`fs.inotify.max_user_watches`).
+    /// Fails if the directory is missing or `fs.inotify.max_user_watches` is reached.
     pub(crate) fn watch(&mut self, directory: &Path) -> Result<(), Errno> {
         let mut flags = DIRECTORY_EVENTS;
         if !directory.as_os_str().is_empty() {
@@ -92,20 +92,20 @@ impl Watcher {
         if let Some(old) = self.directories.insert(wd, directory.to_owned())
             && old != directory
         {
-            // The same folder under another name: it was moved.
+            // The directory was renamed.
             self.descriptors.remove(&old);
         }
         if let Some(old) = self.descriptors.insert(directory.to_owned(), wd)
             && old != wd
         {
             self.directories.remove(&old);
-            // It may be gone already, and its number with it.
+            // The kernel may have removed the watch already.
             let _ = inotify::remove_watch(&self.fd, old);
         }
         Ok(())
     }
 
-    /// Forgets a folder and everything below it.
+    /// Stops watching a directory and its descendants.
     pub(crate) fn unwatch(&mut self, directory: &Path) {
         let below: Vec<PathBuf> = self.descriptors.keys().filter(|path| path.starts_with(directory)).cloned().collect();
         for path in below {
@@ -116,7 +116,7 @@ impl Watcher {
         }
     }
 
-    /// Forgets every folder that is not among these.
+    /// Stops watching every directory not in the list.
     pub(crate) fn retain(&mut self, directories: &[PathBuf]) {
         let directories: BTreeSet<&PathBuf> = directories.iter().collect();
         let others: Vec<PathBuf> =
@@ -126,10 +126,10 @@ impl Watcher {
         }
     }
 
-    /// Everything that was signalled since the last call, in order. Does not wait.
+    /// Returns the pending events in order, without blocking.
     ///
     /// # Errors
-    /// When the descriptor cannot be read, which only a bug explains.
+    /// Fails if the descriptor cannot be read.
     pub(crate) fn drain(&mut self) -> Result<Vec<Event>, Errno> {
         let mut events = Vec::new();
         let mut buffer = [MaybeUninit::uninit(); 16 * 1024];
@@ -178,7 +178,7 @@ impl Watcher {
             events.push(Event::Rescan);
             return;
         }
-        // A number that is not known belongs to a folder that was forgotten.
+        // Ignore late events for removed watches.
         let Some(directory) = directory else { return };
         let Some(name) = name else {
             if flags.intersects(ReadFlags::DELETE_SELF | ReadFlags::MOVE_SELF | ReadFlags::UNMOUNT) {
@@ -192,7 +192,7 @@ impl Watcher {
         let path = directory.join(name);
         let gone = flags.intersects(ReadFlags::DELETE | ReadFlags::MOVED_FROM);
         if crate::rules::is_hidden(name) {
-            // Mounted Kubernetes volumes swap a hidden link that the visible ones lead through.
+            // The kubelet updates a mounted volume by swapping the `..data` symlink.
             if flags.intersects(ReadFlags::MOVED_TO) && name.as_bytes().starts_with(b"..") {
                 events.push(Event::Rescan);
             }
@@ -204,7 +204,7 @@ impl Watcher {
             (false, true) => Event::FileRemoved(path),
             (false, false) => {
                 let created_only = flags.contains(ReadFlags::CREATE);
-                // A new plain file is read when its writer closes it; a link has no writer.
+                // A new regular file is read on close, but a link produces no close event.
                 if created_only && !crate::scan::is_link(&self.root.join(&path)) {
                     return;
                 }

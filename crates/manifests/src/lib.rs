@@ -23,18 +23,17 @@ pub use rules::Unreadable;
 pub use scan::{count_files, read, read_values};
 pub use watch::{Directory, Listing, Update};
 
-/// The longest file that is read, in bytes. An API server takes 1.5 MiB per object; a file may hold several.
+/// The maximum file size in bytes. An API server allows 1.5 MiB per object, and a file may contain several.
 pub const MAX_FILE_BYTES: usize = 8 * 1024 * 1024;
-/// The most objects that are read of one file. What fits into a file is mostly fewer; it bounds what a file of empty
-/// husks costs.
+/// The maximum number of objects per file, which bounds the cost of many tiny documents.
 pub const MAX_FILE_OBJECTS: usize = 50_000;
 
-/// Why a file, or a document of it, could not be read. Nothing of the text of the file is in it: it may hold keys.
+/// A failure to parse a file or document. Never quotes the file, which may contain keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManifestError {
     /// Longer than [`MAX_FILE_BYTES`].
     #[error(
-        "the file has {bytes} bytes, and at most {MAX_FILE_BYTES} are read; split it into several files, one object each"
+        "the file has {bytes} bytes, but the limit is {MAX_FILE_BYTES}; split it into several files"
     )]
     TooLong {
         /// Its length in bytes.
@@ -42,26 +41,26 @@ pub enum ManifestError {
     },
     /// More objects than [`MAX_FILE_OBJECTS`].
     #[error(
-        "the file has {objects} documents or objects, and at most {MAX_FILE_OBJECTS} are read; split it into several files"
+        "the file has {objects} documents or objects, but the limit is {MAX_FILE_OBJECTS}; split it into several files"
     )]
     TooManyObjects {
-        /// How many there are.
+        /// The number of objects.
         objects: usize,
     },
     /// Not UTF-8.
     #[error("the file is not UTF-8 text (byte {offset}); save it as UTF-8")]
     NotUtf8 {
-        /// Where the first wrong byte stands, counted from 0.
+        /// The offset of the first invalid byte.
         offset: usize,
     },
     /// Not YAML or JSON.
     #[error("not valid YAML{}: {cause}", location(*line, *column))]
     Syntax {
-        /// The line, counted from 1; 0 if it is not known.
+        /// The 1-based line, or 0 if unknown.
         line: u64,
-        /// The column, counted from 1.
+        /// The 1-based column.
         column: u64,
-        /// What the parser said.
+        /// The parser's message.
         cause: String,
     },
 }

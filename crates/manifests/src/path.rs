@@ -1,4 +1,4 @@
-//! The path of a file below a folder: shared, and compared without taking it apart.
+//! Defines relative file paths that are cheap to clone and compare.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -8,9 +8,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A path relative to the folder, made of plain names. All copies share one text.
+/// A reference-counted path relative to the manifest directory.
 ///
-/// Its order is that of [`Path`], part by part, so that what is below a folder stands together.
+/// It sorts by component like [`Path`], so that the files of one directory are adjacent.
 #[derive(Clone, PartialEq, Eq)]
 pub struct FilePath(Arc<Path>);
 
@@ -43,7 +43,7 @@ impl Hash for FilePath {
 impl Ord for FilePath {
     fn cmp(&self, other: &FilePath) -> Ordering {
         let (ours, theirs) = (self.bytes(), other.bytes());
-        // A slash ends a part, so it comes before every byte of a name.
+        // The separator sorts before every other byte.
         let rank = |byte: &u8| if *byte == b'/' { 0 } else { *byte };
         match ours.iter().zip(theirs).find(|(a, b)| a != b) {
             Some((a, b)) => rank(a).cmp(&rank(b)),
@@ -64,7 +64,7 @@ impl fmt::Debug for FilePath {
     }
 }
 
-/// A path as people and programs see it: relative, with control characters and what is not UTF-8 escaped.
+/// Formats a path with control characters and invalid UTF-8 escaped.
 pub fn display_path(path: &Path) -> String {
     let mut out = String::new();
     for chunk in path.as_os_str().as_bytes().utf8_chunks() {
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_order_is_that_of_the_parts() {
+    fn paths_sort_by_component() {
         let texts = ["", "a", "a/b", "a/b.yaml", "a/b/c", "a-b", "a-b/c", "a.yaml", "a0", "ab/c", "b", "\u{e9}/x"];
         for one in texts.map(Path::new) {
             for other in texts.map(Path::new) {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn strange_names_are_shown_so_that_they_steer_nothing() {
+    fn control_characters_and_invalid_utf8_are_escaped() {
         assert_eq!(
             display_path(Path::new(std::ffi::OsStr::from_bytes(b"a\xff\n\x1bb.yaml"))),
             "a\\xff\\n\\u{1b}b.yaml"

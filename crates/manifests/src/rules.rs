@@ -1,4 +1,4 @@
-//! Which names of a folder count, how far a link may lead, and why something there is not read.
+//! Decides which directory entries are read, by name, size and symlink target.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -6,18 +6,18 @@ use std::path::Path;
 
 use crate::{MAX_FILE_BYTES, ManifestError};
 
-/// What an entry of a folder counts as.
+/// The classification of a directory entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
-    /// A folder that is walked.
+    /// A directory to descend into.
     Directory,
-    /// A manifest. That it can be read is not said: it may be a pipe, or a link that leads nowhere.
+    /// A manifest by name. It may still be a pipe or a broken symlink.
     File,
-    /// Nothing of ours.
+    /// An ignored entry.
     Other,
 }
 
-/// What an entry counts as. `is_folder` is said of the entry itself: a link to a folder is none.
+/// Classifies an entry. `is_directory` must be false for a symlink to a directory.
 pub(crate) fn entry(name: &OsStr, is_directory: bool) -> Entry {
     match is_directory {
         _ if is_hidden(name) => Entry::Other,
@@ -27,52 +27,49 @@ pub(crate) fn entry(name: &OsStr, is_directory: bool) -> Entry {
     }
 }
 
-/// Names with a dot in front are not read: editors, version control and mounted volumes use them for their own ends.
+/// Returns whether a name starts with a dot. Editors, version control and mounted volumes use such names.
 pub(crate) fn is_hidden(name: &OsStr) -> bool {
     name.as_bytes().starts_with(b".")
 }
 
-/// Whether a file of this name is a manifest.
+/// Returns whether the file name is that of a manifest.
 pub(crate) fn is_manifest(path: &Path) -> bool {
     let Some(name) = path.file_name() else { return false };
     let extension = path.extension().map(OsStrExt::as_bytes);
     !is_hidden(name) && matches!(extension, Some(b"yaml" | b"yml" | b"json"))
 }
 
-/// Whether a link that leads to `target` is followed. Both paths are canonical. Hidden names on the way do not matter:
-/// mounted Kubernetes volumes lead through them.
+/// Returns whether a symlink to `target` may be followed. Both paths must be canonical. Hidden components are allowed,
+/// because mounted volumes link through them.
 pub(crate) fn is_inside(root: &Path, target: &Path) -> bool {
     target.starts_with(root)
 }
 
-/// Whether a file of this length is read; the length is in bytes.
-///
-/// # Errors
-/// [`Unreadable::TooLong`] for more than [`MAX_FILE_BYTES`].
+/// Rejects a size above [`MAX_FILE_BYTES`].
 pub(crate) fn check_size(bytes: u64) -> Result<(), Unreadable> {
     if bytes > MAX_FILE_BYTES as u64 { Err(Unreadable::TooLong(ManifestError::TooLong { bytes })) } else { Ok(()) }
 }
 
-/// Why a file or a folder that is there is not read, and the way out.
+/// The reason an existing file or directory cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
-    /// A link to something that is not below the root.
-    #[error("the link leads out of the folder; put a copy of the file in its place")]
+    /// A symlink whose target is outside the root.
+    #[error("the symlink points outside the manifest directory; replace it with a copy of the file")]
     SymlinkEscapes,
-    /// A link whose target cannot be found; what the system said.
-    #[error("the link leads nowhere: {0}")]
+    /// A symlink that cannot be resolved, with the OS error.
+    #[error("broken symlink: {0}")]
     BrokenSymlink(String),
-    /// A pipe, a device, or a link to a folder.
-    #[error("it is not a plain file")]
+    /// A pipe, a device, or a symlink to a directory.
+    #[error("not a regular file")]
     NotRegular,
     /// Longer than [`MAX_FILE_BYTES`].
     #[error(transparent)]
     TooLong(ManifestError),
-    /// Any other reason of the system.
-    #[error("the file cannot be read: {0}")]
+    /// Any other OS error.
+    #[error("failed to read the file: {0}")]
     File(String),
-    /// A folder whose entries the system does not give.
-    #[error("the folder cannot be listed: {0}")]
+    /// A directory that cannot be listed, with the OS error.
+    #[error("failed to list the directory: {0}")]
     Directory(String),
 }
 
@@ -81,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn manifests_and_folders_count_and_hidden_names_do_not() {
+    fn entries_are_classified_by_name_and_type() {
         for (name, is_directory, wanted) in [
             ("a.yaml", false, Entry::File),
             ("a.yml", false, Entry::File),
@@ -103,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_is_followed_only_inside_the_folder() {
+    fn symlinks_are_followed_only_inside_the_root() {
         let inside = |target: &str| is_inside(Path::new("/a/m"), Path::new(target));
         assert!(inside("/a/m/..data/x.yaml") && inside("/a/m"));
         assert!(!inside("/a/mm/x.yaml") && !inside("/a") && !inside("/dev/zero"));

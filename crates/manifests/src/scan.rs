@@ -1,4 +1,4 @@
-//! Walking a folder and reading one manifest file, safely: no devices, no pipes, no way out of the folder.
+//! Walks a directory and reads its manifests, rejecting devices, pipes and symlinks that escape the root.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, OpenOptions};
@@ -73,10 +73,10 @@ pub(crate) fn parse_file(root: &Path, path: &Path) -> Option<(Content, Option<Si
     }
 }
 
-/// What tells one version of a file from another without reading it.
+/// File metadata that detects a change without reading the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Signature {
-    /// Not a pipe or the like.
+    /// Whether this is a regular file.
     plain: bool,
     device: u64,
     inode: u64,
@@ -87,7 +87,7 @@ pub(crate) struct Signature {
 
 impl Signature {
     fn of(metadata: &Metadata) -> Signature {
-        // Until the year 2262.
+        // Saturates in the year 2262.
         let ns = |seconds: i64, nanoseconds: i64| seconds.saturating_mul(1_000_000_000).saturating_add(nanoseconds);
         Signature {
             plain: metadata.is_file(),
@@ -99,14 +99,13 @@ impl Signature {
         }
     }
 
-    /// Whether it was emptied a moment ago, as whoever writes a file in place does first.
+    /// Returns whether the file was just truncated, which is how an in-place write begins.
     pub(crate) fn is_being_written(&self, now: SystemTime) -> bool {
-        // A time in the future is that of a clock that was set back since.
+        // A future modification time means that the clock was set back.
         self.plain && self.length == 0 && (0..200_000_000).contains(&(unix_nanos(now) - self.modified_ns))
     }
 
-    /// Whether a later write might have left the same signature: the file changed just before it was read, and clocks
-    /// of file systems are coarse.
+    /// Returns whether the file changed so recently that another write could get the same coarse timestamps.
     fn is_racy(&self, read_at: SystemTime) -> bool {
         unix_nanos(read_at) - self.changed_ns < 2_000_000_000
     }
@@ -116,25 +115,25 @@ fn unix_nanos(time: SystemTime) -> i64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| i64::try_from(since.as_nanos()).unwrap_or(i64::MAX))
 }
 
-/// Everything below a root that counts.
+/// The result of walking a directory tree.
 #[derive(Debug, Default)]
 pub(crate) struct Walk {
     /// Manifest files, by path relative to the root, sorted.
     pub(crate) files: Vec<(FilePath, Option<Signature>)>,
-    /// Folders, the root first.
+    /// Directories, starting with the root.
     pub(crate) directories: Vec<PathBuf>,
-    /// Folders that could not be listed, and why: what was known of them stays.
+    /// Directories that could not be listed.
     pub(crate) unreadable: BTreeMap<PathBuf, Unreadable>,
-    /// The folder where the walk began is not there.
+    /// Whether the starting directory is missing.
     pub(crate) missing: bool,
 }
 
-/// Whether this is a symbolic link or one of several hard links.
+/// Returns whether `path` is a symlink or has several hard links.
 pub(crate) fn is_link(path: &Path) -> bool {
     fs::symlink_metadata(path).is_ok_and(|m| m.file_type().is_symlink() || m.nlink() > 1)
 }
 
-/// Walks from `start` (relative to the root). `on_folder` is called with each folder before it is listed.
+/// Walks from `start`, relative to `root`, calling `on_directory` before listing each directory.
 pub(crate) fn walk(root: &Path, start: &Path, mut on_directory: impl FnMut(&Path)) -> Walk {
     let mut walk = Walk::default();
     let mut waiting = vec![start.to_owned()];
@@ -177,21 +176,15 @@ pub(crate) fn walk(root: &Path, start: &Path, mut on_directory: impl FnMut(&Path
     walk
 }
 
-/// Why a file was not read.
 #[derive(Debug, thiserror::Error)]
 enum ReadError {
-    /// It is not there (any more).
-    #[error("the file is gone")]
+    #[error("file not found")]
     Gone,
-    /// It is there and cannot be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
 }
 
-/// Reads a manifest file. Its bytes may hold keys, so they are wiped when they are dropped.
-///
-/// A symbolic link is followed when it leads to a plain file inside the root. What is not a plain file (a pipe, a
-/// device, a folder) is never opened for real.
+/// Reads a regular file inside `root`. The buffer is zeroed on drop because it may contain keys.
 fn read_file(root: &Path, path: &Path) -> Result<(Zeroizing<Vec<u8>>, Signature), ReadError> {
     let whole = root.join(path);
     let fail = |error: io::Error| match error.kind() {
@@ -209,7 +202,7 @@ fn read_file(root: &Path, path: &Path) -> Result<(Zeroizing<Vec<u8>>, Signature)
     } else {
         whole
     };
-    // Not blocking, so that a pipe cannot stop the one thread that reads; not following, so that the check above holds.
+    // `NONBLOCK` keeps a pipe from blocking the thread. `NOFOLLOW` keeps a swapped symlink from bypassing the check.
     let flags = (OFlags::NONBLOCK | OFlags::NOFOLLOW | OFlags::CLOEXEC).bits();
     let file: File = OpenOptions::new().read(true).custom_flags(flags.cast_signed()).open(&target).map_err(fail)?;
     let metadata = file.metadata().map_err(fail)?;
@@ -229,7 +222,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn an_empty_file_is_being_written_for_a_moment_and_not_until_a_clock_that_was_set_back_gets_there() {
+    fn only_a_recently_truncated_file_counts_as_being_written() {
         let now = UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         let emptied = |at: SystemTime| {
             let modified_ns = unix_nanos(at);
@@ -239,7 +232,7 @@ mod tests {
         };
         assert!(emptied(now) && emptied(now - Duration::from_millis(150)));
         assert!(!emptied(now - Duration::from_millis(250)));
-        assert!(!emptied(now + Duration::from_secs(3_600)), "its time is that of the clock before");
+        assert!(!emptied(now + Duration::from_secs(3_600)), "the clock was set back");
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! A folder of manifests as a source of objects: watched for edits, read file by file.
+//! Watches a manifest directory and reports object changes.
 //!
-//! A rename or a close acts at once. Removals wait a few milliseconds, so that a folder that is being removed file by
-//! file is told apart from a file that was.
+//! Renames and closed writes apply immediately. Deletions are debounced, to distinguish a deleted file from a directory
+//! that is being removed file by file.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
@@ -20,13 +20,13 @@ use crate::path::{FilePath, display_path};
 use crate::rules::is_manifest;
 use crate::scan::{self, Signature, parse_file};
 
-/// Removals are acted on when no further one came for this long, ...
+/// Deletions apply after this long without another deletion.
 const SETTLE: Duration = Duration::from_millis(10);
-/// ... and at the latest after this long.
+/// The maximum delay of a deletion.
 const SETTLE_MAX: Duration = Duration::from_millis(500);
-/// How often a folder that is not there is looked for.
+/// The poll interval while the root is missing.
 const MISSING_ROOT_POLL: Duration = Duration::from_millis(200);
-/// How often everything is looked at when the kernel cannot tell what changed.
+/// The poll interval when inotify is unavailable.
 const FALLBACK_POLL: Duration = Duration::from_secs(1);
 
 /// The changes since the previous update.
@@ -57,7 +57,7 @@ struct Settling {
     last: Instant,
 }
 
-/// The folder.
+/// A watched manifest directory.
 #[derive(Debug)]
 pub struct Directory {
     root: PathBuf,
@@ -71,18 +71,18 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// Opens a folder. Nothing is read before the first [`Directory::rescan`].
+    /// Opens a directory. Nothing is read until the first [`Directory::rescan`].
     ///
     /// # Errors
-    /// When there is no such folder.
+    /// Fails if `root` is not a directory.
     pub fn open(root: &Path) -> io::Result<Directory> {
         if !std::fs::metadata(root)?.is_dir() {
-            return Err(io::Error::new(io::ErrorKind::NotADirectory, "not a folder"));
+            return Err(io::Error::new(io::ErrorKind::NotADirectory, "not a directory"));
         }
         let watcher = match Watcher::new(root) {
             Ok(watcher) => Some(watcher),
             Err(error) => {
-                tracing::warn!(%error, "the kernel gives no inotify instance (fs.inotify.max_user_instances); looking at the folder every second instead");
+                tracing::warn!(%error, "failed to initialize inotify (see fs.inotify.max_user_instances); polling every second");
                 None
             }
         };
@@ -116,33 +116,33 @@ impl Directory {
         let _ = poll(fd.as_mut_slice(), timeout.as_ref());
     }
 
-    /// The descriptor that is readable when [`Directory::step`] has something to do.
+    /// Returns a descriptor that is readable when [`Directory::step`] has work.
     pub fn fd(&self) -> Option<BorrowedFd<'_>> {
         self.watcher.as_ref().map(Watcher::fd)
     }
 
-    /// When [`Directory::step`] has something to do even without an event.
+    /// Returns when [`Directory::step`] must run even without an event.
     pub fn wake_at(&self) -> Option<Instant> {
         let settle = self.settling.map(|s| (s.last + SETTLE).min(s.first + SETTLE_MAX));
         [settle, self.next_rescan].into_iter().flatten().min()
     }
 
-    /// Whether removals are waiting to be acted on.
+    /// Returns whether deletions are being debounced.
     pub fn is_settling(&self) -> bool {
         self.settling.is_some()
     }
 
-    /// Kinds of objects that are there and not read, with the files they are in.
+    /// Returns the ignored kinds and the files that contain them.
     pub fn ignored(&self) -> BTreeMap<String, BTreeSet<String>> {
         self.index.ignored()
     }
 
-    /// Takes in what the kernel signalled, and what is due.
+    /// Processes pending events and expired timers without waiting.
     pub fn step(&mut self, now: Instant) -> Update {
         let events = match self.watcher.as_mut().map(Watcher::drain) {
             Some(Ok(events)) => events,
             Some(Err(error)) => {
-                tracing::warn!(%error, "inotify cannot be read; looking at the folder every second instead");
+                tracing::warn!(%error, "failed to read inotify events; polling every second");
                 self.watcher = None;
                 vec![Event::Rescan]
             }
@@ -189,7 +189,7 @@ impl Directory {
         update
     }
 
-    /// Adds what a look at everything shows.
+    /// Merges a rescan into `update`.
     fn list(&mut self, now: Instant, update: &mut Update) {
         let Update { observed, listed, findings } = self.rescan(now);
         update.observed.extend(observed);
@@ -197,7 +197,8 @@ impl Directory {
         update.findings.extend(findings);
     }
 
-    /// Acts on removals: those from a folder that is still there were seen to happen, the others are a list's word.
+    /// Applies pending deletions. Those whose directory is also gone are reported as a [`Listing`], which subjects them
+    /// to the controller's mass-deletion guard.
     fn settle(&mut self, now: Instant, update: &mut Update) {
         if !self.root.is_dir() {
             self.list(now, update);
@@ -216,16 +217,16 @@ impl Directory {
         }
     }
 
-    /// Looks at everything and reads each file that is not as it was when it was last read.
+    /// Walks the whole directory and reads every file that may have changed.
     pub fn rescan(&mut self, now: Instant) -> Update {
         self.settling = None;
         let walk = self.walk(Path::new(""));
         if walk.missing != self.missing {
             match walk.missing {
                 true => {
-                    tracing::warn!(directory = %display_path(&self.root), "the folder is gone; what it held stays in force")
+                    tracing::warn!(directory = %display_path(&self.root), "manifest directory is missing; keeping the current objects")
                 }
-                false => tracing::info!(directory = %display_path(&self.root), "the folder is back"),
+                false => tracing::info!(directory = %display_path(&self.root), "manifest directory is available again"),
             }
         }
         self.missing = walk.missing;
@@ -241,7 +242,7 @@ impl Directory {
         for (path, signature) in &walk.files {
             let known = self.signatures.get(path);
             if known.is_some() && signature.is_some_and(|signature| signature.is_being_written(SystemTime::now())) {
-                // Whoever truncated it has not written yet; the end of that is signalled.
+                // The close event will trigger the read.
                 continue;
             }
             let same = signature.is_some() && known == Some(signature);
@@ -263,11 +264,11 @@ impl Directory {
         Update { listed, findings: self.take_findings(), ..Update::default() }
     }
 
-    /// The findings that changed, with what stays in force where the finding does not say so.
+    /// Returns the changed findings, noting that unreadable files keep their objects.
     fn take_findings(&mut self) -> Vec<(PathBuf, Vec<FileFinding>)> {
         let mut findings = self.index.take_findings();
         for finding in findings.iter_mut().flat_map(|(_, findings)| findings).filter(|f| f.reason == UNREADABLE) {
-            finding.message.push_str("; what it held before stays in force");
+            finding.message.push_str("; keeping its previous objects");
         }
         findings
     }
@@ -284,14 +285,14 @@ impl Directory {
             }
         });
         if let Some(error) = failed {
-            tracing::warn!(%error, "a folder cannot be watched (fs.inotify.max_user_watches); looking at all of them every second instead");
+            tracing::warn!(%error, "failed to watch a directory (see fs.inotify.max_user_watches); polling every second");
             self.watcher = None;
             self.next_rescan = Some(Instant::now() + FALLBACK_POLL);
         }
         walk
     }
 
-    /// Reads files, and takes in what they hold in this order.
+    /// Reads files and indexes them in the given order.
     fn read(&mut self, paths: Vec<FilePath>, now: Instant) {
         for (path, found) in paths.iter().zip(read_all(&self.root, &paths)) {
             match found {
@@ -317,19 +318,18 @@ impl Directory {
     }
 }
 
-/// Files from which on it pays to read with several threads.
+/// The number of files from which parallel reading pays off.
 const PARALLEL_THRESHOLD: usize = 64;
-/// Files that a thread takes at a time.
+/// The number of files that a thread takes at a time.
 const CHUNK_SIZE: usize = 32;
 
-/// Reads and parses files, with as many threads as there are processors when there are many. The answers are in the order
-/// of the files: what they come to does not depend on who read which.
+/// Reads and parses files, in parallel if there are many. Results are in input order.
 fn read_all(root: &Path, paths: &[FilePath]) -> Vec<Option<(Content, Option<Signature>)>> {
     let one_by_one = || paths.iter().map(|path| parse_file(root, path)).collect();
     if paths.len() < PARALLEL_THRESHOLD {
         return one_by_one();
     }
-    // Asking reads the limits of the control group from files, which costs more than reading a manifest.
+    // This reads cgroup files and costs more than one manifest, so small batches skip it.
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(8);
     if threads == 1 {
         return one_by_one();

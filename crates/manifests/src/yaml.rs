@@ -1,20 +1,16 @@
-//! The text of YAML documents in, the objects written in them out, as plain values. JSON is read as YAML.
+//! Parses YAML or JSON text into untyped values, with limits on alias expansion.
 
 use serde_json::Value;
 
 use crate::{MAX_FILE_OBJECTS, ManifestError};
 
-/// How much aliases may add to a document, as a multiple of its length. It bounds a whole file too, however many
-/// documents it has.
+/// The maximum alias expansion, as a multiple of the document's length. This also bounds the whole file.
 const ALIAS_FACTOR: usize = 4;
 
-/// The objects of a text as plain values, in its order. Empty documents are skipped, and a list (`kind: List` or
-/// `IngressList` with `items`) counts as its items, as with `kubectl apply`. Each value still has to be decoded, so that
-/// one wrong object does not hide the others.
+/// Parses the objects in `text`. Like `kubectl apply`, skips empty documents and flattens lists.
 ///
 /// # Errors
-///
-/// When it is not YAML, has one key twice in a mapping, or more than [`MAX_FILE_OBJECTS`] objects.
+/// Fails on invalid YAML, a duplicate key, or more than [`MAX_FILE_OBJECTS`] objects.
 pub(crate) fn values(text: &str) -> Result<Vec<Value>, ManifestError> {
     let replayed = text.len().saturating_mul(ALIAS_FACTOR);
     let options = serde_saphyr::options! {
@@ -43,7 +39,7 @@ pub(crate) fn values(text: &str) -> Result<Vec<Value>, ManifestError> {
     Ok(out)
 }
 
-/// Lists are taken apart one level deep; a list within a list is no object and stays as it is.
+/// Flattens one level of `List`.
 fn push_flat(document: Value, out: &mut Vec<Value>) {
     match document {
         Value::Null => {}
@@ -63,13 +59,13 @@ fn syntax_error(error: &serde_saphyr::Error) -> ManifestError {
     let (line, column) = error.location().map_or((0, 0), |l| (l.line(), l.column()));
     let cause = match error.without_snippet() {
         // These quote the file.
-        serde_saphyr::Error::DuplicateMappingKey { .. } => "a key stands twice in one mapping; remove one".to_owned(),
-        serde_saphyr::Error::UnsupportedTag { .. } => "a tag that is not of YAML's core schema".to_owned(),
+        serde_saphyr::Error::DuplicateMappingKey { .. } => "duplicate key in a mapping; remove one".to_owned(),
+        serde_saphyr::Error::UnsupportedTag { .. } => "unsupported tag outside the YAML core schema".to_owned(),
         serde_saphyr::Error::NonFiniteFloat { .. } => {
-            "a number that is not finite or too large; if it is meant as a text, put it in quotes".to_owned()
+            "number is not finite or too large; quote it if it is a string".to_owned()
         }
         other => {
-            // Only the first line: the rest, if any, quotes the file. The place is said by us.
+            // Later lines quote the file, and `ManifestError` adds the location itself.
             let text = other.to_string();
             let text = text.lines().next().unwrap_or("unreadable");
             let location = format!(" at line {line}, column {column}");
@@ -85,7 +81,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn several_documents_are_several_objects_and_empty_ones_are_none() {
+    fn documents_are_split_and_empty_ones_skipped() {
         let file = "---\nkind: A\n---\n# nothing\n---\nkind: B\nn: 0x10\n...\n";
         assert_eq!(values(file).unwrap(), [json!({"kind": "A"}), json!({"kind": "B", "n": 16})]);
         assert_eq!(values("").unwrap(), Vec::<Value>::new());
@@ -108,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_text_says_where_and_quotes_nothing() {
+    fn syntax_errors_have_a_location_and_do_not_quote_the_file() {
         let error = values("kind: Secret\ndata: {tls.key: hunter2\nmore: [").unwrap_err();
         assert!(matches!(error, ManifestError::Syntax { line: 1.., .. }), "{error}");
         assert!(!error.to_string().contains("hunter2"), "{error}");
@@ -136,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn one_key_twice_is_refused() {
+    fn duplicate_keys_are_rejected() {
         let error = values("kind: A\nkind: B\n").unwrap_err();
         assert!(error.to_string().contains("line 2"), "{error}");
     }
@@ -149,16 +145,16 @@ mod tests {
             file.push_str(&format!("a{i}: &a{i} [{}]\n", one.repeat(10)));
         }
         assert!(values(&file).is_err());
-        // A short one counts too: a file has room for many of them.
+        // Small expansions matter too, because a file can contain many.
         let short = "a: &a [x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: [*b,*b,*b,*b,*b,*b,*b,*b,*b]\n";
         assert!(values(short).is_err());
-        // One long text, named often.
+        // One long scalar with many aliases.
         let long = format!("a: &a {}\nb: [{}]\n", "x".repeat(100_000), "*a,".repeat(900));
         assert!(values(&long).is_err());
     }
 
     #[test]
-    fn aliases_as_people_write_them_are_followed() {
+    fn ordinary_aliases_are_expanded() {
         let file = "a: &labels {app: web, tier: front}\nb: {labels: *labels}\nc: {<<: *labels, more: x}\nd: [*labels, *labels]\n";
         let value = values(file).unwrap().remove(0);
         assert_eq!(value["d"], json!([{"app": "web", "tier": "front"}, {"app": "web", "tier": "front"}]));
@@ -166,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_countless_husks_is_refused_as_a_whole() {
+    fn too_many_list_items_are_rejected() {
         let objects = MAX_FILE_OBJECTS + 1;
         let list = format!("kind: List\nitems: [{}]\n", "{},".repeat(objects));
         assert_eq!(values(&list), Err(ManifestError::TooManyObjects { objects }));

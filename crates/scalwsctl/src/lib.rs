@@ -1,8 +1,15 @@
-//! What people type: `up` and `lint` for a folder, and the commands that ask a controller, here or in a cluster.
+//! Implements the `scalwsctl` command-line tool.
 //!
-//! `scalwsctl up DIR` is also the supervisor of everything that runs without a cluster: it starts the controller and the
-//! proxies, holds their listening sockets, the local certificate authority and the controller's addresses in memory,
-//! starts again what dies, and ends everything with itself.
+//! Modules import only those listed after them:
+//!
+//! - [`commands`]: dispatch, and one module per command.
+//! - [`up`]: runs and supervises a local controller and proxies.
+//! - `migrate`: assesses a migration from ingress-nginx.
+//! - [`explain`]: predicts how a proxy handles a request.
+//! - [`client`]: queries the controller's status API.
+//! - [`output`]: terminal output.
+//! - [`cli`]: flags and help texts.
+//! - [`exit_code`], [`state`]: exit codes and the state directory of `up`.
 
 pub mod cli;
 pub mod client;
@@ -15,14 +22,12 @@ pub mod up;
 use clap::Parser as _;
 use std::process::ExitCode;
 
-/// Runs the command that the arguments of this process name, and gives its exit code.
-///
-/// The codes are the constants of [`commands`].
+/// Parses the process arguments, runs the command and returns an [`exit_code`].
 pub fn main() -> ExitCode {
     let arguments = match cli::Arguments::try_parse() {
         Ok(arguments) => arguments,
         Err(error) => {
-            // Help and version are "errors" of clap with the exit code 0.
+            // clap reports `--help` and `--version` as errors with exit code 0.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }

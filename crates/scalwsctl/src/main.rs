@@ -1,4 +1,4 @@
-//! The binary `scalwsctl`.
+//! Runs `scalwsctl`.
 
 fn main() -> std::process::ExitCode {
     scalwsctl::main()

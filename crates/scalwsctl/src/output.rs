@@ -1,4 +1,4 @@
-//! Text for people: stdout for answers, stderr for everything else. A closed pipe is no error.
+//! Writes results to stdout and diagnostics to stderr, ignoring closed pipes.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -7,36 +7,36 @@ use serde::Serialize;
 
 use crate::cli::Format;
 
-/// Writes to stdout and ends the line.
+/// Writes a line to stdout.
 pub fn answer(text: &str) {
     let mut out = std::io::stdout().lock();
-    // Whoever reads may be gone (`| head`).
+    // The reader may have exited (`| head`).
     let _ = writeln!(out, "{text}");
     let _ = out.flush();
 }
 
-/// Writes one line to stderr, with the name of the program before it.
+/// Writes a line to stderr with the prefix `scalwsctl:`.
 pub fn say(text: &str) {
     note(&format!("scalwsctl: {text}"));
 }
 
-/// Writes one line to stderr as it is.
+/// Writes a line to stderr without a prefix.
 pub fn note(text: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }
 
-/// Text from manifests and peers without control characters, so that it cannot steer a terminal or forge a line.
+/// Replaces control characters in untrusted text, to prevent terminal escape and log injection.
 pub fn clean(text: &str) -> String {
     text.chars().map(|c| if steers(c) { '\u{fffd}' } else { c }).collect()
 }
 
-/// Control characters, line separators, and what changes the direction of writing (Unicode annex 9, section 2).
+/// Returns whether `c` is a control character, line separator or bidirectional control (UAX #9, section 2).
 fn steers(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// JSON of the same meaning that cannot steer a terminal: RFC 8259 lets all from U+007F on stand as it is.
+/// Escapes the control characters from U+007F upward, which RFC 8259 allows unescaped in JSON.
 pub fn clean_json(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for c in json.chars() {
@@ -45,10 +45,10 @@ pub fn clean_json(json: &str) -> String {
     out
 }
 
-/// Writes a value to stdout. `for_people` is told whether it is to be wide.
+/// Writes `value` to stdout. Text formats call `render`, whose first argument is true for `wide`.
 ///
 /// # Errors
-/// When the format cannot express the value.
+/// Fails if serialization fails.
 pub fn show(
     format: Format,
     value: &impl Serialize,
@@ -63,7 +63,7 @@ pub fn show(
     Ok(())
 }
 
-/// A time, as exact as people care for.
+/// Formats a duration with a precision suited to its size.
 pub fn span(time: Duration) -> String {
     match time.as_secs() {
         0 => format!("{:.1}ms", time.as_secs_f64() * 1e3),
@@ -74,50 +74,50 @@ pub fn span(time: Duration) -> String {
     }
 }
 
-/// `1 pod`, `2 pods`.
+/// Formats a count, such as `1 pod` or `2 pods`.
 pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Colours, if the reader is a terminal and did not say no (<https://no-color.org>).
+/// ANSI styling, enabled on a terminal unless `NO_COLOR` is set (<https://no-color.org>).
 #[derive(Clone, Copy, Debug)]
 pub struct Paint {
     on: bool,
 }
 
 impl Paint {
-    /// For what is written to stdout.
+    /// Detects whether to style stdout.
     pub fn for_stdout() -> Paint {
         let refused = std::env::var_os("NO_COLOR").is_some_and(|v| !v.is_empty());
         Paint { on: std::io::stdout().is_terminal() && !refused }
     }
 
-    /// Without colours.
+    /// Disables styling.
     pub fn plain() -> Paint {
         Paint { on: false }
     }
 
-    /// Something good.
+    /// Styles a success in green.
     pub fn good(self, text: &str) -> String {
         self.wrap("32", text)
     }
 
-    /// Something half good.
+    /// Styles a warning in yellow.
     pub fn fair(self, text: &str) -> String {
         self.wrap("33", text)
     }
 
-    /// Something bad.
+    /// Styles an error in red.
     pub fn bad(self, text: &str) -> String {
         self.wrap("31", text)
     }
 
-    /// A heading.
+    /// Styles a heading in bold.
     pub fn strong(self, text: &str) -> String {
         self.wrap("1", text)
     }
 
-    /// Less important.
+    /// Dims secondary text.
     pub fn faint(self, text: &str) -> String {
         self.wrap("2", text)
     }
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_keeps_its_meaning_and_steers_nothing() {
+    fn sanitized_json_is_printable_and_equivalent() {
         let text = "a\x1b\x7f\u{9b}\u{202e}\n";
         let json = clean_json(&serde_json::to_string(text).unwrap());
         assert!(json.chars().all(|c| c.is_ascii_graphic()), "{json:?}");

@@ -1,4 +1,4 @@
-//! The state directory: what stands in it and where.
+//! Defines the files in the state directory of `up`.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// The state directory where none is named.
+/// The default state directory.
 pub const DEFAULT: &str = ".scalws";
 
-/// `STATEDIR/up.json`: how other commands find a running `up`.
+/// The contents of `STATEDIR/up.json`, through which other commands find a running `up`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpFile {
     /// The process id of `up`.
@@ -18,9 +18,9 @@ pub struct UpFile {
     pub runtime_dir: PathBuf,
     /// The unix socket of the controller's local API.
     pub controller_socket: PathBuf,
-    /// How many proxies there are.
+    /// The number of proxies.
     pub replicas: u16,
-    /// The names of their agents.
+    /// The agent names.
     pub agents: Vec<String>,
     /// The port for HTTP.
     pub http: u16,
@@ -28,22 +28,21 @@ pub struct UpFile {
     pub https: u16,
 }
 
-/// The name of `up.json` in a state directory.
+/// Returns the path of `up.json`.
 pub fn up_file(state: &Path) -> PathBuf {
     state.join("up.json")
 }
 
-/// The name of the lock in a state directory.
+/// Returns the path of the lock file.
 pub fn lock_file(state: &Path) -> PathBuf {
     state.join("lock")
 }
 
 impl UpFile {
-    /// Reads the file. `None` if there is none.
+    /// Reads the file, or returns `None` if it does not exist.
     ///
     /// # Errors
-    ///
-    /// When it cannot be read or is no such document.
+    /// Fails if the file is unreadable or malformed.
     pub fn read(state: &Path) -> io::Result<Option<UpFile>> {
         match fs::read(up_file(state)) {
             Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(io::Error::other),
@@ -52,11 +51,10 @@ impl UpFile {
         }
     }
 
-    /// Puts the file in place by rename, so that nobody reads half of it.
+    /// Replaces the file atomically.
     ///
     /// # Errors
-    ///
-    /// When the state directory cannot be written.
+    /// Fails if the state directory is not writable.
     pub fn write(&self, state: &Path) -> io::Result<()> {
         let part = state.join("up.json.part");
         let mut file = fs::File::create(&part)?;
@@ -66,7 +64,7 @@ impl UpFile {
         fs::rename(part, up_file(state))
     }
 
-    /// Takes the file away. Without one there is nothing to do.
+    /// Removes the file if it exists.
     pub fn remove(state: &Path) {
         let _ = fs::remove_file(up_file(state));
     }
@@ -77,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_reads_back_and_goes_away() {
+    fn the_up_file_round_trips_and_is_removed() {
         let state = tempfile::tempdir().unwrap();
         assert_eq!(UpFile::read(state.path()).unwrap(), None);
         let file = UpFile {

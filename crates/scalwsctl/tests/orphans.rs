@@ -1,4 +1,4 @@
-//! What a dead child leaves behind is ours: it is ended and reaped. A process of its own, since it becomes a parent.
+//! Tests orphan handling in a process of its own, because it kills every child of that process.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use scalwsctl::up::orphans;
 
-/// The state and the parent of a process (proc_pid_stat(5)): nothing when it is not there.
+/// Returns the state and parent of a process (proc_pid_stat(5)), if it exists.
 fn state_and_parent(pid: u32) -> Option<(String, u32)> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
@@ -25,7 +25,7 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// A child that ends at once, and a process that it started and that outlives it: one that goes on, or ends as well.
+/// Starts `command` from a shell that exits immediately, and returns the orphan's PID.
 fn orphan(command: &str) -> u32 {
     let script = format!("{command} & echo $!");
     let mut child = Command::new("sh").args(["-c", &script]).stdout(Stdio::piped()).spawn().unwrap();
@@ -36,25 +36,25 @@ fn orphan(command: &str) -> u32 {
 }
 
 #[test]
-fn orphans_become_ours_and_are_reaped_and_ended() {
+fn orphans_are_adopted_reaped_and_killed() {
     orphans::adopt().unwrap();
     let me = std::process::id();
-    // One that ended is reaped, unless somebody else waits for it.
+    // An exited orphan is reaped unless it is listed as known.
     let ended = orphan("true");
-    until("the ended orphan is ours", || state_and_parent(ended) == Some(("Z".to_owned(), me)));
+    until("the exited orphan is adopted", || state_and_parent(ended) == Some(("Z".to_owned(), me)));
     orphans::reap(&BTreeSet::from([i32::try_from(ended).unwrap()]));
-    assert!(state_and_parent(ended).is_some(), "somebody else waits for it");
+    assert!(state_and_parent(ended).is_some(), "a known child was reaped");
     orphans::reap(&BTreeSet::new());
     assert_eq!(state_and_parent(ended), None);
-    // Those that go on, with what they started themselves, are ended.
+    // Running orphans are killed together with their descendants.
     let parent = orphan("sh -c 'sleep 600 >/dev/null & sleep 600 >/dev/null' >/dev/null");
-    until("the orphan is ours", || state_and_parent(parent).is_some_and(|(_, parent)| parent == me));
+    until("the orphan is adopted", || state_and_parent(parent).is_some_and(|(_, parent)| parent == me));
     let children = format!("/proc/{parent}/task/{parent}/children");
     let below = || std::fs::read_to_string(&children).unwrap_or_default();
     until("the orphan has started two processes", || below().split_whitespace().count() == 2);
     let all: Vec<u32> = below().split_whitespace().map(|pid| pid.parse().unwrap()).chain([parent]).collect();
     orphans::reap(&BTreeSet::new());
-    assert!(state_and_parent(parent).is_some(), "what goes on is not ended before the end");
+    assert!(state_and_parent(parent).is_some(), "a running orphan was killed before shutdown");
     orphans::end_all();
     for pid in all {
         assert_eq!(state_and_parent(pid), None, "{pid} is left");

@@ -1,4 +1,4 @@
-//! Hostile folders as the controller, `scalwsctl lint` and the echo servers read them: one folder, one meaning.
+//! Tests that one-time reads and watches agree on hostile directories.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -15,7 +15,7 @@ use manifests::{Directory, FileFinding, Update, display_path};
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat};
 use translate::{Change, Object};
 
-/// A folder, and what everybody has to say about it: `path document@line reason`.
+/// A directory and its expected findings, as `path document@line reason`.
 struct Hostile {
     what: &'static str,
     make: fn(&Path) -> Result<()>,
@@ -77,7 +77,7 @@ const CASES: &[Hostile] = &[
         objects: &["Ingress/shop/a", "Ingress/shop/b", "Ingress/shop/c"],
     },
     Hostile {
-        what: "no text, too much of it, too many objects, and aliases that multiply",
+        what: "invalid encodings, oversized files, too many objects and alias bombs",
         make: |root| {
             put(root, "latin.yaml", b"kind: \xe9\n")?;
             put(root, "long.yaml", format!("{}# {}\n", web("a"), "x".repeat(10 << 20)))?;
@@ -98,7 +98,7 @@ const CASES: &[Hostile] = &[
         objects: &["Ingress/shop/b"],
     },
     Hostile {
-        what: "links that lead out, round and round, nowhere, to a folder, and inside",
+        what: "escaping, looping, broken, directory and valid symlinks",
         make: |root| {
             let outside = root.with_extension("outside");
             put(&outside, "a.yaml", web("outside"))?;
@@ -112,7 +112,7 @@ const CASES: &[Hostile] = &[
             put(root, "..1/a.yaml", web("volume"))?;
             symlink("..1", root.join("..data"))?;
             symlink("..data/a.yaml", root.join("volume.yaml"))?;
-            // One file by two names is an object in two files.
+            // A hard link defines the object twice.
             fs::hard_link(root.join("..1/a.yaml"), root.join("zzz.yaml"))?;
             Ok(())
         },
@@ -127,7 +127,7 @@ const CASES: &[Hostile] = &[
         objects: &["Ingress/shop/volume"],
     },
     Hostile {
-        what: "what is no plain file, hidden names, and names that are no text",
+        what: "special files, hidden names and non-UTF-8 names",
         make: |root| {
             mknodat(CWD, root.join("pipe.yaml"), FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)?;
             drop(UnixListener::bind(root.join("socket.yaml"))?);
@@ -146,7 +146,7 @@ const CASES: &[Hostile] = &[
         objects: &["Ingress/shop/a", "Ingress/shop/b"],
     },
     Hostile {
-        what: "byte order marks, other line ends, JSON, documents without anything, and markers in texts",
+        what: "byte order marks, CRLF, JSON, empty documents and markers in scalars",
         make: |root| {
             put(root, "mark.yaml", format!("\u{feff}{}\u{feff}---\n{}", web("a"), web("b")))?;
             put(root, "lines.yaml", format!("{}---\nkind: [\n---\n{}", web("c"), web("d")).replace('\n', "\r\n"))?;
@@ -178,7 +178,7 @@ const CASES: &[Hostile] = &[
         ],
     },
     Hostile {
-        what: "kinds that are not read, old versions, keys that are not base64, and more findings than are told",
+        what: "ignored kinds, old API versions, invalid base64 and too many findings",
         make: |root| {
             put(root, "kinds.yaml", "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: a}\n")?;
             let new = "apiVersion: gateway.networking.k8s.io/v1\nkind: New\nmetadata: {name: a}\n";
@@ -196,10 +196,10 @@ const CASES: &[Hostile] = &[
         objects: &["Ingress/shop/a"],
     },
     Hostile {
-        what: "a folder too deep to name",
+        what: "a directory deeper than PATH_MAX",
         make: |root| {
             put(root, "a.yaml", web("a"))?;
-            // Deeper than any path may be long (PATH_MAX, limits.h): only made folder by folder.
+            // A path longer than PATH_MAX can be created only one level at a time.
             let name = "x".repeat(250);
             let mut directory = rustix::fs::open(root, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
             for _ in 0..17 {
@@ -213,7 +213,7 @@ const CASES: &[Hostile] = &[
     },
 ];
 
-/// What the controller found.
+/// The accumulated findings and objects.
 #[derive(Debug, Default, PartialEq)]
 struct Found {
     files: BTreeMap<String, Vec<FileFinding>>,
@@ -236,7 +236,7 @@ impl Found {
         self.files.retain(|_, findings| !findings.is_empty());
     }
 
-    /// `path document@line reason object`, of each kind in a file that is flooded only once.
+    /// Formats the findings. Of a file with too many, includes only the summary.
     fn reported(&self) -> Vec<String> {
         let mut reported = Vec::new();
         for (path, findings) in &self.files {
@@ -253,7 +253,7 @@ impl Found {
 }
 
 fn without_watch_suffix(finding: FileFinding) -> FileFinding {
-    FileFinding { message: finding.message.replace("; what it held before stays in force", ""), ..finding }
+    FileFinding { message: finding.message.replace("; keeping its previous objects", ""), ..finding }
 }
 
 fn rescan(directory: &mut Directory) -> Found {
@@ -269,7 +269,7 @@ fn read_once(root: &Path) -> Result<Found> {
 }
 
 #[test]
-fn the_controller_lint_and_the_echo_servers_read_one_folder_alike() -> Result<()> {
+fn a_one_time_read_matches_the_initial_scan() -> Result<()> {
     for Hostile { what, make, reported, objects } in CASES {
         let outer = tempfile::tempdir()?;
         let root = outer.path().join("manifests");
@@ -284,12 +284,12 @@ fn the_controller_lint_and_the_echo_servers_read_one_folder_alike() -> Result<()
 }
 
 #[test]
-fn a_controller_that_followed_the_folder_says_the_same_and_keeps_the_last_good_objects() -> Result<()> {
+fn a_rescan_reports_the_same_findings_and_keeps_the_last_valid_objects() -> Result<()> {
     for Hostile { what, make, reported, .. } in CASES {
         let outer = tempfile::tempdir()?;
         let root = outer.path().join("manifests");
         fs::create_dir(&root)?;
-        // Each file that will be reported had an object of its own before.
+        // Start with a valid object in each file that will have a finding.
         let mut before: Vec<(String, String)> = Vec::new();
         for line in reported.iter().filter(|line| !line.contains(['(', '\\'])) {
             let path = line.split(' ').next().unwrap_or_default().to_owned();
@@ -309,7 +309,7 @@ fn a_controller_that_followed_the_folder_says_the_same_and_keeps_the_last_good_o
         seen.take(directory.rescan(Instant::now()));
         assert_eq!(read_once(&root)?.files, seen.files, "{what}");
         for (path, object) in before {
-            // Only what says which object it is lets go of the others.
+            // Previous objects are removed only if every finding identifies its object.
             let named = seen.files[&path].iter().all(|finding| finding.object.is_some());
             assert_eq!(seen.objects.contains_key(&object), !named, "{what}: {object} of {path}");
         }

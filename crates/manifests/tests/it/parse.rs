@@ -1,4 +1,4 @@
-//! What files of manifests hold, however strangely they are written, and which file of a folder has an object.
+//! Tests document parsing and object ownership without a file system.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ fn config_map(name: &str, value: &str) -> String {
     format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\ndata: {{ca.crt: \"{value}\"}}\n")
 }
 
-/// Number, line and what it is, in short.
+/// Formats each document as `number@line outcome`.
 fn summaries(documents: &[Document]) -> Vec<String> {
     let short = |document: &Document| {
         let Document { number, line, outcome } = document;
@@ -40,7 +40,7 @@ fn message(document: &Document) -> &str {
 }
 
 #[test]
-fn a_broken_document_hides_only_itself_and_is_found_by_its_place() {
+fn a_syntax_error_affects_only_its_document_and_has_a_location() {
     let text = format!("{}---\nkind: [\n---\n{}", config_map("a", "1"), config_map("b", "1"));
     assert_eq!(read(&text), ["1@1 ConfigMap/default/a", "2@5 refused ", "3@7 ConfigMap/default/b"]);
     let documents = documents(text.as_bytes());
@@ -48,7 +48,7 @@ fn a_broken_document_hides_only_itself_and_is_found_by_its_place() {
 }
 
 #[test]
-fn what_people_write_between_documents_changes_nothing() {
+fn document_separator_variants_are_equivalent() {
     let (a, b) = (config_map("a", "1"), config_map("b", "1"));
     let both = ["ConfigMap/default/a", "ConfigMap/default/b"];
     for text in [
@@ -59,7 +59,7 @@ fn what_people_write_between_documents_changes_nothing() {
         format!("---\n---\n\n--- \n# nothing\n---\n{a}---\t\n---\n{b}---"),
         format!("{a}---\n{b}").replace('\n', "\r\n"),
         format!("\u{feff}{a}---\n{b}"),
-        // As files come out that were joined.
+        // Concatenated files.
         format!("\u{feff}---\n{a}\u{feff}---\n{b}"),
         format!("\u{feff}---\r\n{}\u{feff}---\r\n{}", a.replace('\n', "\r\n"), b.replace('\n', "\r\n")),
     ] {
@@ -72,21 +72,21 @@ fn what_people_write_between_documents_changes_nothing() {
 }
 
 #[test]
-fn a_marker_inside_of_a_text_is_text() {
+fn an_indented_marker_is_part_of_the_scalar() {
     let text = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  annotations:\n    value: |\n      first\n      ---\n      \
                 second\n    more: >-\n      ---\n    last: |2-\n       ---\n";
     let read = documents(text.as_bytes());
     let [Document { outcome: Outcome::Object(object), .. }] = &read[..] else { panic!("{read:?}") };
     let annotations: Vec<_> = object.metadata().annotations.iter().collect();
     assert_eq!(annotations, [("last", " ---"), ("more", "---"), ("value", "first\n---\nsecond\n")]);
-    // YAML has it that a marker at the beginning of a line ends the document even here.
+    // An unindented marker terminates the document even inside a scalar.
     let cut = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata:\n  value: |\n    first\n---\n    second\n";
     assert_eq!(summaries(&documents(cut.as_bytes())), ["1@1 ConfigMap/default/a", "2@7 refused "]);
     assert_eq!(summaries(&documents(b"---no marker\n")), ["1@1 refused "]);
 }
 
 #[test]
-fn json_and_lists_are_read_and_a_broken_item_hides_only_itself() {
+fn json_and_lists_are_read_and_invalid_items_are_isolated() {
     let object = r#"{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}"#;
     assert_eq!(read(object), ["1@1 ConfigMap/default/a"]);
     assert_eq!(read(&object.replace(", ", ",\r\n\t")), ["1@1 ConfigMap/default/a"]);
@@ -105,7 +105,7 @@ fn json_and_lists_are_read_and_a_broken_item_hides_only_itself() {
 }
 
 #[test]
-fn what_is_no_text_or_too_much_of_it_is_refused_as_a_whole() {
+fn non_utf8_and_oversized_files_are_rejected() {
     let whole = |bytes: &[u8]| {
         let read = documents(bytes);
         assert_eq!(summaries(&read), ["1@1 refused "]);
@@ -113,8 +113,8 @@ fn what_is_no_text_or_too_much_of_it_is_refused_as_a_whole() {
     };
     assert!(whole(b"ab\xff").contains("not UTF-8 text (byte 2)"));
     assert!(whole(&"a\n".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).contains("not valid YAML"));
-    assert!(whole(&vec![b' '; MAX_FILE_BYTES + 1]).contains("at most 8388608 are read"));
-    assert!(whole("---\na\n".repeat(MAX_FILE_OBJECTS + 1).as_bytes()).contains("at most 50000 are read"));
+    assert!(whole(&vec![b' '; MAX_FILE_BYTES + 1]).contains("the limit is 8388608"));
+    assert!(whole("---\na\n".repeat(MAX_FILE_OBJECTS + 1).as_bytes()).contains("the limit is 50000"));
 }
 
 fn content(text: &str) -> Content {
@@ -148,23 +148,23 @@ fn findings_of(index: &mut Index, path: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_first_file_has_an_object_until_it_lets_go() {
+fn the_first_file_owns_an_object_until_it_is_removed() {
     let mut index = Index::default();
     let (one, two) = (content(&config_map("x", "1")), content(&config_map("x", "2")));
     rescan(&mut index, &[("b.yaml", two.clone()), ("a/z.yaml", one.clone())]);
-    assert_eq!(values(&index), pairs(&[("x", "1")]), "of two that are new, the first by path");
+    assert_eq!(values(&index), pairs(&[("x", "1")]), "the first new file by path wins");
     let already = "1@1 ManifestDuplicate: ConfigMap/default/x is already in the file a/z.yaml; remove one of the two";
     assert_eq!(findings_of(&mut index, "b.yaml"), [already]);
     rescan(&mut index, &[("b.yaml", two.clone()), ("a/z.yaml", one.clone()), ("a/a.yaml", two.clone())]);
-    assert_eq!(values(&index), pairs(&[("x", "1")]), "the one that had it, whatever comes before it now");
+    assert_eq!(values(&index), pairs(&[("x", "1")]), "the existing owner wins");
     assert_eq!(findings_of(&mut index, "a/a.yaml").len(), 1);
     rescan(&mut index, &[("a/a.yaml", two.clone()), ("a/y.yaml", one), ("b.yaml", two)]);
-    assert_eq!(values(&index), pairs(&[("x", "2")]), "the first of those that are left");
-    assert_eq!(findings_of(&mut index, "b.yaml"), [already.replace("a/z.yaml", "a/a.yaml")], "who has it now is said");
+    assert_eq!(values(&index), pairs(&[("x", "2")]), "the first remaining file wins");
+    assert_eq!(findings_of(&mut index, "b.yaml"), [already.replace("a/z.yaml", "a/a.yaml")], "the finding names the new owner");
 }
 
 #[test]
-fn what_is_not_readable_keeps_what_it_held_and_what_is_gone_does_not() {
+fn unreadable_files_keep_their_objects_and_deleted_files_do_not() {
     let mut index = Index::default();
     let good = |name: &str| content(&config_map(name, "1"));
     rescan(&mut index, &[("a.yaml", good("a")), ("b.yaml", good("b")), ("c/c.yaml", good("c"))]);
@@ -187,7 +187,7 @@ fn what_is_not_readable_keeps_what_it_held_and_what_is_gone_does_not() {
 }
 
 #[test]
-fn a_second_look_at_the_same_changes_nothing() {
+fn an_identical_rescan_changes_nothing() {
     let mut index = Index::default();
     let text = format!("{0}---\n{0}---\nkind: [\n---\n{1}", config_map("x", "1"), config_map("z", "1"));
     let files = [("a.yaml", content(&text)), ("b.yaml", content(&text))];

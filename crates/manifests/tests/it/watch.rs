@@ -1,4 +1,4 @@
-//! The directory source against real folders: edits, removals, and everything that a folder may throw at it.
+//! Tests the watcher against real directories.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -12,21 +12,20 @@ use manifests::{Directory, FileFinding, Update};
 use testkit::Rng;
 use translate::{Change, Object};
 
-/// No condition here takes this long unless it never comes.
+/// The timeout of every condition.
 const LIMIT: Duration = Duration::from_secs(10);
 
 fn config_map(name: &str, value: &str) -> String {
     format!("apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {name}\ndata:\n  ca.crt: \"{value}\"\n")
 }
 
-/// A folder, its source, and what came out of it.
+/// A watched temporary directory and its accumulated updates.
 struct Fixture {
     outer: tempfile::TempDir,
     root: PathBuf,
     directory: Directory,
     objects: BTreeMap<String, Arc<Object>>,
     findings: BTreeMap<PathBuf, Vec<FileFinding>>,
-    /// Removals that a list showed, and removals that were seen.
     listed_removals: usize,
     observed_removals: usize,
     changes: usize,
@@ -74,7 +73,7 @@ impl Fixture {
             match change {
                 Change::Put(object) => drop(self.objects.insert(object.reference().to_string(), object)),
                 Change::Delete(reference) => drop(self.objects.remove(&reference.to_string())),
-                Change::Settings(_) => unreachable!("a folder has no settings"),
+                Change::Settings(_) => unreachable!("a directory has no settings"),
             }
         }
         for (path, findings) in update.findings {
@@ -85,19 +84,19 @@ impl Fixture {
         }
     }
 
-    /// Waits for the kernel to say something, then takes it in, until the condition holds.
+    /// Processes events until the condition holds.
     fn until(&mut self, what: &str, condition: impl Fn(&Fixture) -> bool) {
         let deadline = Instant::now() + LIMIT;
         while !condition(self) {
             let now = Instant::now();
-            assert!(now < deadline, "never: {what}; world {:?}, findings {:?}", self.names(), self.findings);
+            assert!(now < deadline, "timed out: {what}; objects {:?}, findings {:?}", self.names(), self.findings);
             self.directory.wait(deadline);
             let update = self.directory.step(Instant::now());
             self.take(update);
         }
     }
 
-    /// Everything that was signalled so far is taken in: a marker file goes through the same queue.
+    /// Processes all earlier events by sending a marker file through the same queue.
     fn settle(&mut self) {
         fs::write(self.root.join("zz-marker.yaml"), config_map("marker", "")).unwrap();
         self.until("the marker", |f| f.has("marker"));
@@ -132,7 +131,7 @@ impl Fixture {
 }
 
 #[test]
-fn what_is_there_at_the_start_is_listed_and_other_names_are_not_read() {
+fn the_initial_scan_reads_only_manifests() {
     let mut fixture = Fixture::with(&[
         ("a.yaml", &config_map("a", "1")),
         ("b.yml", &config_map("b", "1")),
@@ -144,11 +143,11 @@ fn what_is_there_at_the_start_is_listed_and_other_names_are_not_read() {
     assert_eq!(fixture.names(), ["a", "b", "c"]);
     let before = fixture.changes;
     fixture.rescan();
-    assert_eq!(fixture.changes, before, "nothing changed, so a second list says nothing");
+    assert_eq!(fixture.changes, before, "a second scan reports no changes");
 }
 
 #[test]
-fn a_renamed_file_comes_in_a_written_one_when_it_is_closed_and_an_unlinked_one_goes() {
+fn renames_writes_and_deletions_are_observed() {
     let mut fixture = Fixture::new();
     fixture.place("a.yaml", &config_map("a", "1"));
     fixture.until("a by rename", |f| f.value("a") == Some("1"));
@@ -160,35 +159,35 @@ fn a_renamed_file_comes_in_a_written_one_when_it_is_closed_and_an_unlinked_one_g
 }
 
 #[test]
-fn a_file_that_changes_its_name_removes_nothing() {
+fn renaming_a_file_deletes_no_object() {
     let mut fixture = Fixture::with(&[("a.yaml", &config_map("a", "1"))]);
     fs::rename(fixture.root.join("a.yaml"), fixture.root.join("b.yaml")).unwrap();
     fixture.settle();
     assert_eq!(fixture.value("a"), Some("1"));
-    // The marker is the only thing that went.
+    // Only the marker was deleted.
     assert_eq!((fixture.observed_removals, fixture.listed_removals), (1, 0));
     assert!(fixture.findings.is_empty(), "{:?}", fixture.findings);
 }
 
 #[test]
-fn new_sub_folders_are_watched_whether_they_come_full_or_are_filled_later() {
+fn new_and_moved_subdirectories_are_watched() {
     let mut fixture = Fixture::new();
     fs::create_dir_all(fixture.root.join("x/y")).unwrap();
     fs::write(fixture.root.join("x/y/a.yaml"), config_map("a", "1")).unwrap();
-    fixture.until("a in a new folder", |f| f.has("a"));
+    fixture.until("a in a new directory", |f| f.has("a"));
     fixture.place("x/y/b.yaml", &config_map("b", "1"));
-    fixture.until("b in a known folder", |f| f.has("b"));
+    fixture.until("b in a known directory", |f| f.has("b"));
     let full = fixture.outer.path().join("full");
     fs::create_dir(&full).unwrap();
     fs::write(full.join("c.yaml"), config_map("c", "1")).unwrap();
     fs::rename(&full, fixture.root.join("z")).unwrap();
-    fixture.until("c with its folder", |f| f.has("c"));
+    fixture.until("c with its directory", |f| f.has("c"));
     fs::rename(fixture.root.join("z"), fixture.root.join("x/z")).unwrap();
     fixture.place("x/z/c.yaml", &config_map("c", "2"));
-    fixture.until("c after its folder moved", |f| f.value("c") == Some("2"));
+    fixture.until("c after its directory moved", |f| f.value("c") == Some("2"));
     fs::rename(fixture.root.join("x"), fixture.outer.path().join("away")).unwrap();
     fixture.until("everything moved away", |f| f.objects.is_empty());
-    assert_eq!(fixture.listed_removals, 3, "a folder that vanishes is a list's word");
+    assert_eq!(fixture.listed_removals, 3, "a removed directory is reported as a listing");
 }
 
 #[test]
@@ -205,13 +204,13 @@ fn several_documents_and_lists_are_read_and_unknown_kinds_are_left_out() {
 }
 
 #[test]
-fn a_broken_edit_keeps_the_last_good_objects_and_says_where() {
+fn a_broken_edit_keeps_the_last_valid_objects_and_has_a_location() {
     let good = format!("{}---\n{}", config_map("a", "1"), config_map("b", "1"));
     let mut fixture = Fixture::with(&[("f.yaml", &good), ("other.yaml", &config_map("o", "1"))]);
     let broken = format!("{}---\nkind: [\n", config_map("a", "2"));
     fixture.place("f.yaml", &broken);
     fixture.until("a finding", |f| !f.findings.is_empty());
-    assert_eq!((fixture.value("a"), fixture.value("b")), (Some("2"), Some("1")), "the rest of the file goes on");
+    assert_eq!((fixture.value("a"), fixture.value("b")), (Some("2"), Some("1")), "valid documents still apply");
     let finding = &fixture.findings[Path::new("f.yaml")][0];
     assert_eq!((finding.document, finding.reason), (2, "ManifestInvalid"));
     assert!(finding.line > 1 && finding.message.contains("line"), "{finding:?}");
@@ -233,7 +232,7 @@ fn a_wrong_type_keeps_the_last_good_object_and_names_it() {
 }
 
 #[test]
-fn the_second_file_with_an_object_is_refused_until_the_first_lets_go() {
+fn a_duplicate_is_rejected_until_the_first_file_is_removed() {
     let mut fixture = Fixture::with(&[("a.yaml", &config_map("x", "1"))]);
     let second = format!("{}---\n{}", config_map("x", "2"), config_map("w", "1"));
     fixture.place("b.yaml", &second);
@@ -243,11 +242,11 @@ fn the_second_file_with_an_object_is_refused_until_the_first_lets_go() {
     fs::remove_file(fixture.root.join("a.yaml")).unwrap();
     fixture.until("the second takes over", |f| f.value("x") == Some("2"));
     assert!(fixture.findings.is_empty());
-    assert_eq!(fixture.observed_removals, 0, "it was never away");
+    assert_eq!(fixture.observed_removals, 0, "the object was never deleted");
 }
 
 #[test]
-fn the_copy_of_a_large_file_takes_over_at_once_and_a_third_is_told_who_has_it() {
+fn a_large_duplicate_takes_over_quickly_and_findings_name_the_new_owner() {
     let many: String = (0..10_000).map(|n| format!("---\n{}", config_map(&format!("m{n}"), "1"))).collect();
     let mut fixture = Fixture::with(&[("a.yaml", &many), ("b.yaml", &many), ("c.yaml", &config_map("m0", "1"))]);
     assert_eq!(fixture.reasons("b.yaml").len(), 1_001);
@@ -261,7 +260,7 @@ fn the_copy_of_a_large_file_takes_over_at_once_and_a_third_is_told_who_has_it() 
 }
 
 #[test]
-fn a_broken_object_that_does_not_say_its_namespace_as_usual_keeps_its_last_good_version() {
+fn an_invalid_object_with_an_unusual_namespace_keeps_its_last_valid_version() {
     for namespace in ["\"\"", "null", "[default]", "7"] {
         let mut fixture = Fixture::with(&[("a.yaml", &config_map("x", "1"))]);
         let broken = config_map("x", "2").replace("  name: x", &format!("  name: x\n  namespace: {namespace}"));
@@ -283,7 +282,7 @@ fn an_object_twice_in_one_file_keeps_its_last_good_version() {
 }
 
 #[test]
-fn long_files_other_encodings_and_strange_names_are_told_apart() {
+fn oversized_files_invalid_encodings_and_non_utf8_names_are_handled() {
     let mut fixture = Fixture::new();
     let long = format!("{}# {}\n", config_map("long", "1"), "x".repeat(10 * 1024 * 1024));
     fixture.place("long.yaml", &long);
@@ -298,9 +297,9 @@ fn long_files_other_encodings_and_strange_names_are_told_apart() {
 }
 
 #[test]
-fn a_file_full_of_broken_documents_costs_little_and_is_told_in_few_words() {
+fn findings_per_file_are_capped() {
     let mut fixture = Fixture::with(&[("a.yaml", &config_map("a", "1"))]);
-    // As many as a file has room for: it is refused as a whole, and what it held before stays.
+    // Too many documents reject the whole file, which keeps its previous objects.
     fixture.place("a.yaml", &"---\n- [\n".repeat(1 << 20));
     fixture.until("countless documents", |f| f.reasons("a.yaml") == ["ManifestInvalid"]);
     fixture.place("a.yaml", &"---\n- [\n".repeat(5_000));
@@ -313,9 +312,9 @@ fn a_file_full_of_broken_documents_costs_little_and_is_told_in_few_words() {
 }
 
 #[test]
-fn countless_small_alias_bombs_in_one_file_do_not_hold_the_source_up() {
+fn many_small_alias_bombs_do_not_stall_the_watch() {
     let mut fixture = Fixture::with(&[("a.yaml", &config_map("a", "1"))]);
-    // Each would be half a million nodes long when it is written out.
+    // Each expands to half a million nodes.
     let mut bomb = "---\na0: &a0 [x,x,x,x,x,x,x,x,x]\n".to_owned();
     for level in 1..6 {
         bomb.push_str(&format!("a{level}: &a{level} [{}]\n", format!("*a{},", level - 1).repeat(9)));
@@ -326,7 +325,7 @@ fn countless_small_alias_bombs_in_one_file_do_not_hold_the_source_up() {
 }
 
 #[test]
-fn pipes_are_not_opened_and_links_do_not_lead_out() {
+fn pipes_and_escaping_symlinks_are_rejected() {
     let mut fixture = Fixture::new();
     fs::write(fixture.outer.path().join("outside.yaml"), config_map("outside", "1")).unwrap();
     std::os::unix::fs::symlink("../outside.yaml", fixture.root.join("out.yaml")).unwrap();
@@ -345,14 +344,14 @@ fn pipes_are_not_opened_and_links_do_not_lead_out() {
         0,
     )
     .unwrap();
-    // A pipe without a writer would block whoever opens it for reading.
+    // A blocking open of a pipe without a writer would hang.
     fixture.rescan();
     assert_eq!(fixture.reasons("pipe.yaml"), ["ManifestUnreadable"]);
     assert_eq!(fixture.names(), ["a", "in"]);
 }
 
 #[test]
-fn mounted_volumes_swap_a_hidden_link_and_all_files_follow() {
+fn a_mounted_volume_update_is_detected() {
     let mut fixture = Fixture::new();
     for (version, value) in [("..1", "1"), ("..2", "2")] {
         fs::create_dir(fixture.root.join(version)).unwrap();
@@ -377,7 +376,7 @@ fn mounted_volumes_swap_a_hidden_link_and_all_files_follow() {
 }
 
 #[test]
-fn a_folder_that_is_removed_is_a_lists_word_and_comes_back() {
+fn a_removed_root_is_reported_as_a_listing_and_watched_again_when_recreated() {
     for by_move in [true, false] {
         let files: Vec<(String, String)> =
             (0..30).map(|i| (format!("{i:02}.yaml"), config_map(&format!("m{i:02}"), "1"))).collect();
@@ -425,7 +424,7 @@ fn values_of_secrets_are_in_no_finding() {
 }
 
 #[test]
-fn after_any_edits_the_world_is_what_a_fresh_look_sees() {
+fn random_edits_converge_to_a_fresh_scan() {
     for seed in 1..=30 {
         let mut rng = Rng::new(seed);
         let mut fixture = Fixture::new();

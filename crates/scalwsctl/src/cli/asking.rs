@@ -1,4 +1,4 @@
-//! The arguments of the commands that ask a controller.
+//! Defines the arguments of the commands that query a controller.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,46 +7,46 @@ use clap::{Args, ValueEnum};
 
 use super::{duration, fleet, reference};
 
-/// Which controller is asked.
+/// Selects the controller to query.
 #[derive(Debug, Default, Args)]
-#[command(next_help_heading = "Whom to ask (needed where there is both a kubeconfig and an `up` on ./.scalws)")]
+#[command(next_help_heading = "Target (required if there is both a kubeconfig and an `up` in ./.scalws)")]
 pub struct TargetArguments {
-    /// The cluster of this kubeconfig [default: KUBECONFIG, ~/.kube/config, or the pod's service account].
+    /// Path to the kubeconfig [default: KUBECONFIG, ~/.kube/config, or the pod's service account].
     #[arg(long, value_name = "FILE", conflicts_with = "local")]
     pub kubeconfig: Option<PathBuf>,
-    /// The cluster of this context [default: the current one].
+    /// Kubeconfig context [default: the current context].
     #[arg(long, value_name = "NAME", conflicts_with = "local")]
     pub context: Option<String>,
-    /// Where in the cluster the controllers are [default: they are looked for].
+    /// Namespace of the controller [default: discovered].
     #[arg(long, value_name = "NS", conflicts_with = "local", value_parser = reference::name)]
     pub controller_namespace: Option<String>,
-    /// The `up` that runs on this state directory.
+    /// State directory of a running `scalwsctl up`.
     #[arg(long, value_name = "STATEDIR", group = "local")]
     pub state: Option<PathBuf>,
-    /// The controller on this machine with this --socket.
+    /// Unix socket of a local controller.
     #[arg(long, value_name = "PATH", group = "local")]
     pub socket: Option<PathBuf>,
 }
 
-/// Which namespaces are meant.
+/// Selects namespaces.
 #[derive(Debug, Default, Args)]
 pub struct Namespaces {
-    /// Only what is in this namespace.
+    /// Limit to this namespace.
     #[arg(short, long, value_name = "NS", value_parser = reference::name)]
     pub namespace: Option<String>,
-    /// All namespaces. That is the default, whatever the context's namespace is.
+    /// Include all namespaces. This is the default, regardless of the context's namespace.
     #[arg(short = 'A', long, conflicts_with = "namespace")]
     pub all_namespaces: bool,
 }
 
 impl Namespaces {
-    /// Whether something that is named `namespace/name` is meant.
+    /// Returns whether `namespace/name` is selected.
     pub fn covers(&self, name: &str) -> bool {
         self.namespace.as_deref().is_none_or(|wanted| name.split('/').next() == Some(wanted))
     }
 }
 
-/// How an answer is written: for people (`wide` leaves nothing out), or for programs.
+/// The output format. `wide` is `text` without truncation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 #[allow(missing_docs, reason = "clap would repeat them in the help of every command")]
 pub enum Format {
@@ -57,101 +57,101 @@ pub enum Format {
     Yaml,
 }
 
-/// `scalwsctl status`.
+/// Arguments of `scalwsctl status`.
 #[derive(Debug, Default, Args)]
 pub struct StatusArguments {
-    /// Whose objects are shown.
+    /// The namespaces to show.
     #[command(flatten)]
     pub namespaces: Namespaces,
-    /// `wide` lists what is well too, however much it is.
+    /// Output format; `wide` does not truncate lists.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
-    /// Who is asked.
+    /// The controller to query.
     #[command(flatten)]
     pub at: TargetArguments,
 }
 
-/// `scalwsctl wait`.
+/// Arguments of `scalwsctl wait`.
 #[derive(Debug, Default, Args)]
 pub struct WaitArguments {
-    /// Only objects of these kinds, such as `ingress` [default: all].
+    /// Wait only for these kinds, such as `ingress` [default: all].
     #[arg(value_name = "KIND", value_delimiter = ',', value_parser = reference::kind)]
     pub kinds: Vec<String>,
-    /// Whose objects are waited for.
+    /// The namespaces to wait for.
     #[command(flatten)]
     pub namespaces: Namespaces,
-    /// Fail also when an object is refused or served only in part, or when there is none.
+    /// Also fail if an object is refused or partially served, or if no object matches.
     #[arg(long)]
     pub strict: bool,
-    /// Wait also until there are so many agents.
+    /// Also wait until there are at least N agents.
     #[arg(long, value_name = "N")]
     pub replicas: Option<usize>,
-    /// How long to wait at most: a number with `ms`, `s` or `m`.
+    /// Maximum time to wait, such as `500ms`, `30s` or `1m30s`.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     pub timeout: Duration,
-    /// `wide` names everybody who lags.
+    /// Output format; `wide` lists every lagging agent.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
-    /// Who is asked.
+    /// The controller to query.
     #[command(flatten)]
     pub at: TargetArguments,
 }
 
-/// `scalwsctl agents`.
+/// Arguments of `scalwsctl agents`.
 #[derive(Debug, Args)]
 pub struct AgentsArguments {
-    /// Whose fleets are shown.
+    /// The namespaces whose fleets to show.
     #[command(flatten)]
     pub namespaces: Namespaces,
-    /// Only those of this fleet.
+    /// Show only this fleet.
     #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
     pub fleet: Option<(String, String)>,
-    /// Only those on this node.
+    /// Show only agents on this node.
     #[arg(long, value_name = "NAME")]
     pub node: Option<String>,
-    /// `wide` adds the version of each proxy, and all that it refused.
+    /// Output format; `wide` adds proxy versions and every rejected resource.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
-    /// Who is asked.
+    /// The controller to query.
     #[command(flatten)]
     pub at: TargetArguments,
 }
 
-/// `scalwsctl why`.
+/// Arguments of `scalwsctl why`.
 #[derive(Debug, Args)]
 pub struct WhyArguments {
-    /// KIND/NAMESPACE/NAME, or as for kubectl: KIND/NAME or KIND NAME.
+    /// KIND/NAMESPACE/NAME, or KIND/NAME or KIND NAME as in kubectl.
     #[arg(value_name = "OBJECT", required = true, num_args = 1..=2)]
     pub object: Vec<String>,
-    /// The object's namespace [default: that of the context, or `default`].
+    /// Namespace of the object [default: the context's namespace, or `default`].
     #[arg(short, long, value_name = "NS", value_parser = reference::name)]
     pub namespace: Option<String>,
-    /// `wide` lists every agent and every endpoint.
+    /// Output format; `wide` lists every agent and endpoint.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
-    /// Who is asked.
+    /// The controller to query.
     #[command(flatten)]
     pub at: TargetArguments,
 }
 
-/// `scalwsctl check`.
+/// Arguments of `scalwsctl check`.
 #[derive(Debug, Args)]
 pub struct CheckArguments {
-    /// `wide` lists every finding, however many are alike.
+    /// Output format; `wide` lists every finding.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
-    /// Who is asked.
+    /// The controller to query.
     #[command(flatten)]
     pub at: TargetArguments,
 }
 
-/// `scalwsctl dump`.
+/// Arguments of `scalwsctl dump`.
 #[derive(Debug, Args)]
 pub struct DumpArguments {
-    /// Where the bundle goes; never overwritten [default: scalws-dump-TIME.tar.gz].
+    /// Output file, which must not exist [default: scalws-dump-TIME.tar.gz].
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// Who is asked.
+    /// The controller to query.
     #[command(flatten)]
     pub at: TargetArguments,
 }

@@ -1,4 +1,4 @@
-//! The arguments of `scalwsctl migrate`.
+//! Defines the arguments of `scalwsctl migrate`.
 
 use std::path::PathBuf;
 
@@ -7,47 +7,47 @@ use translate::NamespacedName;
 
 use super::{Format, reference};
 
-/// `scalwsctl migrate`.
+/// Arguments of `scalwsctl migrate`.
 #[derive(Debug, Default, Args)]
 #[command(group = ArgGroup::new("source").required(true))]
 pub struct MigrateArguments {
-    /// A folder of manifests. Services and Secrets may be missing.
+    /// Manifest directory. Services and Secrets are optional.
     #[arg(value_name = "DIR", group = "source")]
     pub manifests: Option<PathBuf>,
-    /// Read a cluster instead. Nothing need be installed there, and Secrets may be forbidden.
+    /// Read from a cluster. Requires neither a ScalWS installation nor access to Secrets.
     #[arg(long, group = "source")]
     pub cluster: bool,
-    /// The cluster of this kubeconfig [default: KUBECONFIG, ~/.kube/config, or the pod's service account].
+    /// Path to the kubeconfig [default: KUBECONFIG, ~/.kube/config, or the pod's service account].
     #[arg(long, value_name = "FILE", conflicts_with = "manifests")]
     pub kubeconfig: Option<PathBuf>,
-    /// The cluster of this context [default: the current one].
+    /// Kubeconfig context [default: the current context].
     #[arg(long, value_name = "NAME", conflicts_with = "manifests")]
     pub context: Option<String>,
-    /// The Ingresses of this class; may be given several times [default: the classes of ingress-nginx].
+    /// Ingress class to examine; can be repeated [default: the ingress-nginx classes].
     #[arg(long, value_name = "NAME")]
     pub class: Vec<String>,
-    /// The ConfigMap of ingress-nginx [default: the one that its flags name, or that has its name or labels].
+    /// The ingress-nginx ConfigMap [default: discovered from its flags, name or labels].
     #[arg(long, value_name = "NS/NAME", value_parser = config_map)]
     pub configmap: Option<NamespacedName>,
-    /// Judge with fleet.ingress of these values of the chart, not with what the ConfigMap comes to.
+    /// Use fleet.ingress from this Helm values file instead of converting the ConfigMap.
     #[arg(long, value_name = "FILE")]
     pub values: Option<PathBuf>,
-    /// Print only the values of the chart, with what they lack as comments. The exit code is about them alone.
+    /// Print only the Helm values, with unconverted settings as comments. The exit code covers only settings.
     #[arg(long, conflicts_with_all = ["values", "output", "namespace"])]
     pub print_values: bool,
-    /// Tell only of the Ingresses of this namespace. All are read, since they may share hosts.
+    /// Report only this namespace. All namespaces are still read, because they may share hosts.
     #[arg(short, long, value_name = "NS", value_parser = reference::name)]
     pub namespace: Option<String>,
-    /// Fail also when an Ingress or a setting differs.
+    /// Also fail if an Ingress or a setting differs.
     #[arg(long)]
     pub strict: bool,
-    /// A report for people (`wide` leaves nothing out), or a document for programs.
+    /// Output format; `wide` does not truncate lists.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,
 }
 
 fn config_map(text: &str) -> Result<NamespacedName, String> {
     let (namespace, name) =
-        text.split_once('/').ok_or("write NAMESPACE/NAME, such as ingress-nginx/ingress-nginx-controller")?;
+        text.split_once('/').ok_or("expected NAMESPACE/NAME, such as ingress-nginx/ingress-nginx-controller")?;
     Ok(NamespacedName::new(reference::name(namespace)?, reference::name(name)?))
 }

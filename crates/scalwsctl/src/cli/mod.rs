@@ -1,4 +1,4 @@
-//! The command line: every command, its options, examples and exit codes.
+//! Defines the command line, including examples and exit codes.
 
 mod asking;
 mod explain;
@@ -17,37 +17,36 @@ pub use asking::{
 pub use explain::ExplainArguments;
 pub use migrate::MigrateArguments;
 
-/// Everything that can be typed.
+/// The parsed command line.
 #[derive(Debug, Parser)]
 #[command(
     name = "scalwsctl",
     version,
-    about = "See what is live and why not, in a cluster or in a folder of manifests that is served here",
-    after_help = "\
-Start here:
-  scalwsctl check                      is the installation in the cluster well?
-  scalwsctl why ingress/web -n shop    is this live, and where not?
-  scalwsctl explain shop.example/cart  what answers this request, and why?
-  scalwsctl up examples/shop --echo    serve a folder, without a cluster
+    about = "Inspect and troubleshoot ScalWS in a cluster, or run it locally from a manifest directory",
+    after_help = "Start here:
+  scalwsctl check                      check the installation in a cluster
+  scalwsctl why ingress/web -n shop    show where an object is live
+  scalwsctl explain shop.example/cart  show how a request is routed
+  scalwsctl up examples/shop --echo    serve a directory without a cluster
 
-Exit codes: 0 done, 1 failed or the answer is no, 2 wrong arguments or it is not clear whom to ask, 3 a held world waits for \
-`scalwsctl confirm`, 4 `why`, `explain`, `check` or `migrate` cannot tell."
+Exit codes: 0 success, 1 failure or negative result, 2 invalid arguments or ambiguous target,
+3 updates are paused until `scalwsctl confirm`, 4 `why`, `explain`, `check` or `migrate` was inconclusive."
 )]
 pub struct Arguments {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// The commands.
+/// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Serve the manifests in DIR: one controller, N proxies, everything on this machine.
+    /// Serve the manifests in DIR with a local controller and proxies.
     #[command(
-        after_help = "DIR is watched: edit, add or delete a file and it is live at once. YAML and JSON, several documents a file, sub-folders.\nStop with Ctrl-C or SIGTERM; everything that was started ends too.\n\nExamples:\n  scalwsctl up examples/shop --echo\n  scalwsctl up manifests/ --http 80 --https 443 --state /run/scalws-demo --replicas 3\n\nExit codes: 0 stopped as asked, 1 could not start (a taken port, a missing DIR, another `up` on STATEDIR)."
+        after_help = "DIR is watched recursively for YAML and JSON files, and changes apply immediately.\nCtrl-C or SIGTERM stops all processes.\n\nExamples:\n  scalwsctl up examples/shop --echo\n  scalwsctl up manifests/ --http 80 --https 443 --state /run/scalws-demo --replicas 3\n\nExit codes: 0 stopped by a signal, 1 failed to start (port in use, DIR missing, STATEDIR locked)."
     )]
     Up(UpArguments),
-    /// Show fleets, agents and objects: what is live, what is not, and why.
+    /// Show the status of fleets, agents and objects.
     #[command(after_help = "\
 Examples:
   scalwsctl status
@@ -56,92 +55,84 @@ Examples:
 
 Exit codes: 0 shown, 1 no controller answers.")]
     Status(StatusArguments),
-    /// Wait until all that is in the API (or in DIR) now is live on every proxy, or refused for good.
-    #[command(after_help = "\
-What is refused or served only in part is named. A change of leader is followed.
+    /// Wait until every current object is live on all proxies or permanently refused.
+    #[command(after_help = "Lists refused and partially served objects. Reconnects if the leader changes.
 
 Examples:
   kubectl apply -f shop.yaml && scalwsctl wait -n shop --strict
   scalwsctl wait ingress -A --timeout 2m
   cp new.yaml DIR/ && scalwsctl wait --state STATEDIR
 
-Exit codes: 0 nothing is left to wait for (with --strict: and all is live), 1 not so within the timeout (says who lags \
-and why), 3 the world is held (says how to confirm).")]
+Exit codes: 0 nothing is pending (with --strict: and everything is live),
+1 timed out (lists lagging agents) or --strict failed, 3 updates are paused.")]
     Wait(WaitArguments),
-    /// Say where one object is live and since when, where it is not and why, and what it conflicts with.
-    #[command(after_help = "\
-Examples:
+    /// Show where an object is live, and the reason wherever it is not.
+    #[command(after_help = "Examples:
   scalwsctl why Ingress/shop/web
   scalwsctl why ingress/web -n shop -o wide
 
-Exit codes: 0 all of it is live on every proxy, 1 it is not, or there is no such object, 4 no controller answers, or it \
-may not know the newest version.")]
+Exit codes: 0 fully live on every proxy, 1 not live or not found,
+4 the controller is unreachable or its view may be stale.")]
     Why(WhyArguments),
-    /// Say what answers a request: listener, certificate, host, route, policies and endpoints, each with its object.
-    #[command(after_help = "\
-No request is sent. What only a proxy can know (passwords, client certificates, limits) is told as a condition, and weights \
-as shares. The scheme chooses the listener; with --dir those of the default fleet are on 80 and 443.
+    /// Show the listener, certificate, host, route, policies and endpoints that handle a request.
+    #[command(after_help = "No request is sent. Checks made at request time (passwords, client certificates, limits) appear as conditions,
+and weights as percentages. The scheme selects the listener; with --dir the default fleet uses ports 80 and 443.
 
 Examples:
   scalwsctl explain https://shop.example.com/cart
   scalwsctl explain shop.example.com/admin --client-ip 10.0.0.7 -H 'Cookie: canary=always'
   scalwsctl explain https://shop.example.com/api -X POST --dir manifests/ -o json
 
-Exit codes: 0 it reaches a backend, is redirected or is a preflight, 1 the proxy turns it away (or a share of such \
-requests), 2 wrong arguments, or it is not clear which fleet is meant, 4 no controller answers, a proxy does not have \
-this live, or the objects are in doubt.")]
+Exit codes: 0 forwarded, redirected or a CORS preflight, 1 the proxy rejects some or all such requests,
+2 invalid arguments or ambiguous fleet,
+4 the controller is unreachable, the configuration is not live on every proxy, or it may be stale.")]
     Explain(Box<ExplainArguments>),
-    /// List the agents of each fleet, the worst first.
-    #[command(after_help = "\
-APPLIED is the generation that an agent runs, LAG how long that took from publication to verdict, BEHIND the age of the \
-oldest change that it has not acknowledged.
+    /// List the agents of each fleet, unhealthy ones first.
+    #[command(after_help = "APPLIED is the agent's active generation, LAG the time from publishing it to the ACK or NACK,
+and BEHIND the age of the oldest unacknowledged change.
 
 Examples:
   scalwsctl agents
   scalwsctl agents --node node-2 -o wide
 
-Exit codes: 0 shown, 1 no controller answers, or there is no such fleet or no proxy on that node.")]
+Exit codes: 0 success, 1 the controller is unreachable, or no fleet or node matches.")]
     Agents(AgentsArguments),
-    /// Watch lag and agents in the terminal.
-    #[command(after_help = "\
-It asks every second and follows a change of leader. Arrows choose an agent, q ends it.
+    /// Monitor agents and push lag in the terminal.
+    #[command(after_help = "Refreshes every second and reconnects if the leader changes. Arrow keys select an agent; q quits.
 
 Examples:
   scalwsctl top
   scalwsctl top --state STATEDIR
 
-Exit codes: 0 ended as asked, 1 no terminal, or no controller answers at the start.")]
+Exit codes: 0 quit, 1 no terminal, or the controller is unreachable at startup.")]
     Top(TargetArguments),
     /// Check an installation: RBAC, CRDs, pods, certificates, connectivity, versions.
-    #[command(after_help = "\
-It changes nothing and needs no controller that runs. Each fault comes with the way out.
+    #[command(after_help = "Read-only, and works without a running controller. Suggests a fix for each problem.
 
 Examples:
   scalwsctl check
   scalwsctl check --context prod -o json
 
-Exit codes: 0 it works (maybe with warnings), 1 a check failed, 4 none failed, but some could not be made.")]
+Exit codes: 0 passed, possibly with warnings, 1 a check failed, 4 none failed, but some could not run.")]
     Check(CheckArguments),
     /// Write a support bundle without secrets.
-    #[command(after_help = "\
-In it are the result of `check`, the status and the metrics of the controllers; of a cluster also the objects, Events and \
-logs of the installation. No Secret is read; annotations and values of variables are left out.
+    #[command(after_help = "Contains the `check` result and the controller status and metrics; in a cluster also the installation's objects,
+Events and logs. Secrets are not read. Annotations and environment variable values are redacted.
 
 Examples:
   scalwsctl dump
   scalwsctl dump incident.tar.gz --context prod
 
-Exit codes: 0 written (missing.txt in it names what could not be had), 1 FILE cannot be written.")]
+Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed to write FILE.")]
     Dump(DumpArguments),
-    /// Read DIR and say what would be refused or served only in part, without starting anything.
+    /// Report objects in DIR that would be refused or partially served.
     #[command(
-        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused, or something in the folder is not read."
+        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused, or a file is invalid or unreadable."
     )]
     Lint(LintArguments),
-    /// Say what of an ingress-nginx will work the same here, what will differ, and what will be refused.
-    #[command(after_help = "\
-It reads Ingresses, what they refer to, and the ConfigMap and flags of ingress-nginx, and changes nothing. Secrets and \
-snippets are never printed. The whole way: docs/guides/migrate-from-ingress-nginx.md.
+    /// Report what would work the same, differ or be refused after migrating from ingress-nginx.
+    #[command(after_help = "Reads Ingresses, the objects they reference, and the ingress-nginx ConfigMap and flags. Changes nothing.
+Secrets and snippets are never printed. See docs/guides/migrate-from-ingress-nginx.md.
 
 Examples:
   scalwsctl migrate examples/ingress-nginx
@@ -149,10 +140,10 @@ Examples:
   scalwsctl migrate --cluster --values values.yaml -n shop
   scalwsctl migrate manifests/ -o json | jq '.objects[] | select(.verdict == \"refused\")'
 
-Exit codes: 0 nothing is refused, 1 an Ingress or a setting is (with --strict: or differs), 2 it is not clear which \
-installation is meant, 4 something could not be read, or no Ingress was found.")]
+Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused (with --strict: or differs),
+2 several installations match, 4 some input was unreadable, or no Ingress was found.")]
     Migrate(MigrateArguments),
-    /// Publish a world that is held because it shrank by too much at once.
+    /// Approve a mass deletion that the controller paused.
     #[command(
         after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was held), 1 no controller answers."
     )]
@@ -168,12 +159,12 @@ installation is meant, 4 something could not be read, or no Ingress was found.")
         after_help = "A token can be used until its time is over, as often as an agent starts or renews its certificate (at half of 24 hours). Whoever has it gets a certificate of that pod: hand it over as a secret. The agent reads its file anew each time, so replace it before it ends.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod replica-0 > replica-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA cannot be read, or a name cannot be one."
     )]
     JoinToken(JoinTokenArguments),
-    /// Print the definition of ProxyFleet (CustomResourceDefinition) as YAML, as this version reads it.
+    /// Print the ProxyFleet CustomResourceDefinition of this release as YAML.
     #[command(
         after_help = "Examples:\n  scalwsctl crds | kubectl apply --server-side --filename -\n\nExit codes: 0 printed, 1 it cannot be written."
     )]
     Crds,
-    /// Print the script with which a shell completes commands and flags.
+    /// Print a shell completion script.
     #[command(after_help = "\
 Examples:
   source <(scalwsctl completion bash)
@@ -188,63 +179,63 @@ Exit codes: 0 printed.")]
     Version,
 }
 
-/// `scalwsctl up`.
+/// Arguments of `scalwsctl up`.
 #[derive(Debug, Args)]
 pub struct UpArguments {
-    /// The folder with the manifests.
+    /// Manifest directory.
     #[arg(value_name = "DIR")]
     pub manifests: PathBuf,
-    /// The port for plain HTTP, on all addresses; 0 lets the system choose (see up.json in STATEDIR).
+    /// HTTP port, bound on all addresses; 0 picks a free port and records it in STATEDIR/up.json.
     #[arg(long, value_name = "PORT", default_value_t = 8080)]
     pub http: u16,
-    /// The port for HTTPS, on all addresses; 0 as above.
+    /// HTTPS port, bound on all addresses; 0 picks a free port.
     #[arg(long, value_name = "PORT", default_value_t = 8443)]
     pub https: u16,
-    /// The state directory: a lock, the epoch and readable statuses, never a key. Made if it is missing.
+    /// Directory for the lock, epoch and status files; created if missing. Never contains keys.
     #[arg(long, value_name = "STATEDIR", default_value = crate::state::DEFAULT)]
     pub state: PathBuf,
-    /// How many proxies serve the same ports, 1 to 64.
+    /// Number of proxies sharing the ports, 1 to 64.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub replicas: u16,
-    /// Start an echo server behind every loopback endpoint of DIR. Only then may loopback endpoints get traffic.
+    /// Allow loopback endpoints and start an echo server on each.
     #[arg(long)]
     pub echo: bool,
-    /// Publish an empty DIR even though the proxies still serve something.
+    /// Publish an empty DIR even if the proxies still have configuration.
     #[arg(long)]
     pub allow_empty: bool,
-    /// Let other namespaces add paths to a host. Its certificates, TLS mode and regex mode stay its owner's.
+    /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     #[arg(long)]
     pub cross_namespace_paths: bool,
-    /// Serve a web page of the status on this port of 127.0.0.1, for every user of this machine to read.
+    /// Serve the status page on this port of 127.0.0.1. The page is unauthenticated.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub status_page: Option<u16>,
-    /// How the log on stderr is written.
+    /// Format of the log on stderr.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log: LogFormat,
 }
 
-/// How a log is written.
+/// The log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// Lines for people.
+    /// Human-readable lines.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// `scalwsctl lint`.
+/// Arguments of `scalwsctl lint`.
 #[derive(Debug, Args)]
 pub struct LintArguments {
-    /// The folder with the manifests.
+    /// Manifest directory.
     #[arg(value_name = "DIR")]
     pub manifests: PathBuf,
-    /// Loopback endpoints get traffic, as with `up --echo`.
+    /// Allow loopback endpoints, as `up --echo` does.
     #[arg(long)]
     pub echo: bool,
-    /// Let other namespaces add paths to a host. Its certificates, TLS mode and regex mode stay its owner's.
+    /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     #[arg(long)]
     pub cross_namespace_paths: bool,
-    /// A table for people, or a document for programs.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,
 }
@@ -262,7 +253,7 @@ pub enum CaCommand {
 /// `scalwsctl ca init`.
 #[derive(Debug, Args)]
 pub struct CaInitArguments {
-    /// The folder, made if it is missing.
+    /// Output directory; created if missing.
     #[arg(value_name = "DIR")]
     pub folder: PathBuf,
     /// How long the CA is valid: a number with `h` or `d`.
@@ -270,22 +261,22 @@ pub struct CaInitArguments {
     pub valid: Duration,
 }
 
-/// `scalwsctl join-token`.
+/// Arguments of `scalwsctl join-token`.
 #[derive(Debug, Args)]
 pub struct JoinTokenArguments {
     /// The folder with the CA's ca.crt and ca.key.
     #[arg(long, value_name = "DIR")]
     pub ca_dir: PathBuf,
-    /// The pod's name, for people.
+    /// Pod name, for display.
     #[arg(long, value_name = "NAME")]
     pub pod: String,
-    /// The pod's UID, which tells agents apart [default: the pod's name].
+    /// Pod UID, which identifies the agent [default: the pod name].
     #[arg(long, value_name = "UID")]
     pub uid: Option<String>,
     /// The fleet that the pod belongs to.
     #[arg(long, value_name = "NS/NAME", default_value = "scalws/default", value_parser = fleet)]
     pub fleet: (String, String),
-    /// How long the token can be used: a number with `s`, `m`, `h` or `d`.
+    /// Token lifetime, such as `15m` or `30d`.
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = validity)]
     pub valid: Duration,
 }
@@ -326,13 +317,13 @@ fn validity(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| format!("{text:?} is out of range; from 1s to 3650d"))
 }
 
-/// Reads `namespace/name`.
+/// Parses `namespace/name`.
 fn fleet(text: &str) -> Result<(String, String), String> {
     match text.split_once('/') {
         Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() && !name.contains('/') => {
             Ok((namespace.to_owned(), name.to_owned()))
         }
-        _ => Err(format!("{text:?} is not a fleet; write NAMESPACE/NAME, such as scalws/default")),
+        _ => Err(format!("expected NAMESPACE/NAME, such as scalws/default")),
     }
 }
 
@@ -358,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn validities_and_fleets_are_read_or_refused_with_the_way_out() {
+    fn lifetimes_and_fleet_names_are_validated() {
         assert_eq!(validity("24h"), Ok(Duration::from_secs(86_400)));
         assert_eq!(validity("3650d"), Ok(Duration::from_secs(3_650 * 86_400)));
         for bad in ["", "0s", "5", "h", "-1h", "3651d", "99999999999999999999d", "1w"] {
@@ -371,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fixed_interface_is_understood() {
+    fn the_case_runner_flags_are_accepted() {
         let line = "scalwsctl up d --http 80 --https 443 --state s --replicas 3 --echo --allow-empty";
         let Command::Up(up) = Arguments::try_parse_from(line.split(' ')).unwrap().command else { panic!("not up") };
         assert_eq!((up.http, up.https, up.replicas, up.echo, up.allow_empty), (80, 443, 3, true, true));

@@ -1,6 +1,6 @@
-//! Kinds and objects as people type them for kubectl.
+//! Parses kinds and object references in kubectl syntax.
 
-/// The kinds that can have a status: name, plural and short names, and whether they are in a namespace.
+/// Kinds that can have a status, as (name, aliases, is namespaced).
 const KINDS: [(&str, &[&str], bool); 15] = [
     ("Ingress", &["ingresses", "ing"], true),
     ("IngressClass", &["ingressclasses"], false),
@@ -24,40 +24,40 @@ fn known(text: &str) -> Result<(&'static str, bool), String> {
     let word = text.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let found = KINDS.iter().find(|(kind, others, _)| kind.eq_ignore_ascii_case(&word) || others.contains(&&*word));
     found.map(|(kind, _, namespaced)| (*kind, *namespaced)).ok_or_else(|| {
-        format!("{text:?} is no kind that has a status here; these are: {}", KINDS.map(|(kind, ..)| kind).join(", "))
+        format!("unknown kind {text:?}; expected one of: {}", KINDS.map(|(kind, ..)| kind).join(", "))
     })
 }
 
-/// Reads a kind in any case, in the plural, or by its short name.
+/// Parses a kind, its plural or its short name, ignoring case.
 ///
 /// # Errors
-/// When it is none: waiting for a misspelt kind would succeed at once.
+/// Fails for an unknown kind, because waiting for a misspelled kind would succeed immediately.
 pub fn kind(text: &str) -> Result<String, String> {
     known(text).map(|(kind, _)| kind.to_owned())
 }
 
-/// Reads the name of an object or a namespace, which can then stand in a URL as it is.
+/// Parses an object or namespace name. The result needs no URL escaping.
 ///
 /// # Errors
-/// When it has other characters than a DNS subdomain (RFC 1123).
+/// Fails for characters that are not allowed in a DNS subdomain (RFC 1123).
 pub fn name(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     if text.starts_with(plain) && text.chars().all(|c| plain(c) || c == '-' || c == '.') {
         return Ok(text.to_owned());
     }
-    Err(format!("{text:?} is not a name; names have small letters, digits, `-` and `.`"))
+    Err(format!("invalid name {text:?}; use lowercase letters, digits, `-` and `.`"))
 }
 
-/// `Kind/namespace/name`, from what was typed, the namespace of `-n`, and the one that holds without it.
+/// Returns `Kind/namespace/name`. `flag` is the value of `-n`, and `otherwise` is the default namespace.
 ///
 /// # Errors
-/// When it names no object, or two namespaces.
+/// Fails if the reference is malformed or conflicts with `flag`.
 pub fn object(text: &str, flag: Option<&str>, otherwise: &str) -> Result<String, String> {
     let (kind, namespace, object) = match text.split('/').collect::<Vec<_>>()[..] {
         [kind, object] => (kind, flag.unwrap_or(otherwise), object),
         [kind, namespace, object] if flag.is_none_or(|flag| flag == namespace) => (kind, namespace, object),
-        [_, _, _] => return Err(format!("{text:?} names another namespace than -n; leave one out")),
-        _ => return Err(format!("{text:?} is not an object; write Ingress/shop/web, or ingress/web -n shop")),
+        [_, _, _] => return Err(format!("the namespace in {text:?} conflicts with -n; omit one")),
+        _ => return Err(format!("invalid object reference {text:?}; expected Ingress/shop/web, or ingress/web -n shop")),
     };
     let (kind, namespaced) = known(kind)?;
     let namespace = if namespaced { name(namespace)? } else { String::new() };
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_kubectl_takes_or_prints_is_understood() {
+    fn kubectl_references_are_parsed() {
         for (text, flag, wanted) in [
             ("Ingress/shop/web", None, "Ingress/shop/web"),
             ("ing/web", Some("shop"), "Ingress/shop/web"),

@@ -1,4 +1,4 @@
-//! The way to a controller in a cluster: kubeconfig, installation, Lease, and a port forwarded by the API server.
+//! Finds the leading controller replica in a cluster and connects to it by port forwarding.
 
 use std::env;
 use std::error::Error;
@@ -14,16 +14,16 @@ use tokio::sync::OnceCell;
 use super::{ClientError, Connection, within};
 use crate::cli::{TargetArguments, reference};
 
-/// The query for everything that the chart makes.
+/// The query that selects every object of the chart.
 pub const OF_THE_CHART: &str = "labelSelector=app.kubernetes.io/name%3Dscalws";
-/// Where the guide installs, for those who may not look everywhere.
+/// The namespace to search if the user cannot list Deployments cluster-wide.
 const USUAL_NAMESPACE: &str = "scalws-system";
-/// How often the Lease is looked at while an answer is outstanding.
+/// How often the Lease is polled while a request is in flight.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// A cluster, as a kubeconfig names it.
+/// A client for one cluster.
 pub struct Cluster {
-    /// Context and host of the API server, for people.
+    /// The context and API server host, for display.
     pub name: String,
     pub(super) flags: String,
     client: Client,
@@ -31,19 +31,19 @@ pub struct Cluster {
     installation: OnceCell<Installation>,
 }
 
-/// The controllers of a cluster.
+/// The controller Deployment in a cluster.
 #[derive(Clone, Debug)]
 pub struct Installation {
-    /// Where they are.
+    /// The namespace of the Deployment.
     pub namespace: String,
-    /// The name of their Deployment, and of their Lease.
+    /// The name of both the Deployment and the Lease.
     pub name: String,
-    /// Their Deployment, when it was found.
+    /// The Deployment at the time of discovery.
     pub deployment: Value,
 }
 
 impl Installation {
-    /// The value of a flag of the controllers; of `NAMESPACE/NAME` the name.
+    /// Returns the value of a controller flag, without any `NAMESPACE/` prefix.
     pub fn flag(&self, flag: &str) -> Option<&str> {
         let containers = list(&self.deployment["spec"]["template"]["spec"]["containers"]);
         let mut arguments = containers.iter().flat_map(|container| list(&container["args"]));
@@ -51,17 +51,17 @@ impl Installation {
     }
 }
 
-/// A field of an object that is a text; empty when it is not there.
+/// Returns a string field, or `""` if it is missing.
 pub fn text(field: &Value) -> &str {
     field.as_str().unwrap_or_default()
 }
 
-/// A field of an object that is a list; empty when it is not there.
+/// Returns an array field, or an empty slice if it is missing.
 pub fn list(field: &Value) -> &[Value] {
     field.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// `namespace/name` of an object.
+/// Returns the object's `namespace/name`.
 pub fn named(object: &Value) -> String {
     format!("{}/{}", text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]))
 }
@@ -71,12 +71,12 @@ fn has_kubeconfig() -> bool {
         || env::home_dir().is_some_and(|home| home.join(".kube/config").exists())
 }
 
-/// Whether kubectl would have a cluster to ask.
+/// Returns whether a kubeconfig or an in-cluster environment exists.
 pub(super) fn is_configured() -> bool {
     has_kubeconfig() || env::var_os("KUBERNETES_SERVICE_HOST").is_some()
 }
 
-/// The configuration in the order of kubectl, and the name of its context.
+/// Loads the client configuration and context name with kubectl's precedence.
 async fn configuration(arguments: &TargetArguments) -> Result<(Config, Option<String>), Box<dyn Error>> {
     let kubeconfig = match &arguments.kubeconfig {
         Some(file) => Kubeconfig::read_from(file)?,
@@ -91,12 +91,12 @@ async fn configuration(arguments: &TargetArguments) -> Result<(Config, Option<St
 impl Cluster {
     pub(crate) async fn open(arguments: &TargetArguments) -> Result<Cluster, ClientError> {
         let unusable = |error: &dyn Error| {
-            // Further lines quote the file, which has credentials.
+            // Later lines quote the file, which contains credentials.
             let why = error.to_string().lines().next().unwrap_or_default().to_owned();
-            ClientError::Lasting(format!("the kubeconfig cannot be used: {why}; see `kubectl config get-contexts`"))
+            ClientError::Lasting(format!("failed to load the kubeconfig: {why}; see `kubectl config get-contexts`"))
         };
         let (mut config, context) = configuration(arguments).await.map_err(|error| unusable(&*error))?;
-        // Each command knows how long it goes on, and says what the last answer was.
+        // Each command retries up to its own deadline and reports the last error.
         config.default_retry = false;
         let host = config.cluster_url.host().unwrap_or_default();
         let name = format!("{} ({host})", context.as_deref().unwrap_or("of this pod"));
@@ -114,41 +114,41 @@ impl Cluster {
         })
     }
 
-    /// The namespace of the context.
+    /// Returns the context's namespace.
     pub fn namespace(&self) -> &str {
         self.client.default_namespace()
     }
 
-    /// What the API server has at a path, as text.
+    /// Returns the API server's response to `GET path` as text.
     ///
     /// # Errors
-    /// When it says no, or nothing in time.
+    /// Fails on an error response, a connection failure or a timeout.
     pub async fn read(&self, path: &str) -> Result<String, ClientError> {
         let request = Request::get(path).body(Vec::new()).map_err(unaskable)?;
         self.answered(self.client.request_text(request)).await
     }
 
-    /// The object at a path.
+    /// Returns the object at `path`.
     ///
     /// # Errors
-    /// As [`Cluster::read`].
+    /// See [`Cluster::read`].
     pub async fn get(&self, path: &str) -> Result<Value, ClientError> {
         let request = Request::get(path).body(Vec::new()).map_err(unaskable)?;
         self.answered(self.client.request(request)).await
     }
 
-    /// The objects at a path.
+    /// Returns the items of the list at `path`.
     ///
     /// # Errors
-    /// As [`Cluster::read`].
+    /// See [`Cluster::read`].
     pub async fn items(&self, path: &str) -> Result<Vec<Value>, ClientError> {
         Ok(list(&self.get(path).await?["items"]).to_vec())
     }
 
-    /// Whether the API server allows what the `spec` of a SubjectAccessReview describes. Nothing is stored.
+    /// Returns whether a SubjectAccessReview with this `spec` is allowed.
     ///
     /// # Errors
-    /// As [`Cluster::read`].
+    /// See [`Cluster::read`].
     pub async fn allows(&self, spec: Value) -> Result<bool, ClientError> {
         let request = Request::post("/apis/authorization.k8s.io/v1/subjectaccessreviews")
             .header(header::CONTENT_TYPE, "application/json")
@@ -161,10 +161,10 @@ impl Cluster {
         let server = format!("the API server of {}", self.name);
         let failed = |error| match error {
             kube::Error::Api(status) => match status.code {
-                401 => ClientError::Lasting(format!("{server} does not take your credentials; log in again")),
+                401 => ClientError::Lasting(format!("{server} rejected your credentials; log in again")),
                 403 => ClientError::Forbidden(status.message),
                 404 => ClientError::Absent(status.message),
-                code => ClientError::Passing(format!("{server} answered {code}: {}", status.message)),
+                code => ClientError::Passing(format!("{server} returned {code}: {}", status.message)),
             },
             error => {
                 let cause = anyhow::Error::from(error).root_cause().to_string();
@@ -174,10 +174,10 @@ impl Cluster {
         within(&server, async { call.await.map_err(failed) }).await
     }
 
-    /// The controllers. They are found by the labels of their Deployment: a Lease that they made anew has none.
+    /// Finds the controller Deployment by its labels. A recreated Lease has no labels to search by.
     ///
     /// # Errors
-    /// When there are none, or several installations.
+    /// Fails unless there is exactly one installation.
     pub async fn installation(&self) -> Result<&Installation, ClientError> {
         let find = || async {
             match &self.deployments().await?[..] {
@@ -187,12 +187,12 @@ impl Cluster {
                     deployment: deployment.clone(),
                 }),
                 [] => Err(ClientError::Absent(format!(
-                    "no controllers are found in cluster {}; install the chart scalws, or give another --context or \
+                    "no controller found in cluster {}; install the scalws chart, or check --context and \
                      --controller-namespace",
                     self.name
                 ))),
                 several => Err(ClientError::Lasting(format!(
-                    "there are several installations ({}); choose one with --controller-namespace",
+                    "found several installations ({}); select one with --controller-namespace",
                     several.iter().map(named).collect::<Vec<_>>().join(", ")
                 ))),
             }
@@ -207,59 +207,59 @@ impl Cluster {
             return self.items(&only(namespace)).await;
         }
         match self.items(&format!("/apis/apps/v1/{query}")).await {
-            // Not the context's namespace: there a tenant could pose as the controllers.
+            // A tenant could impersonate the controller in the context's namespace, so do not search there.
             Err(ClientError::Forbidden(_)) => self.items(&only(USUAL_NAMESPACE)).await,
             found => found,
         }
     }
 
-    /// The Lease of the controllers.
+    /// Returns the leader election Lease.
     ///
     /// # Errors
-    /// As [`Cluster::installation`] and [`Cluster::read`].
+    /// See [`Cluster::installation`] and [`Cluster::read`].
     pub async fn lease(&self) -> Result<Value, ClientError> {
         let Installation { namespace, name, .. } = self.installation().await?;
         self.get(&format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}")).await
     }
 
-    /// The name of the pod that holds the Lease.
+    /// Returns the name of the pod that holds the Lease.
     ///
     /// # Errors
-    /// When nobody does.
+    /// Fails if the Lease is unreadable or has no holder.
     pub async fn leader(&self) -> Result<String, ClientError> {
         let Installation { namespace, name, .. } = self.installation().await?;
         let lease = self.lease().await?;
-        // A holder is the name of its host, `_`, and a number for each start.
+        // The holder identity is `<hostname>_<number>`.
         let holder = text(&lease["spec"]["holderIdentity"]).split('_').next().unwrap_or_default();
         reference::name(holder)
-            .map_err(|_| ClientError::Passing(format!("no controller leads: nobody holds Lease {namespace}/{name}")))
+            .map_err(|_| ClientError::Passing(format!("no leader: Lease {namespace}/{name} has no holder")))
     }
 
-    /// Ends when another pod holds the Lease. A connection to a lost node does not break by itself.
+    /// Resolves when another pod holds the Lease. A connection to a failed node would otherwise hang.
     pub(super) async fn deposed(&self, pod: &str) -> ClientError {
         loop {
             tokio::time::sleep(LOOK).await;
             if self.leader().await.is_ok_and(|leader| leader != pod) {
-                return ClientError::Passing(format!("{pod} leads no more"));
+                return ClientError::Passing(format!("{pod} is no longer the leader"));
             }
         }
     }
 
-    /// A connection to the status API in the pod of a controller.
+    /// Connects to the status API of a controller pod.
     ///
     /// # Errors
-    /// When the API server does not forward the port.
+    /// Fails if port forwarding fails.
     pub async fn forward(&self, pod: &str) -> Result<Connection, ClientError> {
         let namespace = &self.installation().await?.namespace;
         let peer = format!("port {} of controller {namespace}/{pod}", status::PORT);
         let pods = Api::<Pod>::namespaced(self.client.clone(), namespace);
         let unreached = |why: &str| ClientError::Passing(format!("{peer} cannot be reached: {why}"));
         let mut forwarder = match self.answered(pods.portforward(pod, &[status::PORT])).await {
-            // A Lease outlasts its holder.
+            // The Lease may still name a deleted pod.
             Err(ClientError::Absent(why) | ClientError::Passing(why)) => return Err(unreached(&why)),
             forwarder => forwarder?,
         };
-        let stream = forwarder.take_stream(status::PORT).ok_or_else(|| unreached("it is not forwarded"))?;
+        let stream = forwarder.take_stream(status::PORT).ok_or_else(|| unreached("the port was not forwarded"))?;
         let mut connection = Connection::over(stream, peer).await?;
         connection.forwarder = Some(forwarder);
         Ok(connection)
@@ -267,5 +267,5 @@ impl Cluster {
 }
 
 fn unaskable(error: http::Error) -> ClientError {
-    ClientError::Lasting(format!("no request can be made of it: {error}"))
+    ClientError::Lasting(format!("invalid request: {error}"))
 }

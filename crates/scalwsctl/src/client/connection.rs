@@ -1,4 +1,4 @@
-//! HTTP/1.1 to one controller, over a unix socket or a forwarded port.
+//! Sends HTTP/1.1 requests to one controller over a Unix socket or a forwarded port.
 
 use http::{Method, Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -12,10 +12,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::ClientError;
 
-/// The longest answer that is read: a status of 50,000 objects is about 40 MiB.
+/// The maximum response size in bytes. The status of 50,000 objects is about 40 MiB.
 const ANSWER_LIMIT: usize = 1 << 30;
 
-/// An answer.
+/// A buffered HTTP response.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// The status code.
@@ -25,48 +25,48 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The body as text.
+    /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// The body as a document.
+    /// Parses the body as JSON.
     ///
     /// # Errors
-    /// When it is no such document.
+    /// Fails if the body is not a valid `T`.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         serde_json::from_slice(&self.body).map_err(|error| {
-            let way_out = "take the scalwsctl of its release";
-            ClientError::Lasting(format!("the controller's answer is not understood ({error}); {way_out}"))
+            let way_out = "use the scalwsctl of the controller's release";
+            ClientError::Lasting(format!("failed to parse the controller's response ({error}); {way_out}"))
         })
     }
 
-    /// The answer, if it says yes.
+    /// Returns the response if its status is 2xx.
     ///
     /// # Errors
-    /// What it says otherwise.
+    /// Returns [`Answer::refusal`] otherwise.
     pub fn success(self) -> Result<Answer, ClientError> {
         if self.status.is_success() { Ok(self) } else { Err(self.refusal()) }
     }
 
-    /// What an answer means that says no.
+    /// Converts an error response to a [`ClientError`].
     pub fn refusal(&self) -> ClientError {
         let failure = self.read::<Failure>().ok().filter(|failure| !failure.error.is_empty());
         let why = failure.map_or_else(|| self.text(), |failure| failure.error);
-        let text = format!("the controller answered {}: {}", self.status, why.trim_end());
+        let text = format!("the controller returned {}: {}", self.status, why.trim_end());
         if self.is_passing() { ClientError::Passing(text) } else { ClientError::Lasting(text) }
     }
 
-    /// Whether it comes from a controller that does not lead, or that starts or ends.
+    /// Returns whether the controller is a follower, starting or shutting down.
     pub(super) fn is_passing(&self) -> bool {
         matches!(self.status, StatusCode::MISDIRECTED_REQUEST | StatusCode::SERVICE_UNAVAILABLE)
     }
 }
 
-/// A connection. Dropping it closes it.
+/// A connection to a controller, closed on drop.
 pub struct Connection {
     sender: SendRequest<Full<Bytes>>,
-    /// Who is at the other end, for people.
+    /// The peer's name in error messages.
     peer: String,
     pub(super) forwarder: Option<Portforwarder>,
 }
@@ -77,7 +77,7 @@ impl Connection {
         peer: String,
     ) -> Result<Connection, ClientError> {
         let (sender, driver) = handshake(TokioIo::new(stream)).await.map_err(|error| broken(&peer, &error))?;
-        // It ends with the sender.
+        // The task exits when the sender is dropped.
         tokio::spawn(driver);
         Ok(Connection { sender, peer, forwarder: None })
     }
@@ -85,7 +85,7 @@ impl Connection {
     /// Sends one request.
     ///
     /// # Errors
-    /// When the connection breaks before the answer is complete.
+    /// Fails if the connection closes before the response is complete.
     pub async fn send(&mut self, method: Method, path: &str, body: Vec<u8>) -> Result<Answer, ClientError> {
         let peer = &self.peer;
         let request = Request::builder()
@@ -94,7 +94,7 @@ impl Connection {
             .header(header::HOST, "localhost")
             .header(header::CONTENT_TYPE, "application/json")
             .body(Full::new(Bytes::from(body)))
-            .map_err(|error| ClientError::Lasting(format!("{path} cannot be asked for: {error}")))?;
+            .map_err(|error| ClientError::Lasting(format!("invalid request path {path}: {error}")))?;
         self.sender.ready().await.map_err(|error| broken(peer, &error))?;
         let (head, body) = self.sender.send_request(request).await.map_err(|error| broken(peer, &error))?.into_parts();
         let body = Limited::new(body, ANSWER_LIMIT).collect().await.map_err(|error| broken(peer, &error))?;
@@ -104,7 +104,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // By itself it would wait for the other end, whose node may be gone.
+        // A graceful close would wait for the peer, whose node may be down.
         if let Some(forwarder) = &self.forwarder {
             forwarder.abort();
         }
@@ -112,5 +112,5 @@ impl Drop for Connection {
 }
 
 fn broken(peer: &str, error: &dyn std::fmt::Display) -> ClientError {
-    ClientError::Passing(format!("{peer} did not answer: {error}"))
+    ClientError::Passing(format!("{peer} did not respond: {error}"))
 }

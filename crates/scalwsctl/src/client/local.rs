@@ -1,4 +1,4 @@
-//! The way to a controller on this machine: the unix socket that is given, or that `up.json` names.
+//! Connects to a local controller through a Unix socket, given directly or read from `up.json`.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use crate::state::UpFile;
 
 pub(super) async fn socket(path: &Path) -> Result<Connection, ClientError> {
     let stream = UnixStream::connect(path).await.map_err(|why| {
-        ClientError::Absent(format!("the controller's socket {} does not answer ({why})", path.display()))
+        ClientError::Absent(format!("failed to connect to the controller socket {}: {why}", path.display()))
     })?;
     Connection::over(stream, "the controller".to_owned()).await
 }
@@ -17,7 +17,7 @@ pub(super) async fn socket(path: &Path) -> Result<Connection, ClientError> {
 pub(super) async fn up(state: &Path) -> Result<Connection, ClientError> {
     let file = up_file(state)?;
     socket(&file.controller_socket).await.map_err(|error| match is_running(file.pid) {
-        // Killed and not yet restarted: the supervisor is alive, so it comes back.
+        // The supervisor is alive and will restart the controller.
         true => ClientError::Passing(error.to_string()),
         false => not_up(state, &error.to_string()),
     })
@@ -26,14 +26,14 @@ pub(super) async fn up(state: &Path) -> Result<Connection, ClientError> {
 pub(super) fn up_file(state: &Path) -> Result<UpFile, ClientError> {
     match UpFile::read(state) {
         Ok(Some(file)) => Ok(file),
-        Ok(None) if !state.exists() => Err(not_up(state, "there is no such directory")),
-        Ok(None) => Err(not_up(state, "nothing runs there")),
-        Err(error) => Err(not_up(state, &format!("up.json cannot be read: {error}"))),
+        Ok(None) if !state.exists() => Err(not_up(state, "no such directory")),
+        Ok(None) => Err(not_up(state, "up.json not found")),
+        Err(error) => Err(not_up(state, &format!("failed to read up.json: {error}"))),
     }
 }
 
 fn not_up(state: &Path, why: &str) -> ClientError {
-    ClientError::Absent(format!("no live `scalwsctl up` on {}: {why}", state.display()))
+    ClientError::Absent(format!("`scalwsctl up` is not running in {}: {why}", state.display()))
 }
 
 fn is_running(pid: u32) -> bool {
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_directory_that_a_dead_up_left_behind_is_no_live_one() {
+    async fn a_stale_up_file_is_reported_as_not_running() {
         let state = tempfile::tempdir().unwrap();
         assert!(matches!(up(state.path()).await, Err(ClientError::Absent(_))));
         let mut child = std::process::Command::new("true").spawn().unwrap();

@@ -1,4 +1,4 @@
-//! The status API as seen from outside: questions go to whichever controller leads at a target, also after a change.
+//! Implements a status API client that reconnects when the leader changes.
 
 pub mod cluster;
 mod connection;
@@ -16,62 +16,62 @@ pub use target::Target;
 
 use crate::output::{clean, note};
 
-/// How long one step may take, and how long a restart or a change of leader is waited for.
+/// The timeout of one step, and how long transient errors are retried.
 const LIMIT: Duration = Duration::from_secs(10);
-/// How long a question may take with its whole answer, which may be large and come from afar.
+/// The timeout of a request to a cluster, including a possibly large response body.
 const QUESTION_LIMIT: Duration = Duration::from_secs(60);
 
-/// Why there is no answer, by what asking again could bring.
+/// A failed request, classified by whether a retry can help.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
-    /// It is not there, unless somebody starts or makes it.
+    /// The process or object does not exist.
     #[error("{0}")]
     Absent(String),
-    /// A restart, a change of leader, a lost connection: it may be over in a moment.
+    /// A restart, leader change or connection failure.
     #[error("{0}")]
     Passing(String),
-    /// The API server does not let this user.
+    /// The API server denied access.
     #[error("{0}")]
     Forbidden(String),
-    /// Asking again is of no use.
+    /// A retry cannot succeed.
     #[error("{0}")]
     Lasting(String),
 }
 
-/// One step, within 10 s.
+/// Runs `step` with a 10 s timeout.
 ///
 /// # Errors
-/// Those of the step, or that `who` is silent.
+/// Returns the error of `step`, or a transient error that names `who`.
 pub async fn within<T>(who: &str, step: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
     tokio::time::timeout(LIMIT, step).await.unwrap_or_else(|_| Err(silent(who, LIMIT)))
 }
 
 fn silent(who: &str, limit: Duration) -> ClientError {
-    ClientError::Passing(format!("{who} did not answer within {} s", limit.as_secs()))
+    ClientError::Passing(format!("{who} did not respond within {} s", limit.as_secs()))
 }
 
-/// The controller that leads at a target.
+/// A client for the leading controller replica of a [`Target`].
 pub struct Controller {
     target: Target,
-    /// Kept between questions: each forwarded port is a line in the audit log.
+    /// Reused, because every port forward adds an audit log entry.
     connection: Option<Connection>,
-    /// The pod that was last connected to, and empty outside of a cluster.
+    /// The pod last connected to; empty outside a cluster.
     pod: Option<String>,
     is_announced: bool,
 }
 
 impl Controller {
-    /// Connects when there is a question.
+    /// Creates a client that connects on the first request.
     pub fn at(target: Target) -> Controller {
         Controller { target, connection: None, pod: None, is_announced: false }
     }
 
-    /// Also says on stderr who answers, and again when that changes.
+    /// Creates a client that also prints the target to stderr whenever the leader changes.
     pub fn announced(target: Target) -> Controller {
         Controller { is_announced: true, ..Controller::at(target) }
     }
 
-    /// Who answers, for people.
+    /// Returns the target and its leader, for display.
     pub fn source(&self) -> String {
         match self.pod.as_deref() {
             None | Some("") => clean(&self.target.to_string()),
@@ -79,12 +79,12 @@ impl Controller {
         }
     }
 
-    /// How long to pause before asking again.
+    /// Returns the delay between retries.
     pub fn pause(&self) -> Duration {
         Duration::from_millis(if matches!(self.target, Target::Cluster(_)) { 500 } else { 50 })
     }
 
-    /// Taken out while it is used, so that one whose question was given up is never used again.
+    /// Takes or opens the connection. Moving it out ensures that it is not reused after a canceled request.
     pub(crate) async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         if let Some(connection) = self.connection.take() {
             return Ok(connection);
@@ -103,10 +103,10 @@ impl Controller {
         Ok(connection)
     }
 
-    /// One request, once. A follower's answer is none.
+    /// Sends one request without retrying.
     ///
     /// # Errors
-    /// When no leader answers.
+    /// Fails if the controller is unreachable, or returns 421 or 503.
     pub async fn send(&mut self, method: Method, path: &str, body: Vec<u8>) -> Result<Answer, ClientError> {
         let mut connection = self.take_connection().await?;
         let sent = connection.send(method, path, body);
@@ -124,10 +124,10 @@ impl Controller {
         Ok(answer)
     }
 
-    /// Asks until what is passing has passed, for 10 s at most.
+    /// Retries transient errors for up to 10 s.
     ///
     /// # Errors
-    /// The last one.
+    /// Returns the last error.
     pub async fn patiently<T>(
         &mut self,
         question: impl AsyncFn(&mut Controller) -> Result<T, ClientError>,
@@ -142,34 +142,34 @@ impl Controller {
         }
     }
 
-    /// `GET`, once.
+    /// Sends one `GET` request.
     ///
     /// # Errors
-    /// As [`Controller::send`]; also when the answer says no.
+    /// Fails like [`Controller::send`], and on any status other than 2xx.
     pub async fn get(&mut self, path: &str) -> Result<Answer, ClientError> {
         self.send(Method::GET, path, Vec::new()).await?.success()
     }
 
-    /// The leader's overview, once.
+    /// Returns the leader's overview.
     ///
     /// # Errors
-    /// As [`Controller::get`]; also when a follower answers, which hears no agents.
+    /// Fails like [`Controller::get`], and if the replica is a follower, which has no agent sessions.
     pub async fn overview(&mut self) -> Result<Overview, ClientError> {
         let overview: Overview = self.get("/v1/overview").await?.read()?;
         if overview.leading {
             return Ok(overview);
         }
         self.connection = None;
-        let leader = overview.leader.map(|leader| format!("; the one at {leader} does")).unwrap_or_default();
-        Err(ClientError::Passing(format!("the controller that answered does not lead{leader}")))
+        let leader = overview.leader.map(|leader| format!("; the leader is {leader}")).unwrap_or_default();
+        Err(ClientError::Passing(format!("this controller replica is not the leader{leader}")))
     }
 
-    /// `POST /v1/wait`, once, to be answered at `end` at the latest. Under `up` each of its agents is waited for.
+    /// Sends `POST /v1/wait` with the deadline `end`. Under `up`, waits for all of its agents.
     ///
     /// # Errors
-    /// As [`Controller::send`]; also when the answer is none of those that are defined.
+    /// Fails like [`Controller::send`], and on an unexpected status.
     pub async fn wait(&mut self, mut request: WaitRequest, end: Instant) -> Result<WaitAnswer, ClientError> {
-        // First, since it takes of the time.
+        // Connect first, so that the remaining time is accurate.
         self.connection = Some(self.take_connection().await?);
         if let Target::Up(state) = &self.target {
             let up = local::up_file(state)?;

@@ -1,4 +1,4 @@
-//! Who is asked: what the flags name; without them the only one that there is; never a guess between two.
+//! Selects the controller to query, and fails if the choice is ambiguous.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -9,22 +9,22 @@ use super::cluster::{self, Cluster};
 use crate::cli::TargetArguments;
 use crate::state::{DEFAULT, up_file};
 
-/// Where a controller is.
+/// The location of a controller.
 #[derive(Clone)]
 pub enum Target {
-    /// Under the `up` of this state directory.
+    /// The state directory of a running `up`.
     Up(PathBuf),
-    /// Behind this socket.
+    /// A Unix socket.
     Socket(PathBuf),
-    /// In a cluster: whichever leads.
+    /// The current leader in a cluster.
     Cluster(Arc<Cluster>),
 }
 
 impl Target {
-    /// The one that the arguments mean. Nobody is asked anything yet.
+    /// Resolves the arguments to a target without connecting.
     ///
     /// # Errors
-    /// When they could mean two, or none, or the kubeconfig cannot be used.
+    /// Fails unless exactly one target matches, or if the kubeconfig is invalid.
     pub async fn choose(arguments: &TargetArguments) -> Result<Target, ClientError> {
         if let Some(state) = &arguments.state {
             return Ok(Target::Up(state.clone()));
@@ -39,15 +39,15 @@ impl Target {
             (false, true) => Ok(Target::Cluster(Arc::new(Cluster::open(arguments).await?))),
             (true, false) => Ok(Target::Up(DEFAULT.into())),
             (true, true) => Err(ClientError::Lasting(format!(
-                "there is both a cluster and an `up` in this folder; say which: --context NAME, or --state {DEFAULT}"
+                "found both a cluster and a local `up`; select one with --context NAME, or --state {DEFAULT}"
             ))),
             (false, false) => Err(ClientError::Lasting(format!(
-                "there is no kubeconfig, and no `up` on ./{DEFAULT}; say whom to ask: --kubeconfig FILE, or --state STATEDIR"
+                "found no kubeconfig and no `up` in ./{DEFAULT}; pass --kubeconfig FILE, or --state STATEDIR"
             ))),
         }
     }
 
-    /// The flags that lead here again, for commands that are suggested.
+    /// Returns the flags that select this target, for suggested commands.
     pub fn flags(&self) -> String {
         match self {
             Target::Up(state) => format!("--state {}", state.display()),

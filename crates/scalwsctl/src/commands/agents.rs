@@ -1,4 +1,4 @@
-//! `scalwsctl agents`: the agents of each fleet, the worst first.
+//! `scalwsctl agents` lists the agents of each fleet, unhealthy ones first.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ pub(super) async fn run(target: &Target, arguments: &AgentsArguments) -> Result<
     fleets.retain(|fleet| {
         arguments.namespaces.covers(&fleet.name) && only.as_ref().is_none_or(|only| *only == fleet.name)
     });
-    ensure!(!fleets.is_empty(), "there is no such fleet; these there are: {all}");
+    ensure!(!fleets.is_empty(), "no such fleet; available fleets: {all}");
     if let Some(node) = &arguments.node {
         fleets.iter_mut().for_each(|fleet| fleet.agents.retain(|agent| agent.node == *node));
         fleets.retain(|fleet| !fleet.agents.is_empty());
-        ensure!(!fleets.is_empty(), "no proxy is known on node {node}");
+        ensure!(!fleets.is_empty(), "no proxy found on node {node}");
     }
     show(arguments.output, &fleets, |wide, paint| {
         fleets.iter().map(|fleet| render(fleet, true, wide, paint) + "\n").collect()
@@ -30,7 +30,7 @@ pub(super) async fn run(target: &Target, arguments: &AgentsArguments) -> Result<
     Ok(DONE)
 }
 
-/// How many agents are in each state, the worst first.
+/// Summarizes the number of agents in each state.
 pub(super) fn counted(fleet: &FleetStatus) -> String {
     let counts = AgentState::ALL.into_iter().filter_map(|state| {
         let count = fleet.agents.iter().filter(|agent| agent.state == state).count();
@@ -51,12 +51,12 @@ pub(super) fn state_cell(state: AgentState) -> Cell {
     }
 }
 
-/// Microseconds for people; nothing for none.
+/// Formats microseconds, or returns an empty string for `None`.
 pub(super) fn micros(time: Option<u64>) -> String {
     time.map(|time| span(Duration::from_micros(time))).unwrap_or_default()
 }
 
-/// A fleet with `all` of its agents, or with the worst.
+/// Renders a fleet. Truncates the agent list unless `all` is set.
 pub(super) fn render(fleet: &FleetStatus, all: bool, wide: bool, paint: Paint) -> String {
     let counts = if is_well(fleet) { paint.good(&counted(fleet)) } else { paint.bad(&counted(fleet)) };
     let head = format!("{} {}, generation {}: {counts}\n", paint.strong("FLEET"), clean(&fleet.name), fleet.generation);

@@ -1,4 +1,4 @@
-//! `scalwsctl ca init`: makes the authority that several controllers share.
+//! `scalwsctl ca init` creates the CA that controller replicas share.
 
 use std::time::SystemTime;
 
@@ -8,13 +8,13 @@ use super::{DONE, FAILED};
 use crate::cli::CaInitArguments;
 use crate::output::{answer, clean, say};
 
-/// Runs the command and gives its exit code.
+/// Runs the command and returns its exit code.
 pub fn run(arguments: &CaInitArguments) -> u8 {
     let folder = &arguments.folder;
-    match ca_dir::create(folder, "ScalWS authority", SystemTime::now(), arguments.valid) {
+    match ca_dir::create(folder, "ScalWS CA", SystemTime::now(), arguments.valid) {
         Ok(()) => {
             let shown = |file| clean(&folder.join(file).display().to_string());
-            answer(&format!("made {} and {}", shown(CERTIFICATE), shown(KEY)));
+            answer(&format!("created {} and {}", shown(CERTIFICATE), shown(KEY)));
             DONE
         }
         Err(error) => {

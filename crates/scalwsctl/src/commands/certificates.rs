@@ -1,4 +1,4 @@
-//! The certificates of objects as tables for people: when they end, and which hosts wait for one.
+//! Renders tables of certificate expiry and of hosts that lack a certificate.
 
 use std::collections::BTreeSet;
 
@@ -7,13 +7,13 @@ use status::{CertificateStatus, Expiry, ObjectStatus};
 use super::columns::{self, Tone, cell, toned};
 use crate::output::Paint;
 
-/// Each table after an empty line; nothing where there is nothing to say.
+/// Renders each non-empty table, preceded by a blank line.
 pub(super) fn render(objects: &[ObjectStatus], wide: bool, paint: Paint) -> String {
     let tables = [in_use(objects, wide, paint), candidates(objects, wide, paint)];
     tables.iter().filter(|table| !table.is_empty()).flat_map(|table| ["\n", table]).collect()
 }
 
-/// What ends first comes first.
+/// Renders the certificates in order of expiry.
 fn in_use(objects: &[ObjectStatus], wide: bool, paint: Paint) -> String {
     let mut all = Vec::from_iter(objects.iter().flat_map(|object| &object.certificates).collect::<BTreeSet<_>>());
     let rest = columns::shorten(&mut all, wide, |certificate| certificate.state == Expiry::Valid);

@@ -1,11 +1,10 @@
-//! Rows in aligned columns. Every cell is cleaned on its way in.
+//! Renders tables with aligned columns and sanitized cells.
 
 use crate::output::{Paint, clean};
 
-/// How a cell is painted, such as [`Paint::bad`].
+/// A cell style, such as [`Paint::bad`].
 pub(super) type Tone = fn(Paint, &str) -> String;
 
-/// One cell.
 pub(super) struct Cell(String, Tone);
 
 pub(super) fn cell(text: &str) -> Cell {
@@ -16,7 +15,7 @@ pub(super) fn toned(text: &str, tone: Tone) -> Cell {
     Cell(clean(text), tone)
 }
 
-/// The lines of a table. A column that is empty in every row is left out.
+/// Renders a table, omitting columns that are empty in every row.
 pub(super) fn render<const N: usize>(titles: [&str; N], rows: &[[Cell; N]], paint: Paint) -> String {
     let width = |column: usize| {
         let widest = rows.iter().map(|row| row[column].0.chars().count()).max().filter(|widest| *widest > 0)?;
@@ -38,7 +37,7 @@ pub(super) fn render<const N: usize>(titles: [&str; N], rows: &[[Cell; N]], pain
     out
 }
 
-/// Shortens a list that has the worst first to what fits a screen, unless it is to be `wide`; gives the line that says so.
+/// Truncates `rows` to one screen unless `wide` is set, and returns a line that summarizes the rest.
 pub(super) fn shorten<T>(rows: &mut Vec<T>, wide: bool, is_well: impl Fn(&T) -> bool) -> String {
     const ROWS: usize = 20;
     if wide || rows.len() <= ROWS {
@@ -46,8 +45,8 @@ pub(super) fn shorten<T>(rows: &mut Vec<T>, wide: bool, is_well: impl Fn(&T) -> 
     }
     let rest = rows.split_off(ROWS);
     match rest.iter().filter(|row| !is_well(row)).count() {
-        0 => format!("and {} more, all well (-o wide)\n", rest.len()),
-        unwell => format!("and {} more, {unwell} of them not well (-o wide)\n", rest.len()),
+        0 => format!("and {} more, all healthy (-o wide)\n", rest.len()),
+        unwell => format!("and {} more, {unwell} of them unhealthy (-o wide)\n", rest.len()),
     }
 }
 
@@ -56,10 +55,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_out_is_counted_and_never_taken_for_well() {
+    fn truncated_unhealthy_rows_are_counted() {
         let rest = |wide, well_from| shorten(&mut (0..30).collect(), wide, |row: &u8| *row >= well_from);
-        assert_eq!(rest(false, 3), "and 10 more, all well (-o wide)\n");
-        assert_eq!(rest(false, 22), "and 10 more, 2 of them not well (-o wide)\n");
+        assert_eq!(rest(false, 3), "and 10 more, all healthy (-o wide)\n");
+        assert_eq!(rest(false, 22), "and 10 more, 2 of them unhealthy (-o wide)\n");
         assert_eq!(rest(true, 22), "");
     }
 }

@@ -1,4 +1,4 @@
-//! `scalwsctl confirm`: publishes a world that the shrink guard holds.
+//! `scalwsctl confirm` resumes updates that the mass-deletion guard paused.
 
 use anyhow::Result;
 use http::Method;
@@ -10,11 +10,11 @@ use crate::output::answer;
 pub(super) async fn run(target: &Target) -> Result<u8> {
     let mut controller = Controller::announced(target.clone());
     if let Target::Cluster(_) = target {
-        // A follower would say yes too, and publish nothing.
+        // A follower would accept the request but publish nothing.
         controller.patiently(Controller::overview).await?;
     }
-    // Once only: the next leader may hold another world than the one that was meant.
+    // Never retry: a new leader may have paused a different deletion.
     within("the controller", controller.send(Method::POST, "/v1/confirm", Vec::new())).await?.success()?;
-    answer("confirmed: the world as it is now is published");
+    answer("confirmed: the current cluster state is published");
     Ok(DONE)
 }

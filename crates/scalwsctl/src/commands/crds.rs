@@ -1,12 +1,11 @@
-//! `scalwsctl crds`: the definition of our own kind, as this version reads it.
+//! `scalwsctl crds` prints the ProxyFleet CRD.
 
 use super::{DONE, FAILED};
 use crate::output::{answer, say};
 
-/// What stands before it.
 const HEAD: &str = "# Written from the types of the controller (`scalwsctl crds`): change those, not this.";
 
-/// Runs the command and gives its exit code.
+/// Runs the command and returns its exit code.
 pub fn run() -> u8 {
     match serde_saphyr::to_string(&translate::objects::fleet_definition()) {
         Ok(text) => {
@@ -14,7 +13,7 @@ pub fn run() -> u8 {
             DONE
         }
         Err(error) => {
-            say(&format!("the definition cannot be written: {error}"));
+            say(&format!("failed to serialize the CRD: {error}"));
             FAILED
         }
     }

@@ -1,4 +1,4 @@
-//! `scalwsctl join-token`: prints what lets the agent of one pod enroll.
+//! `scalwsctl join-token` prints a token with which one agent enrolls.
 
 use std::io::ErrorKind;
 use std::time::SystemTime;
@@ -13,7 +13,7 @@ use super::{DONE, FAILED};
 use crate::cli::JoinTokenArguments;
 use crate::output::{answer, clean, say};
 
-/// Runs the command and gives its exit code.
+/// Runs the command and returns its exit code.
 pub fn run(arguments: &JoinTokenArguments) -> u8 {
     match token(arguments, SystemTime::now()) {
         Ok(token) => {
@@ -31,7 +31,7 @@ fn token(arguments: &JoinTokenArguments, now: SystemTime) -> anyhow::Result<Zero
     let authority = ca_dir::read(&arguments.ca_dir).map_err(|error| {
         let missing = matches!(&error, CaDirError::Io { cause, .. } if cause.kind() == ErrorKind::NotFound);
         let told = anyhow::Error::from(error);
-        if missing { told.context("no authority (`scalwsctl ca init DIR` makes one)") } else { told }
+        if missing { told.context("no CA found (create one with `scalwsctl ca init DIR`)") } else { told }
     })?;
     let (namespace, name) = &arguments.fleet;
     let uid = arguments.uid.as_deref().unwrap_or(&arguments.pod);
@@ -40,8 +40,8 @@ fn token(arguments: &JoinTokenArguments, now: SystemTime) -> anyhow::Result<Zero
         .filter(|agent| !agent.pod.is_empty())
         .with_context(|| {
             format!(
-                "pod {:?}, UID {uid:?} or fleet {namespace}/{name} cannot be a name: lower-case letters, digits, '-' and '.', \
-                 a letter or digit at both ends, 253 at most (63 for the namespace)",
+                "invalid pod {:?}, UID {uid:?} or fleet {namespace}/{name}: use up to 253 (namespace: 63) \
+                 lowercase letters, digits, '-' and '.', starting and ending with a letter or digit",
                 arguments.pod
             )
         })?;
@@ -57,7 +57,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_printed_token_proves_the_pod_until_its_time_is_over() {
+    fn a_token_authenticates_the_pod_until_it_expires() {
         let dir = tempfile::tempdir().unwrap();
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         let mut arguments = JoinTokenArguments {
@@ -82,7 +82,7 @@ mod tests {
         let key_file = dir.path().join("ca.key");
         std::fs::set_permissions(&key_file, std::fs::Permissions::from_mode(0o644)).unwrap();
         let said = format!("{:#}", token(&arguments, now).unwrap_err());
-        assert!(said.contains("0644") && said.contains("chmod 600") && !said.contains("makes one"), "{said}");
+        assert!(said.contains("0644") && said.contains("chmod 600") && !said.contains("create one"), "{said}");
         std::fs::set_permissions(&key_file, std::fs::Permissions::from_mode(0o600)).unwrap();
         arguments.pod = "No_Name".to_owned();
         assert!(format!("{:#}", token(&arguments, now).unwrap_err()).contains("No_Name"));

@@ -1,4 +1,4 @@
-//! `scalwsctl lint`: reads a folder and says what would become of each object, without starting anything.
+//! `scalwsctl lint` translates a manifest directory offline and reports the result for each object.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -16,27 +16,27 @@ use super::{DONE, FAILED};
 use crate::cli::LintArguments;
 use crate::output::{Paint, clean, say, show};
 
-/// Ports of listeners; they do not change what is refused.
+/// Listener ports, which do not affect the result.
 const PORTS: (u16, u16) = (80, 443);
 
-/// What was found.
+/// The command's output.
 #[derive(Debug, Serialize)]
 struct Report {
-    /// What an API server would have refused, and what cannot be read; as in the status document.
+    /// Invalid and unreadable files, in the format of the status document.
     files: Vec<FileStatus>,
-    /// Every object that has a verdict, and every Ingress of another controller.
+    /// Every object with a status, and every Ingress of another controller.
     objects: Vec<ObjectStatus>,
-    /// Kinds that are not read, and the files with such objects.
+    /// Ignored kinds and the files that contain them.
     unused: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// Runs the command and gives its exit code.
+/// Runs the command and returns its exit code.
 pub fn run(arguments: &LintArguments) -> u8 {
     let folder = &arguments.manifests;
     let mut read = match manifests::read(folder) {
         Ok(read) => read,
         Err(error) => {
-            say(&format!("the folder of manifests {} cannot be read: {error}", folder.display()));
+            say(&format!("failed to read the manifest directory {}: {error}", folder.display()));
             return FAILED;
         }
     };
@@ -47,7 +47,7 @@ pub fn run(arguments: &LintArguments) -> u8 {
     };
     let report = examine(&mut read, settings);
     if let Err(error) = show(arguments.output, &report, |_, paint| render(&report, read.files(), paint)) {
-        say(&format!("the report cannot be written: {error}"));
+        say(&format!("failed to serialize the report: {error}"));
         return FAILED;
     }
     if report.is_good() { DONE } else { FAILED }
@@ -55,14 +55,14 @@ pub fn run(arguments: &LintArguments) -> u8 {
 
 impl Report {
     fn is_good(&self) -> bool {
-        // An API server would refuse a ProxyFleet with such a setting.
+        // An API server would reject a ProxyFleet with an invalid setting.
         let has_bad_setting =
             |o: &ObjectStatus| o.events.iter().any(|event| event.reason == translate::reasons::SETTING_INVALID);
         self.files.is_empty() && !self.objects.iter().any(|o| o.verdict() == Verdict::Refused || has_bad_setting(o))
     }
 }
 
-/// The objects of a folder, with these settings.
+/// Builds the cluster state from a manifest directory.
 pub(super) fn world(folder: &Index, settings: Settings) -> World {
     let mut world = World::new(settings);
     for object in folder.objects() {
@@ -110,7 +110,7 @@ pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
         .collect();
     let said = events.iter().any(|e| e.kind == EventType::Warning && e.reason == "Rejected");
     if draft.served == Served::Refused && !said {
-        let message = "nothing of it would be served".to_owned();
+        let message = "the object would not be served".to_owned();
         events.push(Event { kind: EventType::Warning, reason: "Rejected".to_owned(), message });
     }
     ObjectStatus { reference: reference.to_string(), events, ..ObjectStatus::default() }
@@ -145,7 +145,7 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
     }
     let count = |wanted: Verdict| report.objects.iter().filter(|o| o.verdict() == wanted && !o.is_not_ours()).count();
     out.push_str(&format!(
-        "\nobjects in {files} files: {} accepted, {} not ours, {} degraded, {} refused; {} faults of files\n",
+        "\nobjects in {files} files: {} accepted, {} not ours, {} degraded, {} refused; {} file errors\n",
         count(Verdict::Accepted),
         report.objects.iter().filter(|o| o.is_not_ours()).count(),
         count(Verdict::Degraded),
@@ -174,14 +174,14 @@ mod tests {
     }
 
     #[test]
-    fn a_good_folder_is_good() {
+    fn a_valid_directory_passes() {
         let report = examine_texts(&[SERVICE, INGRESS, "apiVersion: v1\nkind: Pod\nmetadata: {name: p}\n"]);
         assert!(report.is_good(), "{report:?}");
         assert_eq!(report.objects[0].reference, "Ingress/a/web");
     }
 
     #[test]
-    fn what_is_not_read_is_named_by_its_place_and_the_rest_is_examined() {
+    fn invalid_documents_are_located_and_the_rest_is_linted() {
         let bad =
             INGRESS.replace("rules:", "rules: 7\n  other:").replace("name: web, namespace", "name: bad, namespace");
         let report = examine_texts(&["kind: [", &format!("{SERVICE}---\n{bad}---\n{INGRESS}")]);
@@ -191,14 +191,14 @@ mod tests {
         assert!(lines[0].starts_with("0.yaml, document 1 at line 1: not valid YAML at line 1"), "{text}");
         assert!(lines[0].ends_with(" (ManifestInvalid)"), "{text}");
         assert!(lines[1].starts_with("1.yaml, document 2 at line 5: Ingress/a/bad: spec.rules: 7: "), "{text}");
-        let summary = "\nobjects in 2 files: 1 accepted, 0 not ours, 0 degraded, 0 refused; 2 faults of files\n";
+        let summary = "\nobjects in 2 files: 1 accepted, 0 not ours, 0 degraded, 0 refused; 2 file errors\n";
         assert!(text.ends_with(summary), "{text}");
         assert_eq!(report.files[1].findings[0].object.as_deref(), Some("Ingress/a/bad"));
         assert_eq!(report.objects[0].reference, "Ingress/a/web");
     }
 
     #[test]
-    fn what_nobody_here_serves_is_said_and_is_no_fault() {
+    fn other_classes_and_kinds_are_reported_without_failing() {
         let other = INGRESS.replace("ingressClassName: nginx", "ingressClassName: another");
         let report =
             examine_texts(&[SERVICE, &other, "apiVersion: networking.k8s.io/v1\nkind: Ingres\nmetadata: {name: p}\n"]);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_of_the_gateway_api_that_is_not_read_is_named() {
+    fn an_unsupported_gateway_api_kind_is_reported() {
         let report = examine_texts(&["apiVersion: gateway.networking.k8s.io/v1\nkind: New\nmetadata: {name: one}\n"]);
         let text = render(&report, 1, Paint::plain());
         assert!(text.starts_with("0.yaml, document 1 at line 1: New/default/one: New is not built yet"), "{text}");

@@ -1,4 +1,4 @@
-//! One module per command.
+//! Dispatches the command line to one module per command.
 
 mod agents;
 pub mod ca;
@@ -27,18 +27,18 @@ use crate::cli::{Arguments, CaCommand, Command, TargetArguments};
 use crate::client::{ClientError, Target};
 use crate::output::{answer, clean, note, say};
 
-/// Done.
+/// The command succeeded.
 pub const DONE: u8 = 0;
-/// It failed, or the answer is no.
+/// The command failed, or its result is negative.
 pub const FAILED: u8 = 1;
-/// Wrong arguments, or they do not say whom to ask.
+/// The arguments are invalid or the target is ambiguous.
 pub const USAGE: u8 = 2;
-/// The world is held until `scalwsctl confirm`.
+/// Updates are paused until `scalwsctl confirm`.
 pub const HELD: u8 = 3;
-/// Neither yes nor no can be said.
+/// The result is inconclusive.
 pub const UNKNOWN: u8 = 4;
 
-/// Runs one command and gives its exit code.
+/// Runs one command and returns its exit code.
 pub fn run(arguments: Arguments) -> ExitCode {
     let code = match &arguments.command {
         Command::Up(arguments) => crate::up::run(arguments),
@@ -70,12 +70,12 @@ pub fn run(arguments: Arguments) -> ExitCode {
     ExitCode::from(code)
 }
 
-/// Drives a command that asks a controller to its end on this thread. `unanswered` is the exit code of its errors.
+/// Resolves the target and runs `command` on this thread. Returns `error_code` if the command fails.
 fn ask(at: &TargetArguments, unanswered: u8, command: impl AsyncFnOnce(&Target) -> anyhow::Result<u8>) -> u8 {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            say(&format!("cannot start: {error}"));
+            say(&format!("failed to start the async runtime: {error}"));
             return unanswered;
         }
     };
@@ -87,17 +87,17 @@ fn ask(at: &TargetArguments, unanswered: u8, command: impl AsyncFnOnce(&Target) 
         }
     };
     let ended = runtime.block_on(command(&target));
-    // A name server that does not answer is not waited for.
+    // Do not wait for a hung DNS lookup.
     runtime.shutdown_background();
     ended.unwrap_or_else(|error| {
         say(&clean(&format!("{error:#}")));
         match (error.downcast_ref(), &target) {
             (Some(ClientError::Forbidden(_)), _) => note(
-                "An administrator can bind you to the chart's Role (scalws-operator). Give --controller-namespace unless it is \
-                 scalws-system.",
+                "An administrator can bind you to the chart's Role (scalws-operator). Pass \
+                 --controller-namespace unless it is scalws-system.",
             ),
             (Some(ClientError::Passing(_)), Target::Cluster(_)) => {
-                note(&format!("To see why: {}", suggestion("check", &target)));
+                note(&format!("To diagnose: {}", suggestion("check", &target)));
             }
             _ => {}
         }
@@ -105,12 +105,12 @@ fn ask(at: &TargetArguments, unanswered: u8, command: impl AsyncFnOnce(&Target) 
     })
 }
 
-/// A command to type next, which asks the same target.
+/// Returns a command line for the same target.
 fn suggestion(command: &str, target: &Target) -> String {
     clean(format!("scalwsctl {command} {}", target.flags()).trim_end())
 }
 
-/// Why the world is held, and the way out from here: the controller cannot know how it was reached.
+/// Replaces the `confirm` hint in the controller's message with one that selects this target.
 fn held(message: &str, target: &Target) -> String {
     const WAY_OUT: &str = "; to publish it as it is: ";
     let why = message.rsplit_once(WAY_OUT).map_or(message, |(why, _)| why);

@@ -1,4 +1,4 @@
-//! `scalwsctl status`: the controller's status document, as it is or as tables.
+//! `scalwsctl status` prints the controller's status document, raw or as tables.
 
 use anyhow::Result;
 use status::{Document, Overview};
@@ -12,7 +12,7 @@ pub(super) async fn run(target: &Target, arguments: &StatusArguments) -> Result<
     let reply = fetch(&mut Controller::announced(target.clone()), target).await?;
     let namespaces = &arguments.namespaces;
     if arguments.output == Format::Json && namespaces.namespace.is_none() {
-        // As it came, with the keys that only a later release knows.
+        // Print the body unparsed to preserve fields from newer releases.
         answer(&clean_json(reply.text().trim_end()));
         return Ok(DONE);
     }
@@ -23,15 +23,15 @@ pub(super) async fn run(target: &Target, arguments: &StatusArguments) -> Result<
     Ok(DONE)
 }
 
-/// The status document; of a cluster only the leader's.
+/// Fetches the status document. In a cluster, accepts only the leader's.
 pub(super) async fn fetch(controller: &mut Controller, target: &Target) -> Result<Answer, ClientError> {
     let question = async |controller: &mut Controller| {
         let reply = controller.get("/v1/status").await?;
-        // The document does not say whose it is.
+        // The document does not indicate whether it came from the leader.
         match target {
             Target::Cluster(_) => drop(controller.overview().await?),
             Target::Socket(_) if !controller.get("/v1/overview").await?.read::<Overview>()?.leading => {
-                say("this controller does not lead, so it does not know what is live");
+                say("this controller replica is not the leader, so liveness is unknown");
             }
             _ => {}
         }
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_well_comes_first_and_says_why() {
+    fn unhealthy_entries_come_first_with_a_reason() {
         let text = text(
             r#"{"fleets":[{"name":"scalws/default","generation":7,"agents":[
                   {"name":"replica-0","state":"current","applied":7,"lag_us":1500},
@@ -100,7 +100,7 @@ WITHOUT A READY ENDPOINT (requests get 503)
     }
 
     #[test]
-    fn a_held_world_is_said_first_with_the_way_out() {
+    fn paused_updates_come_first_with_the_confirm_command() {
         let text = text(r#"{"held":"the folder is gone"}"#);
         assert!(text.starts_with("HELD the folder is gone; to publish it as it is: scalwsctl confirm --state s\n"));
     }

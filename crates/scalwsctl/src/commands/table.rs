@@ -1,4 +1,4 @@
-//! Objects as a table for people: what is not well comes first.
+//! Renders objects as a table, unhealthy ones first.
 
 use status::ObjectStatus;
 
@@ -6,7 +6,7 @@ use super::columns::{self, Tone, cell, toned};
 use super::verdict::{Judged as _, Verdict};
 use crate::output::Paint;
 
-/// One line per reason; an object that is well has one line without a reason.
+/// Renders one row per reason, or a single row for a healthy object.
 pub(super) fn objects(objects: &[ObjectStatus], wide: bool, paint: Paint) -> String {
     if objects.is_empty() {
         return "no objects\n".to_owned();

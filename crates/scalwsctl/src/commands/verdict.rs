@@ -1,22 +1,22 @@
-//! The verdict on one object that follows from its status.
+//! Summarizes an object's conditions and Events as one health value.
 
 use status::{EventType, ObjectStatus, Served};
 
-/// What becomes of an object.
+/// The health of an object, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
-    /// Nothing of it is served.
+    /// The object is not served.
     Refused,
-    /// It is served in part, or something about it is wrong.
+    /// The object is partially served or has a warning.
     Degraded,
-    /// It is not known yet.
+    /// The result is not known yet.
     Unsettled,
-    /// All is well.
+    /// The object has no problems.
     Accepted,
 }
 
 impl Verdict {
-    /// In one word.
+    /// Returns the display name.
     pub fn word(self) -> &'static str {
         match self {
             Verdict::Refused => "refused",
@@ -27,15 +27,15 @@ impl Verdict {
     }
 }
 
-/// What people are told of an object.
+/// Derives display values from an object's status.
 pub trait Judged {
-    /// The first rule that holds; the rules are those of `e2e/cases/README.md`, section "Verdicts".
+    /// Returns the health by the rules in `e2e/cases/README.md`.
     fn verdict(&self) -> Verdict;
-    /// The verdict in one word for people, who want to know too that nobody asked us to serve the object.
+    /// Returns the name of the health value, or `not ours`.
     fn word(&self) -> &'static str;
-    /// Whether it belongs to another controller, or to none.
+    /// Returns whether the object belongs to another controller or to none.
     fn is_not_ours(&self) -> bool;
-    /// Why it is not simply accepted: reason and message, each pair once, the worst first.
+    /// Returns the distinct (reason, message) pairs of the object's problems, rejections first.
     fn reasons(&self) -> Vec<(String, String)>;
 }
 
@@ -46,7 +46,7 @@ impl Judged for ObjectStatus {
         let refused = accepted.peek().is_some() && accepted.all(|c| c.status == "False");
         let mut warnings = self.events.iter().filter(|e| e.kind == EventType::Warning).peekable();
         let warned = warnings.peek().is_some();
-        // A body that stopped a proxy is disabled everywhere; what that leaves of the object, the controller knows.
+        // Quarantine disables one resource; `served` shows whether anything else of the object remains.
         let disabled = self.served == Some(Served::Refused) && self.events.iter().any(|e| e.reason == "Quarantined");
         if refused || disabled || warnings.any(|e| matches!(e.reason.as_str(), "Rejected" | "Refused" | "Invalid")) {
             Verdict::Refused
@@ -84,7 +84,7 @@ impl Judged for ObjectStatus {
                 out.push(pair);
             }
         }
-        // What is live nowhere for a reason of its own is no fault of the proxies.
+        // Do not blame the proxies if the object's own error keeps it from being live anywhere.
         if let Some(late) = self.liveness.as_ref().filter(|on| on.live < on.of && (on.live > 0 || out.is_empty())) {
             let named = &late.lagging[..late.lagging.len().min(3)];
             let others = (late.of - late.live).saturating_sub(named.len());
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_hold_in_their_order() {
+    fn the_first_matching_rule_applies() {
         let cases = [
             (r#"{"events":[{"type":"Warning","reason":"Rejected","message":""}]}"#, Verdict::Refused),
             (r#"{"conditions":[{"type":"Accepted","status":"False"}]}"#, Verdict::Refused),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_come_once_and_the_worst_first() {
+    fn reasons_are_deduplicated_and_rejections_come_first() {
         let seen = object(
             r#"{"events":[{"type":"Warning","reason":"A","message":"m"},{"type":"Warning","reason":"A","message":"m"},
                 {"type":"Warning","reason":"Rejected","message":"n"},{"type":"Normal","reason":"B","message":""}]}"#,

@@ -1,4 +1,4 @@
-//! `scalwsctl wait`: until every agent has given its verdict on what the source holds now.
+//! `scalwsctl wait` blocks until every agent has sent an ACK or NACK for the current cluster state.
 
 use std::time::Duration;
 
@@ -11,10 +11,9 @@ use crate::cli::{Format, WaitArguments};
 use crate::client::{ClientError, Controller, Target};
 use crate::output::{Paint, clean, count, say, show};
 
-/// With less time than this the controller is not asked again: it could only say that it is still reading, in the place of
-/// what it said before.
+/// The minimum time left for a retry. A shorter attempt would replace a useful response with "still reading".
 const LEAST: Duration = Duration::from_millis(250);
-/// How much longer than it was given the controller's answer may take before it counts as hung.
+/// How far past the deadline a response may arrive.
 const GRACE: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8> {
@@ -23,7 +22,7 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
         show(arguments.output, &answer, |wide, paint| arrived(&answer, wide, paint))?;
     }
     if let Some(why) = &answer.held {
-        say(&format!("the new world is held: {}", held(&why.message, target)));
+        say(&format!("updates are paused: {}", held(&why.message, target)));
         return Ok(HELD);
     }
     if !answer.live {
@@ -34,7 +33,7 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
     Ok(if arguments.strict && (answer.unserved > 0 || answer.objects == 0) { FAILED } else { DONE })
 }
 
-/// Asks until there is a final answer or time is up. Who is asked later has a later moment in mind, which includes this one.
+/// Retries until a final response or the timeout. A retry waits for a newer state, which includes the original one.
 async fn last_answer(target: &Target, arguments: &WaitArguments) -> Result<WaitAnswer> {
     let end = Instant::now() + arguments.timeout;
     let mut controller = Controller::announced(target.clone());
@@ -46,11 +45,11 @@ async fn last_answer(target: &Target, arguments: &WaitArguments) -> Result<WaitA
     };
     loop {
         let asked = tokio::time::timeout_at(end + GRACE, controller.wait(request.clone(), end)).await;
-        match asked.unwrap_or_else(|_| Err(ClientError::Passing("no answer within the time".to_owned()))) {
+        match asked.unwrap_or_else(|_| Err(ClientError::Passing("timed out waiting for a response".to_owned()))) {
             Ok(answer) if answer.live || answer.held.is_some() => return Ok(answer),
             Err(error @ (ClientError::Forbidden(_) | ClientError::Lasting(_))) => return Err(error.into()),
             last if Instant::now() + controller.pause() + LEAST >= end => {
-                // A controller that is missing all the time uses the whole timeout too.
+                // Use the full timeout even if the controller never appears.
                 tokio::time::sleep_until(end).await;
                 return last.with_context(|| format!("not known to be live after {:?}", arguments.timeout));
             }
@@ -59,34 +58,34 @@ async fn last_answer(target: &Target, arguments: &WaitArguments) -> Result<WaitA
     }
 }
 
-/// What is said when there is nothing more to wait for.
+/// Renders the result of a completed wait.
 fn arrived(answer: &WaitAnswer, wide: bool, paint: Paint) -> String {
     let objects = count(answer.objects, "object");
     let mut left_out = answer.left_out.iter().map(|agent| format!("  {}\n", clean(agent))).collect();
     let rest = columns::shorten(&mut left_out, wide, |_| false);
     let verdict = match (answer.unserved, answer.objects) {
-        (0, 0) => "nothing to wait for: there is no such object of ours".to_owned(),
+        (0, 0) => "nothing to wait for: no matching object belongs to this controller".to_owned(),
         (0, _) => format!("{}: {objects}", paint.good("live")),
         (unserved, _) => {
             let head = paint.bad(&format!("NOT SERVED IN FULL: {unserved} of {objects}"));
             let table = table::objects(&answer.troubles, wide, paint);
             let rest = match unserved.saturating_sub(answer.troubles.len()) {
                 0 => String::new(),
-                more => format!("`scalwsctl status -o wide` names {more} others"),
+                more => format!("`scalwsctl status -o wide` lists {more} more"),
             };
-            format!("{head}, and waiting does not change that\n{table}{rest}")
+            format!("{head}; waiting longer will not help\n{table}{rest}")
         }
     };
     if left_out.is_empty() {
         return verdict;
     }
-    let head = paint.fair("This says nothing of these proxies, which are neither connected nor known to be ready:");
+    let head = paint.fair("These proxies were skipped because they are neither connected nor known to be ready:");
     format!("{}\n{head}\n{}{rest}", verdict.trim_end(), left_out.concat())
 }
 
 fn who_lags(answer: &WaitAnswer, wide: bool) -> String {
     if answer.lagging.is_empty() {
-        return "  the controller named nobody who lags".to_owned();
+        return "  the controller reported no lagging agents".to_owned();
     }
     let mut lines =
         answer.lagging.iter().map(|one| format!("  {}: {}\n", clean(&one.agent), clean(&one.why))).collect();
@@ -99,7 +98,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn without_a_live_up_it_waits_till_the_timeout() {
+    async fn waits_until_the_timeout_if_up_is_not_running() {
         let state = tempfile::tempdir().unwrap();
         let start = Instant::now();
         let arguments = WaitArguments { timeout: Duration::from_millis(120), ..WaitArguments::default() };
@@ -108,14 +107,14 @@ mod tests {
     }
 
     #[test]
-    fn those_who_lag_are_named() {
+    fn lagging_agents_are_listed() {
         let answer: WaitAnswer =
             serde_json::from_str(r#"{"live":false,"lagging":[{"agent":"replica-1","why":"not connected"}]}"#).unwrap();
         assert_eq!(who_lags(&answer, false), "  replica-1: not connected\n");
     }
 
     #[test]
-    fn live_is_said_only_of_something_and_of_all_of_it() {
+    fn live_requires_at_least_one_object_and_all_objects_served() {
         let said = |objects, unserved| {
             arrived(&WaitAnswer { live: true, objects, unserved, ..WaitAnswer::default() }, false, Paint::plain())
         };

@@ -1,4 +1,4 @@
-//! `scalwsctl why`: where one object is live and since when, where it is not, and why.
+//! `scalwsctl why` shows where an object is live, and the reason wherever it is not.
 
 use std::time::Duration;
 
@@ -38,13 +38,13 @@ pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8>
     })
 }
 
-/// The answer in one line.
+/// Renders the one-line summary.
 fn headline(why: &Why, paint: Paint) -> String {
     let (all, without) = (why.agents.len(), why.agents.iter().filter(|at| !at.live).count());
     let verdict = match why.object.served {
         _ if why.doubt.is_some() => paint.fair("IN DOUBT"),
         _ if why.live => paint.good(&format!("live on {all} of {all} proxies")),
-        Some(Served::NotOurs) => paint.bad("NOT LIVE: it is not ours"),
+        Some(Served::NotOurs) => paint.bad("NOT LIVE: it does not belong to this controller"),
         Some(Served::Refused) => paint.bad("NOT LIVE: it is refused"),
         Some(Served::Partly) => paint.bad("NOT SERVED IN FULL"),
         _ if without > 0 => paint.bad(&format!("NOT LIVE on {without} of {all} proxies")),
@@ -58,9 +58,9 @@ fn headline(why: &Why, paint: Paint) -> String {
 fn render(why: &Why, wide: bool, paint: Paint) -> String {
     let mut head = headline(why, paint);
     if let Some(doubt) = &why.doubt {
-        head += &format!("  What follows may be about an earlier version: {}\n", clean(doubt));
+        head += &format!("  This may describe an earlier version: {}\n", clean(doubt));
     }
-    // Who lags is in the table.
+    // The table lists the lagging agents.
     for (reason, message) in (ObjectStatus { liveness: None, ..why.object.clone() }).reasons() {
         head += &format!("  {}: {}\n", paint.fair(&clean(&reason)), clean(&message));
     }
@@ -89,7 +89,7 @@ fn agents(why: &Why, wide: bool, paint: Paint) -> String {
     let mut agents: Vec<&AtAgent> = why.agents.iter().collect();
     let rest = columns::shorten(&mut agents, wide, |at| at.live);
     let row = |at: &AtAgent| {
-        // An agent that has all that is left of an object does not serve the object.
+        // An up-to-date agent still does not serve the refused parts of an object.
         let live = match (at.live, why.object.served) {
             (true, Some(Served::Full)) => toned("yes", Paint::good),
             (true, Some(Served::Partly)) => toned("in part", Paint::fair),
@@ -109,7 +109,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn no_field_steers_the_terminal_and_a_doubt_is_never_called_live() {
+    fn fields_are_sanitized_and_stale_data_is_never_reported_live() {
         let x = "a\x1b[2J\u{9b}\r\u{202e}";
         let why = json!({
             "live": true, "doubt": x, "backends": [{ "service": x, "endpoints": [x] }],

@@ -1,47 +1,47 @@
-//! What is said of a request, as `scalwsctl explain -o json` writes it.
+//! Defines the output of `scalwsctl explain -o json`.
 
 use serde::Serialize;
 
-/// What becomes of a request.
+/// How a proxy handles a request.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Explanation {
-    /// What it comes to if all conditions hold: one, or several between which weights or a session decide.
+    /// The outcomes if all conditions hold. Weights or session affinity select among several.
     pub outcomes: Vec<Branch>,
-    /// What only the proxy can tell, in the order in which it is asked.
+    /// Checks made at request time, in evaluation order.
     pub conditions: Vec<Condition>,
-    /// How it gets there.
+    /// The steps that lead to the outcomes.
     pub steps: Vec<Step>,
 }
 
-/// An outcome, and how often it is the one.
+/// An outcome and its probability.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Branch {
-    /// From 0 to 1. What has 0 is reached only by sessions that are bound to it.
+    /// From 0 to 1. A branch with share 0 is reached only through session affinity.
     pub share: f64,
     /// The outcome.
     #[serde(flatten)]
     pub outcome: Outcome,
 }
 
-/// How a request ends.
+/// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Outcome {
-    /// A backend gets it.
+    /// The request is forwarded to a backend.
     Forward {
         /// The pool.
         pool: String,
-        /// Its members, or the name that the proxy resolves.
+        /// The pool's members, or the DNS name that the proxy resolves.
         endpoints: Vec<String>,
-        /// The Host that the backend sees.
+        /// The upstream Host header.
         host: String,
-        /// Path and query that it sees.
+        /// The upstream path and query.
         target: String,
-        /// For a backend of error pages: what the proxy would have answered.
+        /// The proxy's own response, if this backend serves an error page in its place.
         #[serde(skip_serializing_if = "Option::is_none")]
         instead_of: Option<Box<Outcome>>,
     },
-    /// A backend gets the bytes of the connection.
+    /// The connection is passed through to a backend.
     Stream {
         /// The pool.
         pool: String,
@@ -50,21 +50,21 @@ pub enum Outcome {
     },
     /// The proxy redirects.
     Redirect {
-        /// The status.
+        /// The status code.
         status: u16,
-        /// Where to.
+        /// The Location header.
         location: String,
     },
-    /// The proxy answers by itself.
+    /// The proxy generates the response.
     Answer {
-        /// The status.
+        /// The status code.
         status: u16,
-        /// A sentence for people.
+        /// A human-readable reason.
         why: String,
     },
-    /// The connection ends without an answer.
+    /// The connection is closed without a response.
     Closed {
-        /// A sentence for people.
+        /// A human-readable reason.
         why: String,
     },
 }
@@ -82,7 +82,7 @@ impl Outcome {
         vec![Branch { share: 1.0, outcome: self }]
     }
 
-    /// Whether the proxy turns the request away, be it with an error page.
+    /// Returns whether the proxy rejects the request, with or without a custom error page.
     pub fn is_error(&self) -> bool {
         matches!(
             self,
@@ -93,20 +93,20 @@ impl Outcome {
     }
 }
 
-/// Something that must hold for the request to go on.
+/// A check that the request must pass.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Condition {
-    /// One of these is enough.
+    /// Alternatives, one of which must be met.
     pub any_of: Vec<Need>,
-    /// What comes of the request without it.
+    /// The outcome if none is met.
     pub otherwise: Outcome,
 }
 
-/// What the configuration does not tell of a request.
+/// A requirement that can be evaluated only at request time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Need {
-    /// A client certificate of the host's authorities.
+    /// A client certificate signed by one of the host's CAs.
     Certificate,
     /// No client certificate at all.
     NoCertificate,
@@ -114,29 +114,29 @@ pub enum Need {
     Subject,
     /// The client is within its limits at this proxy.
     WithinLimits,
-    /// A user with the right password.
+    /// Valid basic authentication credentials.
     Password,
     /// 2xx from the authentication service.
     Approval,
 }
 
-/// One thing that takes part.
+/// One step of request processing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Step {
-    /// What it is.
+    /// The processing stage.
     pub stage: Stage,
-    /// Which.
+    /// The resource or rule involved.
     pub name: String,
-    /// What it means for this request, for people.
+    /// A human-readable description of the effect.
     pub detail: String,
-    /// The objects that it came from, `Kind/namespace/name`.
+    /// The source objects, as `Kind/namespace/name`.
     pub from: Vec<String>,
 }
 
-/// What takes part in a request. `Outranked` is a route that fits too, and lost.
+/// A stage of request processing. `Outranked` is a matching route with lower precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-#[allow(missing_docs, reason = "they are the words of the glossary")]
+#[allow(missing_docs, reason = "the glossary defines these terms")]
 pub enum Stage {
     Listener,
     Client,

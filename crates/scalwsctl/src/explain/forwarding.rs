@@ -1,4 +1,4 @@
-//! Where a request that was let in is sent: shares, canary, mirror and error pages.
+//! Explains backend selection: weights, canaries, mirrors and error pages.
 
 use config::{
     BODY_BYTES_DEFAULT, Balancing, Body, Canary, CanaryHeader, ErrorPages, ForwardAction, Kind, MemberSource,
@@ -10,11 +10,11 @@ use router::{CanaryDecision, CanaryRule, RequestInfo};
 use super::{Branch, Onward, Outcome, Resources, Stage, Walk};
 use crate::output::count;
 
-/// A pool as requests find it.
+/// A pool with its resolved endpoints.
 pub(super) struct Pool<'a> {
-    /// As people know it.
+    /// The display name.
     pub(super) name: String,
-    /// None if it is not live.
+    /// Empty if the pool is not live.
     pub(super) endpoints: Vec<String>,
     origin: &'a [ObjectRef],
     body: Result<&'a PoolBody, &'a str>,
@@ -23,16 +23,16 @@ pub(super) struct Pool<'a> {
 impl Resources {
     pub(super) fn pool(&self, name: &PoolName) -> Pool<'_> {
         let (origin, body) = self.get(Kind::Pool, name);
-        let body = body.and_then(|body| if let Body::Pool(body) = body { Ok(body) } else { Err("it is no pool") });
+        let body = body.and_then(|body| if let Body::Pool(body) = body { Ok(body) } else { Err("not a pool") });
         let endpoints = body.map(|body| self.endpoints(&body.members)).unwrap_or_default();
-        // One without an origin is of no Service, but of the server in a URL.
+        // A pool without an origin comes from a URL rather than a Service.
         let namespace = if origin.is_empty() { String::new() } else { format!("{}/", name.namespace) };
         Pool { name: format!("{namespace}{}:{}", name.service, name.port), endpoints, origin, body }
     }
 }
 
 impl Pool<'_> {
-    /// Why it has no endpoints.
+    /// Returns why the pool has no endpoints.
     pub(super) fn lack(&self) -> String {
         match self.body {
             Ok(_) => format!("{} has no ready endpoint", self.name),
@@ -67,11 +67,11 @@ impl Pool<'_> {
 }
 
 impl<'a> Walk<'a> {
-    /// `covered` is how many bytes of the path a prefix covered.
+    /// `covered` is the length of the matched path prefix in bytes.
     pub(super) fn forward(&mut self, action: &ForwardAction, facts: &RequestInfo<'_>, covered: usize) -> Vec<Branch> {
         let legs = self.legs(action, facts);
         if let Some(mirror) = &action.options.mirror {
-            self.pool(Stage::Mirror, &mirror.pool, "gets a copy, which nothing waits for");
+            self.pool(Stage::Mirror, &mirror.pool, "receives an asynchronous copy");
         }
         let pages = action.options.error_pages.as_deref().map(|it| (it, self.pool(Stage::Errors, &it.pool, &duty(it))));
         let pages = pages.filter(|(_, pool)| !pool.endpoints.is_empty());
@@ -98,7 +98,7 @@ impl<'a> Walk<'a> {
         legs.into_iter().map(|(share, leg)| Branch { share, outcome: outcome(leg) }).collect()
     }
 
-    /// Every pool that may get the request, or the answer in its place, each with its share from 0 to 1.
+    /// Returns each candidate pool, or the response that replaces it, with its share from 0 to 1.
     fn legs(&mut self, action: &ForwardAction, facts: &RequestInfo<'_>) -> Vec<(f64, Onward<Pool<'a>>)> {
         let mut legs = self.shares(action);
         let Some(canary) = &action.options.canary else { return legs };
@@ -119,7 +119,7 @@ impl<'a> Walk<'a> {
             |balancing| matches!(balancing, Balancing::Cookie(cookie) if facts.cookies(&cookie.name).next().is_some()),
         );
         if in_session && !canary.rule.ignore_affinity {
-            self.say(Stage::Canary, "session", &[], "stays where its cookie was set, whatever the shares are");
+            self.say(Stage::Canary, "session", &[], "the affinity cookie overrides the weights");
         } else {
             legs.retain(|(share, _)| *share > 0.0);
         }
@@ -130,10 +130,10 @@ impl<'a> Walk<'a> {
         let weight = |(Share::Pool { weight, .. } | Share::Status { weight, .. }): &Share| f64::from(*weight);
         let total: f64 = action.shares.iter().map(weight).sum();
         if total <= 0.0 {
-            return vec![(1.0, Err(Outcome::answer(500, "every backend has the weight 0")))];
+            return vec![(1.0, Err(Outcome::answer(500, "all backends have weight 0")))];
         }
         let mut leg = |share: &Share| match share {
-            Share::Status { status, .. } => Err(Outcome::answer(*status, "the route has no backend that can be used")),
+            Share::Status { status, .. } => Err(Outcome::answer(*status, "the route has no usable backend")),
             Share::Pool { name, .. } => match self.pool(Stage::Pool, name, &balancing(&action.options.balancing)) {
                 pool if pool.endpoints.is_empty() => Err(Outcome::answer(503, pool.lack())),
                 pool => Ok(pool),
@@ -147,7 +147,7 @@ impl<'a> Walk<'a> {
             .collect()
     }
 
-    /// Looks a pool up and names it as a step, with what it is there for.
+    /// Looks up a pool and records it as a step.
     pub(super) fn pool(&mut self, stage: Stage, name: &PoolName, role: &str) -> Pool<'a> {
         let pool = self.resources.pool(name);
         let between = if role.is_empty() { "" } else { "; " };
@@ -160,12 +160,12 @@ fn body_fits(action: &ForwardAction, facts: &RequestInfo<'_>) -> Onward {
     let most = action.options.body_bytes.unwrap_or(BODY_BYTES_DEFAULT);
     let length = facts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
     if most > 0 && length > Some(most) {
-        return Err(Outcome::answer(413, format!("the route takes bodies of {most} bytes at most")));
+        return Err(Outcome::answer(413, format!("the body exceeds the route's limit of {most} bytes")));
     }
     Ok(())
 }
 
-/// The Host and the target that a backend sees.
+/// Returns the upstream Host header and request target.
 fn upstream(action: &ForwardAction, facts: &RequestInfo<'_>, covered: usize) -> Onward<(String, String)> {
     let options = &action.options;
     let target = router::upstream_target(action.path.as_ref(), options.query.as_ref(), facts, covered)
@@ -173,7 +173,7 @@ fn upstream(action: &ForwardAction, facts: &RequestInfo<'_>, covered: usize) -> 
     let computed = options.computed_headers.iter().rfind(|(name, _)| name == "host").map(|(_, host)| facts.text(host));
     let computed = computed.filter(|host| !host.is_empty());
     if let Some(Err(why)) = computed.as_deref().map(router::authority) {
-        return Err(Outcome::answer(400, format!("the Host for the backend: {why}")));
+        return Err(Outcome::answer(400, format!("invalid upstream Host: {why}")));
     }
     let host = computed.or_else(|| action.host.clone());
     Ok((host.unwrap_or_else(|| facts.authority.to_owned()), target.unwrap_or_else(|| facts.target.to_owned())))
@@ -184,7 +184,7 @@ fn balancing(balancing: &Balancing) -> String {
         Balancing::LeastLoaded => String::new(),
         Balancing::RoundRobin => "round robin".to_owned(),
         Balancing::Hash(_) => "consistent hashing".to_owned(),
-        Balancing::Cookie(cookie) => format!("affinity by the cookie {}", cookie.name),
+        Balancing::Cookie(cookie) => format!("affinity by cookie {}", cookie.name),
     }
 }
 
@@ -199,8 +199,8 @@ fn rule(Canary { rule, .. }: &Canary) -> String {
 }
 
 fn duty(pages: &ErrorPages) -> String {
-    let own = if pages.only_own { " of the proxy" } else { "" };
+    let own = if pages.only_own { " from the proxy" } else { "" };
     let statuses = pages.statuses.iter().map(|status| format!("{status}{own}"));
     let all: Vec<_> = statuses.chain(pages.when_empty.then(|| "a pool without endpoints".to_owned())).collect();
-    format!("stands in for {}", all.join(", "))
+    format!("serves error pages for {}", all.join(", "))
 }

@@ -1,7 +1,6 @@
-//! What a proxy does with a request, and why: the steps of `scalwsd` over resources, with the decisions of `router`. Pure.
+//! Predicts how a proxy handles a request by replaying the steps of `scalwsd` with `router`, without I/O.
 //!
-//! What only the running proxy can know is not guessed: credentials and counters are [`Condition`]s, and chance gives several
-//! [`Branch`]es.
+//! Credentials and rate limits become [`Condition`]s, and weighted choices become several [`Branch`]es.
 
 mod connection;
 mod explanation;
@@ -20,51 +19,51 @@ use router::{Hop, RequestInfo, TrustedProxies, redirect};
 pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
 pub use resources::Resources;
 
-/// A request on a connection of its own, whose SNI is its host.
+/// A request on a new connection whose SNI equals its host.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// Who connects.
+    /// The peer address.
     pub peer: IpAddr,
-    /// Whether with TLS.
+    /// Whether the connection uses TLS.
     pub tls: bool,
     /// The method.
     pub method: String,
-    /// Host and port as they are written.
+    /// The raw host and port.
     pub authority: String,
-    /// Path and query as they are written.
+    /// The raw path and query.
     pub target: String,
     /// The headers.
     pub headers: HeaderMap,
 }
 
 impl Request {
-    /// The path in normal form.
+    /// Returns the normalized path.
     fn path(&self) -> Onward<Cow<'_, str>> {
         if self.method == "CONNECT" {
-            return Err(Outcome::answer(405, "CONNECT is not served"));
+            return Err(Outcome::answer(405, "CONNECT is not supported"));
         }
         let written = self.target.split_once('?').map_or(self.target.as_str(), |(path, _)| path);
         router::normalize(written).map_err(|why| Outcome::answer(400, why))
     }
 }
 
-/// What becomes of a request at a proxy with these resources.
+/// Explains how a proxy configured with `resources` handles `request`.
 pub fn explain(resources: &Resources, request: &Request) -> Explanation {
     let mut walk = Walk { resources, request, steps: Vec::new(), conditions: Vec::new(), canaries: Vec::new() };
     let outcomes = walk.all().unwrap_or_else(Outcome::always);
     Explanation { outcomes, conditions: walk.conditions, steps: walk.steps }
 }
 
-/// A step leads on, or the request ends with it.
+/// `Ok` continues with the next step; `Err` is the final outcome.
 type Onward<T = ()> = Result<T, Outcome>;
 
-/// One request's way.
+/// The explanation being built for one request.
 struct Walk<'a> {
     resources: &'a Resources,
     request: &'a Request,
     steps: Vec<Step>,
     conditions: Vec<Condition>,
-    /// What the fragment of the route came from beside its source.
+    /// The origins of the matched fragment other than its source object.
     canaries: Vec<ObjectRef>,
 }
 
@@ -77,7 +76,7 @@ impl Walk<'_> {
         let router = self.resources.router(&host);
         let table = router.find_host(listener, &host);
         self.connect(body, table.map(|table| table.name()))?;
-        // What cannot be read is turned away whatever certificate the client has.
+        // An invalid path is rejected regardless of the client certificate.
         let path = self.request.path().inspect_err(|_| self.conditions.clear())?;
         let table =
             table.ok_or_else(|| Outcome::answer(404, format!("no object of this fleet has the host {host}")))?;
@@ -104,11 +103,11 @@ impl Walk<'_> {
             Action::RedirectTo { status, url } => {
                 Outcome::Redirect { status: *status, location: facts.url(url) }.always()
             }
-            Action::Respond(status) => Outcome::answer(*status, "the route has no backend that can be used").always(),
+            Action::Respond(status) => Outcome::answer(*status, "the route has no usable backend").always(),
         })
     }
 
-    /// The client, as far as the listener believes the peer.
+    /// Returns the client, honoring forwarded headers from trusted proxies.
     fn client(&mut self, listener: ListenerName, body: &ListenerBody) -> Hop {
         let port = body.options.public_port.unwrap_or(listener.port);
         let peer = Hop { address: self.request.peer.to_canonical(), https: self.request.tls, port };
@@ -119,7 +118,7 @@ impl Walk<'_> {
                 Stage::Client,
                 client.address,
                 &[],
-                format!("with {scheme}, says the trusted proxy {}", peer.address),
+                format!("over {scheme}, according to the trusted proxy {}", peer.address),
             );
         }
         client

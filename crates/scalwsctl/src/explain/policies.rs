@@ -1,4 +1,4 @@
-//! The policies of a route, in the order of [`PolicyBody`]: each step runs over all of them before the next begins.
+//! Explains a route's policies in [`PolicyBody`] order, running each check over all policies before the next.
 
 use std::net::IpAddr;
 
@@ -8,7 +8,7 @@ use router::{Networks, RequestInfo, cors};
 use super::{Condition, Need, Onward, Outcome, Stage, Walk};
 use crate::output::count;
 
-/// A policy that is live.
+/// A live policy.
 #[derive(Clone, Copy)]
 struct Policy<'a> {
     origin: &'a [ObjectRef],
@@ -26,15 +26,15 @@ impl<'a> Walk<'a> {
         policies.iter().try_for_each(|policy| self.access(*policy, facts))
     }
 
-    /// For a connection that is passed through: only its address is known.
+    /// Applies policies to a passthrough connection, where only the peer address is known.
     pub(super) fn connection_policies(&mut self, names: &[PolicyName]) -> Onward {
         let peer = self.request.peer;
         for policy in self.live(names).map_err(Outcome::closed)? {
             if self.denies(policy, peer) || self.allows(policy, peer) == Some(false) {
-                return Err(Outcome::closed(format!("{peer} is not let in")));
+                return Err(Outcome::closed(format!("{peer} is denied")));
             }
             if policy.body.basic.is_some() || policy.body.external.is_some() {
-                return Err(Outcome::closed("a policy asks for credentials, which the proxy cannot see"));
+                return Err(Outcome::closed("a policy requires credentials, which the proxy cannot see with TLS passthrough"));
             }
         }
         Ok(())
@@ -52,7 +52,7 @@ impl<'a> Walk<'a> {
         !body.deny.is_empty() && self.is_listed("deny list", origin, &body.deny, client)
     }
 
-    /// None without a list.
+    /// Returns `None` if there is no allow list.
     fn allows(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) -> Option<bool> {
         body.allow.as_ref().map(|allow| self.is_listed("allow list", origin, allow, client))
     }
@@ -75,20 +75,20 @@ impl<'a> Walk<'a> {
         }
         let rates =
             limits.rates.iter().map(|rate| format!("{} in {} s (burst {})", rate.requests, rate.seconds, rate.burst));
-        let all: Vec<_> = rates.chain(limits.concurrent.map(|most| format!("{most} at once"))).collect();
-        self.say(Stage::Policy, "limits", origin, format!("{}, for each address at each proxy", all.join(", ")));
-        let otherwise = Outcome::answer(limits.status, "above a limit");
+        let all: Vec<_> = rates.chain(limits.concurrent.map(|most| format!("{most} concurrent"))).collect();
+        self.say(Stage::Policy, "limits", origin, format!("{}, per client address and proxy", all.join(", ")));
+        let otherwise = Outcome::answer(limits.status, "limit exceeded");
         self.conditions.push(Condition { any_of: vec![Need::WithinLimits], otherwise });
     }
 
-    /// The first policy that has it speaks for all.
+    /// Applies the first policy that configures CORS.
     fn cors(&mut self, policies: &[Policy<'_>], facts: &RequestInfo<'_>) -> Onward {
         let Some((origin, rule)) = policies.iter().find_map(|it| Some((it.origin, it.body.cors.as_ref()?))) else {
             return Ok(());
         };
         let detail = match cors::allowed_origin(&rule.origins, facts.headers) {
-            Some(allowed) => format!("the answer allows the origin {}", allowed.to_str().unwrap_or_default()),
-            None => format!("no headers, since Origin is none of {}", rule.origins.join(", ")),
+            Some(allowed) => format!("the response allows origin {}", allowed.to_str().unwrap_or_default()),
+            None => format!("no CORS headers, because Origin is not one of {}", rule.origins.join(", ")),
         };
         self.say(Stage::Policy, "CORS", origin, detail);
         if cors::is_preflight(&rule.origins, facts.method, facts.headers) {
@@ -105,14 +105,14 @@ impl<'a> Walk<'a> {
                 return Err(Outcome::answer(403, format!("{} is not on an allow list", facts.client)));
             }
             (Some(true), true) => {
-                self.say(Stage::Policy, "satisfy any", origin, "so no credentials are asked for");
+                self.say(Stage::Policy, "satisfy any", origin, "no credentials are required");
                 return Ok(());
             }
             _ => {}
         }
         let password = body.basic.as_ref().map(|basic| {
             self.say(Stage::Policy, "basic auth", origin, format!("realm {:?}", basic.realm));
-            Condition { any_of: vec![Need::Password], otherwise: Outcome::answer(401, "no right password") }
+            Condition { any_of: vec![Need::Password], otherwise: Outcome::answer(401, "missing or invalid credentials") }
         });
         let approval = body.external.as_ref().map(|external| self.external(external, origin, facts));
         match (password, approval) {
@@ -142,14 +142,14 @@ impl<'a> Walk<'a> {
             Stage::Policy,
             "external auth",
             origin,
-            format!("asks {asked}; its 403 is passed on, a failure is 500"),
+            format!("calls {asked}; a 403 is forwarded and a failure returns 500"),
         );
         if let Some(pool) = pool.filter(|pool| pool.endpoints.is_empty()) {
             return Err(Outcome::answer(500, format!("the authentication service {}", pool.lack())));
         }
         let otherwise = match &external.signin {
             Some(url) => Outcome::Redirect { status: 302, location: facts.url(url) },
-            None => Outcome::answer(401, "the authentication service says so"),
+            None => Outcome::answer(401, "denied by the authentication service"),
         };
         Ok(Condition { any_of: vec![Need::Approval], otherwise })
     }

@@ -1,4 +1,4 @@
-//! The resources of one fleet, from a translation or from a controller, loaded as a proxy loads them.
+//! Loads a fleet's resources from a translation or a controller, as a proxy would.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use router::{Change, Fragment, Router};
 use status::Excerpt;
 use translate::FleetConfig;
 
-/// See the module.
+/// The loaded resources and member sets of one fleet.
 #[derive(Debug)]
 pub struct Resources {
     loaded: BTreeMap<ResourceId, Loaded>,
@@ -15,10 +15,10 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// All of a fleet.
+    /// Loads all resources of a fleet.
     ///
     /// # Errors
-    /// When an envelope does not load: a bug of the translation.
+    /// Fails if an envelope is invalid, which indicates a bug in `translate`.
     pub fn of_fleet(fleet: &FleetConfig) -> anyhow::Result<Resources> {
         let members =
             fleet.members.iter().map(|(set, all)| (set.to_string(), all.iter().map(ToString::to_string).collect()));
@@ -29,10 +29,10 @@ impl Resources {
         Ok(resources)
     }
 
-    /// Those that a controller gave for one name.
+    /// Loads the resources that a controller returned for one host name.
     ///
     /// # Errors
-    /// When one is of a later release: what a proxy does with it cannot be told.
+    /// Fails if this release cannot load one of them.
     pub fn of_excerpt(excerpt: &Excerpt) -> anyhow::Result<Resources> {
         let mut resources = Resources { loaded: BTreeMap::new(), members: excerpt.members.clone() };
         for (id, envelope) in &excerpt.resources {
@@ -41,14 +41,14 @@ impl Resources {
                 config::load(id, envelope.as_bytes()).ok().filter(|it| !matches!(it.state, State::NotLive { .. }))
             });
             let Some(loaded) = loaded else {
-                anyhow::bail!("{id} cannot be read; use the scalwsctl of the controller's release")
+                anyhow::bail!("failed to load {id}; use the scalwsctl of the controller's release")
             };
             resources.loaded.insert(loaded.id.clone(), loaded);
         }
         Ok(resources)
     }
 
-    /// Whether a host other than the catch-all covers a name in lower case.
+    /// Returns whether a host other than the catch-all matches the lowercase `name`.
     pub fn has_host(&self, name: &str) -> bool {
         let covers = |domain: &Domain| !domain.is_any() && domain.covers(name);
         self.all().any(|loaded| matches!(&loaded.name, TypedName::Host(host) if covers(&host.domain)))
@@ -58,10 +58,10 @@ impl Resources {
         self.loaded.values()
     }
 
-    /// Where a resource came from, and its body or why it has none.
+    /// Returns a resource's origins, and its body or the reason it has none.
     pub(super) fn get(&self, kind: Kind, name: impl Into<Name>) -> (&[ObjectRef], Result<&Body, &str>) {
         let Some(loaded) = self.loaded.get(&ResourceId { kind, name: name.into() }) else {
-            return (&[], Err("it is not there"));
+            return (&[], Err("not found"));
         };
         let body = match &loaded.state {
             State::Live(body) => Ok(body),
@@ -78,7 +78,7 @@ impl Resources {
         }
     }
 
-    /// A router over the domains that cover a name; no expression of another is compiled.
+    /// Builds a router for only the domains that match `name`, to avoid compiling unrelated regexes.
     pub(super) fn router(&self, name: &str) -> Router<&Claims, ()> {
         Router::default().update(self.all().filter_map(|loaded| match (&loaded.name, &loaded.claims) {
             (TypedName::Host(host), _) if host.domain.covers(name) => Some(Change::Host(host.clone(), ())),

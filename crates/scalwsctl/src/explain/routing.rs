@@ -1,15 +1,15 @@
-//! The route that wins a request, and those that fit it too.
+//! Explains which route matches a request and which routes it outranks.
 
 use config::{Body, Claims, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName};
 use router::{Ambiguous, Change, Found, Fragment, HostTable, Router};
 
 use super::{Onward, Outcome, Stage, Walk};
 
-/// So many paths are named of a host on which none fits.
+/// How many of a host's paths are listed when none matches.
 const NAMED: usize = 5;
 
 impl<'a> Walk<'a> {
-    /// `path` is in normal form.
+    /// `path` must be normalized.
     pub(super) fn route<'t>(
         &mut self,
         table: &'t HostTable<&'a Claims, ()>,
@@ -28,7 +28,7 @@ impl<'a> Walk<'a> {
                 self.canaries = fragment.origin.iter().filter(|object| **object != name.source).cloned().collect();
             } else if self.fits(host, fragment, one, path) {
                 let is_equal = winner.is_some_and(|winner| winner.key.rank == one.key.rank);
-                let why = if is_equal { "younger, or later by name" } else { "less specific" };
+                let why = if is_equal { "newer, or later by name" } else { "less specific" };
                 self.say(Stage::Outranked, written(one), source, why);
             }
         }
@@ -38,8 +38,8 @@ impl<'a> Walk<'a> {
                 let route = &body.actions[found.claim];
                 Ok((found, route))
             }
-            Ok(_) => Err(Outcome::answer(503, "the match of the route cannot be built")),
-            Err(why) => Err(Outcome::answer(503, format!("the route is refused, and keeps its path: {why}"))),
+            Ok(_) => Err(Outcome::answer(503, "the route's matcher failed to compile")),
+            Err(why) => Err(Outcome::answer(503, format!("the route is refused but still claims its path: {why}"))),
         }
     }
 
@@ -48,7 +48,7 @@ impl<'a> Walk<'a> {
         table.route(&self.request.method, path, &self.request.headers, query)
     }
 
-    /// Every match of a host with its fragment, in the order in which they are tried.
+    /// Returns a host's matches and their fragments in precedence order.
     fn matches(&self, host: &HostName) -> Vec<(&'a Loaded, &'a Match)> {
         let mut matches = Vec::new();
         for fragment in self.resources.all() {
@@ -60,7 +60,7 @@ impl<'a> Walk<'a> {
         matches
     }
 
-    /// Whether a match would win if it were alone.
+    /// Returns whether `one` matches the request when considered alone.
     fn fits(&self, host: &HostName, fragment: &Loaded, one: &Match, path: &str) -> bool {
         let claims = Claims { listeners: vec![host.listener], host: host.domain.clone(), matches: vec![one.clone()] };
         let alone = Router::default().update([Change::Fragment(Fragment::new(fragment.id.name.clone(), claims, ()))]);
@@ -75,7 +75,7 @@ fn none_fits(host: &HostName, path: &str, matches: &[(&Loaded, &Match)]) -> Stri
         1..=NAMED => named,
         all => format!("{named} and {} more", all - NAMED),
     };
-    format!("no route of {} fits {path}; it has {has}", host.domain)
+    format!("no route of {} matches {path}; it has {has}", host.domain)
 }
 
 fn written(one: &Match) -> String {

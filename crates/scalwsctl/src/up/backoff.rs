@@ -1,25 +1,24 @@
-//! When to start a child again: at once the first time, then after a random pause that grows.
+//! Computes restart delays: none at first, then exponential backoff with jitter.
 
 use std::time::Duration;
 
 use rand::Rng as _;
 
-/// The largest pause after the second death in a row.
+/// The maximum delay after the second consecutive exit.
 const FIRST: Duration = Duration::from_millis(100);
-/// The largest pause of all.
+/// The maximum delay.
 const LAST: Duration = Duration::from_secs(2);
-/// A child that ran for so long counts as healthy.
+/// The uptime that resets the backoff.
 const HEALTHY: Duration = Duration::from_secs(10);
 
-/// Counts deaths in a row of one child.
+/// Counts the consecutive exits of one child.
 #[derive(Debug, Default)]
 pub struct Backoff {
     deaths: u32,
 }
 
 impl Backoff {
-    /// The pause before the next start, for a child that ran for this long ("full jitter": evenly from 0 to a limit
-    /// that doubles).
+    /// Returns the delay before restarting a child with uptime `ran`, using full jitter.
     pub fn after(&mut self, ran: Duration) -> Duration {
         let limit = self.limit(ran);
         rand::rng().random_range(Duration::ZERO..=limit)
@@ -43,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_start_is_at_once_and_later_ones_wait_longer_up_to_a_limit() {
+    fn delays_start_at_zero_and_double_up_to_the_maximum() {
         let mut backoff = Backoff::default();
         let limits: Vec<u128> = (0..7).map(|_| backoff.limit(Duration::ZERO).as_millis()).collect();
         assert_eq!(limits, [0, 100, 200, 400, 800, 1600, 2000]);

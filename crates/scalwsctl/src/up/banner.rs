@@ -1,4 +1,4 @@
-//! What `up` says when it is live: what is served where, requests to try, how to stop.
+//! Prints the banner of `up`: the served paths, example requests and next steps.
 
 use std::path::Path;
 
@@ -8,9 +8,9 @@ use translate::objects::{Backend, Ingress};
 use super::plan::Plan;
 use crate::output::clean;
 
-/// More rows than this are only counted.
+/// The maximum number of paths listed.
 const MAX_ROWS: usize = 20;
-/// A folder with more files than this is not read again only for the banner.
+/// Larger directories are not read again just for the banner.
 const MAX_FILES: usize = 1000;
 /// How many requests are suggested.
 const REQUESTS: usize = 3;
@@ -32,7 +32,7 @@ pub async fn print(plan: &Plan, unwell: Option<&str>) {
     plan.log.answer(banner(plan, rows.as_deref(), unwell));
 }
 
-/// The rows of every Ingress that the controller would read; nothing when there are too many files.
+/// Returns the paths of every Ingress, or `None` if there are too many files.
 fn rows(folder: &Path) -> Option<Vec<Row>> {
     if manifests::count_files(folder) > MAX_FILES {
         return None;
@@ -57,12 +57,12 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, unwell: Option<&str>) -> String {
         out.push_str(&format!("Status page: http://127.0.0.1:{port}/\n"));
     }
     if let Some(unwell) = unwell {
-        out.push_str(&format!("\nNot all is well: {unwell}. The status says which and why.\n"));
+        out.push_str(&format!("\nWarning: {unwell}; see `scalwsctl status`.\n"));
     }
     match rows {
-        None => out.push_str("\n(More files than are listed here.)\n"),
+        None => out.push_str("\n(Too many files to list.)\n"),
         Some([]) => {
-            out.push_str("\nNothing is served yet: there is no Ingress in the folder. Add one; it is live at once.\n")
+            out.push_str("\nThe directory contains no Ingress yet.\n")
         }
         Some(rows) => {
             out.push('\n');
@@ -77,7 +77,7 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, unwell: Option<&str>) -> String {
         }
     }
     out.push_str(&format!(
-        "\nWhat is live and what is not:  scalwsctl status --state {}\nEdit, add or delete a file in the folder: it is live at once.\nStop with Ctrl-C.\n",
+        "\nStatus:  scalwsctl status --state {}\nChanges to the directory apply immediately. Stop with Ctrl-C.\n",
         shell(&plan.state.display().to_string())
     ));
     out
@@ -107,7 +107,7 @@ fn origin(plan: &Plan, row: &Row, host: &str) -> String {
     }
 }
 
-/// One request per Ingress first, so that they differ, then further paths.
+/// Returns curl commands for working paths, preferring different Ingresses.
 fn requests(plan: &Plan, rows: &[Row]) -> Vec<String> {
     let mut chosen: Vec<&Row> = Vec::new();
     for row in rows {
@@ -138,7 +138,7 @@ fn request(plan: &Plan, row: &Row) -> String {
     format!("curl {insecure}--resolve {} {url}", shell(&format!("{host}:{port}:127.0.0.1")))
 }
 
-/// A word that a shell takes as it is.
+/// Quotes `word` for a POSIX shell.
 fn shell(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._/:=@%+,".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_what_is_served_where_and_three_requests() {
+    fn paths_and_example_requests_are_listed() {
         let rows = rows_of(&ingress("/x"));
         let text = banner(&plan(), Some(&rows), None);
         for wanted in [
@@ -245,15 +245,15 @@ mod tests {
     }
 
     #[test]
-    fn text_from_a_manifest_cannot_leave_its_word() {
+    fn manifest_text_is_shell_quoted() {
         let row = &rows_of(&ingress("/';rm -rf ~;'"))[0];
         assert!(request(&plan(), row).ends_with(r"'https://a.example.com:8443/'\'';rm -rf ~;'\'''"));
     }
 
     #[test]
-    fn an_empty_folder_says_so() {
+    fn an_empty_directory_and_problems_are_reported() {
         assert!(banner(&plan(), Some(&[]), None).contains("no Ingress"));
         let unwell = banner(&plan(), Some(&[]), Some("1 refused, 0 degraded"));
-        assert!(unwell.contains("Not all is well: 1 refused, 0 degraded."), "{unwell}");
+        assert!(unwell.contains("Warning: 1 refused, 0 degraded;"), "{unwell}");
     }
 }

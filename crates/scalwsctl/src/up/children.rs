@@ -15,22 +15,22 @@ use super::log::Log;
 
 /// The longest log line that is read from a child, in bytes.
 const LINE_LIMIT: usize = 64 * 1024;
-/// How long the last log lines of a child that has ended are waited for.
+/// How long to wait for the last log lines of an exited child.
 const LAST_WORDS: Duration = Duration::from_millis(200);
 
-/// What a child is there for.
+/// The role of a child process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// The controller.
     Controller,
-    /// The proxy of a replica.
+    /// The `scalwsd` of the proxy with this index.
     Proxy(u16),
-    /// The agent of a replica.
+    /// The agent of the proxy with this index.
     Agent(u16),
 }
 
 impl Role {
-    /// The file name of its program.
+    /// Returns the file name of the binary.
     pub fn program(self) -> &'static str {
         match self {
             Role::Controller => "scalws-controller",
@@ -39,7 +39,7 @@ impl Role {
         }
     }
 
-    /// What stands before its log lines.
+    /// Returns the log line prefix.
     pub fn prefix(self) -> String {
         match self {
             Role::Controller => "controller".to_owned(),
@@ -67,24 +67,23 @@ pub struct Exited {
     pub how: String,
 }
 
-/// A running child. Its handle does not end it; [`Child::signal`] does.
+/// A running child process.
 pub struct Child {
     /// Its process id.
     pub pid: i32,
     /// When it was started.
     pub since: Instant,
-    // Signals go to this descriptor, never to a number that another process may have by now.
+    // A pidfd, so that a signal cannot reach a process that reused the PID.
     process: OwnedFd,
     // Never written. The child exits when this pipe closes.
     _stdin: ChildStdin,
 }
 
 impl Child {
-    /// Starts it, in a process group of its own so that Ctrl-C reaches only the supervisor.
+    /// Spawns the child in its own process group, so that Ctrl-C reaches only the supervisor.
     ///
     /// # Errors
-    ///
-    /// When the program cannot be started.
+    /// Fails if the binary cannot be executed.
     pub fn spawn(role: Role, mut command: Command, events: mpsc::Sender<Exited>, log: Log) -> io::Result<Child> {
         let mut child = command
             .stdin(Stdio::piped())
@@ -102,7 +101,7 @@ impl Child {
         tokio::spawn(async move {
             let how = match child.wait().await {
                 Ok(status) => in_words(status),
-                Err(error) => format!("lost: {error}"),
+                Err(error) => format!("wait failed: {error}"),
             };
             let _ = tokio::time::timeout(LAST_WORDS, errors).await;
             let _ = events.send(Exited { role, how }).await;
@@ -110,7 +109,7 @@ impl Child {
         Ok(Child { pid: pid.as_raw_nonzero().get(), since: Instant::now(), process, _stdin: stdin })
     }
 
-    /// Sends a signal. A child that has ended already is no error.
+    /// Sends a signal, unless the child has already exited.
     pub fn signal(&self, signal: Signal) {
         let _ = rustix::process::pidfd_send_signal(&self.process, signal);
     }
@@ -123,7 +122,7 @@ async fn pass_log(role: Role, stderr: ChildStderr, log: Log) {
     }
 }
 
-/// The next line without its end, cut after [`LINE_LIMIT`] bytes; `None` at the end.
+/// Returns the next line without its terminator, split at [`LINE_LIMIT`] bytes, or `None` at EOF.
 async fn next_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Option<String>> {
     let mut bytes = Vec::new();
     let limit = u64::try_from(LINE_LIMIT).unwrap_or(u64::MAX);
@@ -142,7 +141,7 @@ async fn next_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Optio
 fn in_words(status: ExitStatus) -> String {
     match (status.signal(), status.code()) {
         (Some(signal), _) => format!("killed by signal {signal}"),
-        (None, Some(code)) => format!("ended with code {code}"),
+        (None, Some(code)) => format!("exited with code {code}"),
         (None, None) => "ended".to_owned(),
     }
 }
@@ -167,14 +166,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_that_is_missing_is_an_error() {
+    async fn a_missing_binary_is_an_error() {
         let (send, _events) = mpsc::channel(8);
         let command = Command::new("/nonexistent/program");
         assert!(Child::spawn(Role::Controller, command, send, Log::new(LogFormat::Text)).is_err());
     }
 
     #[tokio::test]
-    async fn endless_lines_are_cut() {
+    async fn long_lines_are_split() {
         let long = vec![b'x'; LINE_LIMIT + 10];
         let mut reader = BufReader::new(&long[..]);
         assert_eq!(next_line(&mut reader).await.unwrap().map(|l| l.len()), Some(LINE_LIMIT));

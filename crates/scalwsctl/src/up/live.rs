@@ -1,4 +1,4 @@
-//! Waits until the first world is live and says what is served where.
+//! Waits until the initial configuration is live, then prints the banner.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use super::plan::Plan;
 use crate::client::{Controller, Target};
 use crate::commands::verdict::{Judged as _, Verdict};
 
-/// How long to wait before it is said who lags.
+/// How long to wait before logging the lagging agents.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long to pause while the controller does not answer yet.
+/// The delay between attempts.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Says it once, then ends.
+/// Logs the reason for any delay, and returns after printing the banner.
 pub async fn announce(plan: Plan) {
     let mut controller = Controller::at(Target::Up(plan.state.clone()));
     let mut last = String::new();
@@ -27,13 +27,13 @@ pub async fn announce(plan: Plan) {
                 return;
             }
             Ok(WaitAnswer { held: Some(Held { message }), .. }) => {
-                format!("held: {message} (scalwsctl confirm --state {})", plan.state.display())
+                format!("updates are paused: {message} (scalwsctl confirm --state {})", plan.state.display())
             }
             Ok(answer) => {
                 let names: Vec<String> = answer.lagging.iter().map(|l| format!("{}: {}", l.agent, l.why)).collect();
                 format!("not live yet: {}", names.join("; "))
             }
-            // It is starting, or dies and is restarted, which is said elsewhere.
+            // The controller is starting or restarting. The supervisor logs restarts.
             Err(_) => String::new(),
         };
         if !text.is_empty() && text != last {

@@ -1,4 +1,4 @@
-//! One `up` per state directory: an advisory lock that the kernel gives back when the process ends, however it ends.
+//! Allows one `up` per state directory, using a lock that the kernel releases on exit.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, Write as _};
@@ -9,12 +9,12 @@ use rustix::fs::FlockOperation;
 
 use crate::state;
 
-/// Why the state directory is not ours.
+/// A failure to lock the state directory.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
-    /// Another `up` has it.
+    /// Another `up` holds the lock.
     #[error(
-        "another `scalwsctl up`{} uses the state directory {state}; stop that one, or give this one its own --state",
+        "another `scalwsctl up`{} uses the state directory {state}; stop it, or pass a different --state",
         holder.map(|pid| format!(" (process {pid})")).unwrap_or_default()
     )]
     Taken {
@@ -23,28 +23,27 @@ pub enum LockError {
         /// Its process id, if it could be read.
         holder: Option<u32>,
     },
-    /// It cannot be made or written.
-    #[error("the state directory {state} cannot be used: {why}")]
+    /// The directory cannot be created or written.
+    #[error("failed to open the state directory {state}: {why}")]
     Unusable {
         /// The state directory.
         state: String,
-        /// What the system says.
+        /// The OS error.
         why: io::Error,
     },
 }
 
-/// The lock. Held until it is dropped.
+/// An exclusive lock, released on drop.
 #[derive(Debug)]
 pub struct StateLock {
     _file: File,
 }
 
 impl StateLock {
-    /// Makes the state directory if it is missing, and takes its lock (flock(2), close-on-exec).
+    /// Creates the state directory if needed and locks it with flock(2).
     ///
     /// # Errors
-    ///
-    /// When another process has the lock, or the directory cannot be made or written.
+    /// Fails if the directory is locked or not writable.
     pub fn take(state: &Path) -> Result<StateLock, LockError> {
         let unusable = |why: io::Error| LockError::Unusable { state: state.display().to_string(), why };
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(state).map_err(unusable)?;
@@ -77,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_second_taker_is_told_who_has_it() {
+    fn a_second_lock_attempt_reports_the_holder() {
         let place = tempfile::tempdir().unwrap();
         let state = place.path().join("deep/state");
         let first = StateLock::take(&state).unwrap();
@@ -88,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_in_place_of_the_directory_is_said() {
+    fn a_file_in_place_of_the_directory_is_an_error() {
         let place = tempfile::tempdir().unwrap();
         let state = place.path().join("file");
         std::fs::write(&state, "").unwrap();

@@ -1,7 +1,6 @@
-//! The log of `up` on stderr: its own lines, and those of its children with the name of the process before them.
+//! Writes the log of `up` and its children to stderr, with a process name on each line.
 //!
-//! A thread writes it. Whoever reads may stop (a terminal that is held, a pipe that nobody empties), and then the supervisor and,
-//! behind their full pipes, all its children would stand still with it.
+//! A dedicated thread does the writing, so that a stalled reader cannot block the supervisor and its children.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,27 +12,25 @@ use crate::output;
 
 use super::children::Role;
 
-/// So many lines wait for the reader. What comes beyond is counted and left out.
+/// The queue capacity in lines. Further lines are counted and dropped.
 const WAITING: usize = 1024;
-/// How long the end of `up` waits for the reader.
+/// How long `up` waits on exit for the queue to drain.
 const LAST_LINES: Duration = Duration::from_secs(1);
 
-/// What the thread writes.
+/// A message to the writer thread.
 enum Line {
-    /// A line of stderr.
     Log(String),
-    /// Text of stdout.
     Answer(String),
-    /// Tells that all before it is written.
+    /// Signals that all earlier lines are written.
     Written(SyncSender<()>),
 }
 
-/// Lines that were left out since the last one that was written.
+/// The number of lines dropped since the last write.
 static LEFT_OUT: AtomicU64 = AtomicU64::new(0);
 
 static LINES: LazyLock<SyncSender<Line>> = LazyLock::new(|| {
     let (lines, waiting) = mpsc::sync_channel(WAITING);
-    // Without a thread the receiver is gone, and lines are written where they come up.
+    // If spawning fails, the receiver is dropped and callers write directly.
     let _thread = std::thread::Builder::new().name("log".to_owned()).spawn(move || write(&waiting));
     lines
 });
@@ -43,7 +40,7 @@ fn write(lines: &Receiver<Line>) {
         line.write();
         let left_out = LEFT_OUT.swap(0, Ordering::Relaxed);
         if left_out > 0 {
-            output::say(&format!("{left_out} lines of this log are left out, since nobody read it"));
+            output::say(&format!("dropped {left_out} log lines because stderr was blocked"));
         }
     }
 }
@@ -59,7 +56,7 @@ impl Line {
         }
     }
 
-    /// Never waits.
+    /// Queues the line, or drops it if the queue is full.
     fn hand_over(self) {
         match LINES.try_send(self) {
             Ok(()) => {}
@@ -78,17 +75,17 @@ pub struct Log {
 }
 
 impl Log {
-    /// A log in this format.
+    /// Creates a log.
     pub fn new(format: LogFormat) -> Log {
         Log { format }
     }
 
-    /// Which format.
+    /// Returns the format.
     pub fn format(self) -> LogFormat {
         self.format
     }
 
-    /// A line of `up` itself.
+    /// Logs a message from `up` itself.
     pub fn say(self, text: &str) {
         match self.format {
             LogFormat::Text => Line::Log(format!("scalwsctl: {}", output::clean(text))),
@@ -97,19 +94,19 @@ impl Log {
         .hand_over();
     }
 
-    /// Text for stdout.
+    /// Writes text to stdout, in order with the log.
     pub fn answer(self, text: String) {
         Line::Answer(text).hand_over();
     }
 
-    /// Waits until all that was said is written, but no longer than a second.
+    /// Waits up to one second for the queued lines to be written.
     pub fn finish(self) {
         let (written, done) = mpsc::sync_channel(1);
         Line::Written(written).hand_over();
         let _ = done.recv_timeout(LAST_LINES);
     }
 
-    /// A line of a child.
+    /// Forwards a child's log line.
     pub fn pass(self, role: Role, line: &str) {
         match self.format {
             LogFormat::Text => Line::Log(format!("{}: {}", role.prefix(), output::clean(line))),
@@ -123,7 +120,7 @@ fn json_line(process: &str, text: &str) -> String {
     serde_json::json!({"process": process, "level": "INFO", "message": text}).to_string()
 }
 
-/// A JSON line of a child gets a field; anything else becomes a message.
+/// Adds a `process` field to a JSON line, or wraps any other line as a message.
 fn with_process(process: &str, line: &str) -> String {
     match serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(line) {
         Ok(mut fields) => {

@@ -1,4 +1,4 @@
-//! `scalwsctl up`: the supervisor of controller, agents and proxies on one machine.
+//! `scalwsctl up` supervises a controller, agents and proxies on one machine.
 
 pub mod backoff;
 pub mod banner;
@@ -29,7 +29,7 @@ use plan::Plan;
 use runtime_dir::RuntimeDir;
 use supervisor::Supervisor;
 
-/// Runs `up` until it is told to stop, and gives its exit code.
+/// Runs until a termination signal and returns the exit code.
 pub fn run(arguments: &UpArguments) -> u8 {
     let log = Log::new(arguments.log);
     let code = match serve(arguments, log) {
@@ -44,27 +44,27 @@ pub fn run(arguments: &UpArguments) -> u8 {
 }
 
 fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
-    process::hardening::disable_core_dumps().context("core dumps cannot be switched off")?;
-    orphans::adopt().context("cannot become the parent of orphans")?;
+    process::hardening::disable_core_dumps().context("failed to disable core dumps")?;
+    orphans::adopt().context("failed to become a child subreaper")?;
     let manifests = folder(&arguments.manifests)?;
     let programs = plan::find_programs()?;
     let _lock = StateLock::take(&arguments.state)?;
-    // A file that a killed `up` left behind must not send anybody to its sockets.
+    // A file left by a killed `up` would point clients to stale sockets.
     UpFile::remove(&arguments.state);
     let state = std::fs::canonicalize(&arguments.state)
-        .with_context(|| format!("the state directory {} cannot be used", arguments.state.display()))?;
+        .with_context(|| format!("failed to open the state directory {}", arguments.state.display()))?;
     apart(&manifests, &state)?;
 
     let keeper = Keeper::new();
     let http = pin(&keeper, arguments.http)?;
     if arguments.https == arguments.http && arguments.http != 0 {
-        anyhow::bail!("--http and --https are both {http}; give each its own port");
+        anyhow::bail!("--http and --https are both {http}; use different ports");
     }
     let https = pin(&keeper, arguments.https)?;
     if let Some(port) = arguments.status_page {
-        // Said once and here, instead of by a controller that is started again and again.
+        // Fail here instead of restarting the controller in a loop.
         std::net::TcpListener::bind(("127.0.0.1", port))
-            .with_context(|| format!("--status-page {port}: cannot listen there; give another port"))?;
+            .with_context(|| format!("--status-page {port}: failed to bind; use another port"))?;
     }
 
     let directory = RuntimeDir::create()?;
@@ -85,16 +85,16 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
     let result = run_plan(&plan, &directory, keeper);
     UpFile::remove(&state);
     orphans::end_all();
-    directory.remove().context("the runtime directory cannot be removed")?;
+    directory.remove().context("failed to remove the runtime directory")?;
     result
 }
 
-/// The runtime stands on this thread, which lives as long as the process: children get the parent-death signal when the
-/// *thread* that started them ends (prctl(2), PR_SET_PDEATHSIG).
+/// Runs the supervisor on the main thread, because children receive the parent-death signal when the *thread* that
+/// spawned them exits (prctl(2), PR_SET_PDEATHSIG).
 fn run_plan(plan: &Plan, directory: &RuntimeDir, keeper: Keeper) -> Result<()> {
     plan.check_sockets()?;
     for replica in 0..plan.replicas {
-        directory.volume(replica).context("a volume cannot be made")?;
+        directory.volume(replica).context("failed to create a proxy volume")?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(Supervisor::new(plan, keeper)?.run())
@@ -102,9 +102,9 @@ fn run_plan(plan: &Plan, directory: &RuntimeDir, keeper: Keeper) -> Result<()> {
 
 fn folder(path: &std::path::Path) -> Result<PathBuf> {
     let found = std::fs::canonicalize(path)
-        .with_context(|| format!("the folder of manifests {} cannot be read", path.display()))?;
+        .with_context(|| format!("failed to read the manifest directory {}", path.display()))?;
     std::fs::read_dir(&found)
-        .with_context(|| format!("{} is not a folder of manifests that can be read", path.display()))?;
+        .with_context(|| format!("failed to list the manifest directory {}", path.display()))?;
     Ok(found)
 }
 
@@ -114,7 +114,7 @@ fn apart(manifests: &std::path::Path, state: &std::path::Path) -> Result<()> {
     let hidden = inside.components().any(|part| part.as_os_str().as_encoded_bytes().starts_with(b"."));
     if !hidden {
         anyhow::bail!(
-            "the state directory {} is inside the folder of manifests {}; give another one with --state",
+            "the state directory {} is inside the manifest directory {}; pass a different --state",
             state.display(),
             manifests.display()
         );
@@ -132,7 +132,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn the_state_directory_may_stand_in_the_manifests_only_if_it_is_hidden() {
+    fn a_nested_state_directory_must_be_hidden() {
         assert!(apart(Path::new("/m"), Path::new("/s")).is_ok());
         assert!(apart(Path::new("/m"), Path::new("/m/.scalws")).is_ok());
         assert!(apart(Path::new("/m"), Path::new("/m/state")).is_err());
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_folder_is_named() {
+    fn a_missing_directory_is_named() {
         let error = format!("{:#}", folder(Path::new("/nonexistent/shop")).unwrap_err());
         assert!(error.contains("/nonexistent/shop") && error.contains("No such file"), "{error}");
     }

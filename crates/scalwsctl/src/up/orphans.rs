@@ -1,30 +1,29 @@
-//! No process outlives `up`: grandchildren whose parent died become our children, and are ended and reaped here.
+//! Adopts, reaps and kills orphaned descendants, so that no process outlives `up`.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitOptions};
 
-/// How long killed orphans may take to vanish.
+/// How long to wait for killed orphans to exit.
 const LIMIT: Duration = Duration::from_secs(1);
 
-/// Makes this process the parent of all orphans below it (prctl(2), PR_SET_CHILD_SUBREAPER).
+/// Makes this process a subreaper (prctl(2), PR_SET_CHILD_SUBREAPER).
 ///
 /// # Errors
-///
-/// What the system says.
+/// Returns the OS error.
 pub fn adopt() -> std::io::Result<()> {
     rustix::process::set_child_subreaper(Some(rustix::process::getpid())).map_err(Into::into)
 }
 
-/// Reaps orphans that have ended. `known` are the children that somebody else waits for.
+/// Reaps exited children, except those in `known`, which Tokio waits for.
 pub fn reap(known: &BTreeSet<i32>) {
     for pid in children().difference(known) {
         wait_for(*pid);
     }
 }
 
-/// Kills and reaps everything that is left. For the very end, when nobody else waits for a child.
+/// Kills and reaps all children. Call only at shutdown, when nothing else waits for them.
 pub fn end_all() {
     let end = Instant::now() + LIMIT;
     loop {
@@ -34,12 +33,12 @@ pub fn end_all() {
         }
         for pid in left {
             if let Some(pid) = Pid::from_raw(pid) {
-                // It may have ended in between; then there is nothing to do.
+                // The process may have exited already.
                 let _ = rustix::process::kill_process(pid, Signal::KILL);
             }
             wait_for(pid);
         }
-        // A killed process needs a moment, and its own children come to us only then.
+        // A killed process's children are reparented only after it has exited.
         std::thread::sleep(Duration::from_millis(2));
     }
 }
@@ -48,7 +47,7 @@ fn wait_for(pid: i32) {
     let _ = rustix::process::waitpid(Pid::from_raw(pid), WaitOptions::NOHANG);
 }
 
-/// The process ids of our children, from /proc/PID/stat (proc_pid_stat(5), field 4).
+/// Returns the PIDs of this process's children (proc_pid_stat(5), field 4).
 fn children() -> BTreeSet<i32> {
     let me = rustix::process::getpid().as_raw_nonzero().get();
     let Ok(entries) = std::fs::read_dir("/proc") else { return BTreeSet::new() };
@@ -61,7 +60,7 @@ fn children() -> BTreeSet<i32> {
 
 fn parent_of(pid: i32) -> Option<i32> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The second field is the name in parentheses; it may hold spaces and parentheses itself.
+    // Field 2 is the name in parentheses, which may itself contain spaces and parentheses.
     let (_, rest) = stat.rsplit_once(')')?;
     rest.split_whitespace().nth(1)?.parse().ok()
 }

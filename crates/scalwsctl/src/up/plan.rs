@@ -1,4 +1,4 @@
-//! What `up` starts: the programs, their arguments, and where their sockets stand.
+//! Builds the command lines and socket paths of the processes that `up` starts.
 
 use std::path::{Path, PathBuf};
 
@@ -14,15 +14,15 @@ use super::log::Log;
 
 /// The longest path of a unix socket, without the final zero byte (unix(7)).
 const SOCKET_PATH_LIMIT: usize = 107;
-/// How long a proxy may finish requests after it was told to stop.
+/// How long a stopping proxy drains its requests.
 const DRAIN: &str = "5s";
 
-/// Everything that is fixed at the start.
+/// The settings of one run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The folder with the programs.
+    /// The directory of the binaries.
     pub programs: PathBuf,
-    /// The folder with the manifests.
+    /// The manifest directory.
     pub manifests: PathBuf,
     /// The state directory.
     pub state: PathBuf,
@@ -32,11 +32,11 @@ pub struct Plan {
     pub http: u16,
     /// The port for HTTPS.
     pub https: u16,
-    /// How many proxies.
+    /// The number of proxies.
     pub replicas: u16,
     /// Whether there are echo servers.
     pub echo: bool,
-    /// Whether an empty world may be published.
+    /// Whether an empty cluster state may be published.
     pub allow_empty: bool,
     /// Whether other namespaces may add paths to a host.
     pub cross_namespace_paths: bool,
@@ -47,7 +47,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Every role, in the order in which they are started.
+    /// Returns all roles in start order.
     pub fn roles(&self) -> Vec<Role> {
         let mut roles = vec![Role::Controller];
         for replica in 0..self.replicas {
@@ -57,17 +57,17 @@ impl Plan {
         roles
     }
 
-    /// The name of a replica's agent.
+    /// Returns the agent name of a proxy.
     pub fn agent_name(replica: u16) -> String {
         format!("replica-{replica}")
     }
 
-    /// The socket of the keeper.
+    /// Returns the path of the keeper's socket.
     pub fn keeper_socket(&self) -> PathBuf {
         self.runtime.join("keeper.sock")
     }
 
-    /// The socket of the controller's local API.
+    /// Returns the path of the controller's status API socket.
     pub fn controller_socket(&self) -> PathBuf {
         self.runtime.join("controller.sock")
     }
@@ -80,11 +80,10 @@ impl Plan {
         self.volume(replica).join("admin.sock")
     }
 
-    /// Whether every socket's path is short enough.
+    /// Checks the lengths of the socket paths.
     ///
     /// # Errors
-    ///
-    /// When the runtime directory stands too deep.
+    /// Fails if the runtime directory's path is too long.
     pub fn check_sockets(&self) -> Result<()> {
         for path in [self.controller_socket(), self.admin_socket(self.replicas.saturating_sub(1))] {
             if path.as_os_str().len() > SOCKET_PATH_LIMIT {
@@ -97,10 +96,10 @@ impl Plan {
         Ok(())
     }
 
-    /// How a role is started.
+    /// Returns the command that starts `role`.
     pub fn command(&self, role: Role, enrollment: &Enrollment) -> Command {
         let mut command = Command::new(self.programs.join(role.program()));
-        // Its stderr is a pipe to us; colours would only be noise there (<https://no-color.org>).
+        // The child's stderr is a pipe (<https://no-color.org>).
         command.env("NO_COLOR", "1");
         match role {
             Role::Controller => {
@@ -141,7 +140,7 @@ impl Plan {
         command
     }
 
-    /// What other commands are told.
+    /// Returns the contents of `up.json`.
     pub fn up_file(&self) -> UpFile {
         UpFile {
             pid: std::process::id(),
@@ -155,14 +154,13 @@ impl Plan {
     }
 }
 
-/// The folder with our programs: that of this executable.
+/// Returns the directory of this executable.
 ///
 /// # Errors
-///
-/// When one is missing.
+/// Fails if it lacks one of the other binaries.
 pub fn find_programs() -> Result<PathBuf> {
-    let this = std::env::current_exe().context("this program's own path is not known")?;
-    let folder = this.parent().context("this program's own path has no folder")?.to_owned();
+    let this = std::env::current_exe().context("failed to locate the scalwsctl binary")?;
+    let folder = this.parent().context("the scalwsctl binary has no parent directory")?.to_owned();
     for role in [Role::Controller, Role::Proxy(0), Role::Agent(0)] {
         check_program(&folder.join(role.program()))?;
     }
@@ -172,7 +170,7 @@ pub fn find_programs() -> Result<PathBuf> {
 fn check_program(path: &Path) -> Result<()> {
     if !path.is_file() {
         anyhow::bail!(
-            "the program {} is missing; scalwsctl, scalws-controller, scalws-agent and scalwsd stand in one folder \
+            "{} is missing; scalwsctl, scalws-controller, scalws-agent and scalwsd must be in one directory \
              (cargo build builds all four)",
             path.display()
         );

@@ -1,6 +1,6 @@
-//! The private, memory-backed directory with the sockets and the volumes of one `up`.
+//! Creates the private directory for the sockets, CA and volumes of one `up`.
 //!
-//! Keys come to stand in the volumes, so a disk is never taken. What a killed `up` left behind is removed by the next one.
+//! It contains keys, so it must be memory-backed. The next `up` removes a directory left by a killed one.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
@@ -11,11 +11,11 @@ use std::time::Duration;
 use rand::Rng as _;
 use rustix::fs::FlockOperation;
 
-/// Directories of ours start with this.
+/// The directory name prefix.
 const PREFIX: &str = "scalws-";
-/// Locked by the living supervisor; a directory whose lock is free is stale.
+/// The lock file of the running supervisor. An unlocked directory is stale.
 const ALIVE: &str = "alive";
-/// A directory without a lock file is taken for stale only when it is older than this: it may just be made.
+/// The age at which a directory without a lock file is stale. A newer one may still be initializing.
 const YOUNG: Duration = Duration::from_secs(60);
 /// tmpfs, from linux/magic.h.
 const TMPFS_MAGIC: i64 = 0x0102_1994;
@@ -30,11 +30,10 @@ pub struct RuntimeDir {
 }
 
 impl RuntimeDir {
-    /// Makes a fresh one (mode 0700) in the first memory-backed place: `/dev/shm`, else `$XDG_RUNTIME_DIR`.
+    /// Creates a directory with mode 0700 in `/dev/shm`, or else in `$XDG_RUNTIME_DIR`.
     ///
     /// # Errors
-    ///
-    /// When there is no memory-backed place that can be written.
+    /// Fails if neither is memory-backed and writable.
     pub fn create() -> io::Result<RuntimeDir> {
         let mut places = vec![PathBuf::from("/dev/shm")];
         places.extend(std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|p| p.is_absolute()));
@@ -49,7 +48,8 @@ impl RuntimeDir {
             }
         }
         Err(io::Error::other(format!(
-            "there is no memory-backed place for keys and sockets ({}); mount a tmpfs on /dev/shm or set XDG_RUNTIME_DIR to one",
+            "no memory-backed directory for keys and sockets ({}); mount a tmpfs on /dev/shm or set \
+             XDG_RUNTIME_DIR to one",
             reasons.join("; ")
         )))
     }
@@ -66,7 +66,7 @@ impl RuntimeDir {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
                 Err(error) => return Err(error),
             }
-            // Locked before it has its name: nobody finds it free in between and takes the directory for stale.
+            // Lock before renaming, so that another `up` never sees the file unlocked.
             let part = path.join("alive.part");
             let alive = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
             rustix::fs::flock(&alive, FlockOperation::NonBlockingLockExclusive)?;
@@ -76,27 +76,25 @@ impl RuntimeDir {
         Err(io::Error::other("no free name"))
     }
 
-    /// Where it is.
+    /// Returns the path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Makes the volume of a replica, `r<i>/`, with mode 0700.
+    /// Creates a proxy's volume, `r<i>/`, with mode 0700.
     ///
     /// # Errors
-    ///
-    /// What the system says.
+    /// Returns the OS error.
     pub fn volume(&self, replica: u16) -> io::Result<PathBuf> {
         let path = self.path.join(format!("r{replica}"));
         DirBuilder::new().mode(0o700).create(&path)?;
         Ok(path)
     }
 
-    /// Removes it with all that is in it.
+    /// Removes the directory recursively.
     ///
     /// # Errors
-    ///
-    /// What the system says.
+    /// Returns the OS error.
     pub fn remove(self) -> io::Result<()> {
         fs::remove_dir_all(&self.path)
     }
@@ -109,7 +107,7 @@ fn is_memory_backed(place: &Path) -> io::Result<bool> {
     Ok(kind == TMPFS_MAGIC || kind == RAMFS_MAGIC)
 }
 
-/// Removes directories of ours whose supervisor is dead. What cannot be removed stays; it harms nothing but space.
+/// Removes this user's stale runtime directories, ignoring failures.
 fn remove_stale(place: &Path) {
     let Ok(entries) = fs::read_dir(place) else { return };
     for entry in entries.flatten() {
@@ -136,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_private_and_goes_away() {
+    fn the_directory_is_private_and_removable() {
         let dir = RuntimeDir::create().unwrap();
         let path = dir.path().to_owned();
         let volume = dir.volume(0).unwrap();
@@ -148,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_dead_supervisor_left_is_removed_and_what_a_live_one_has_stays() {
+    fn only_stale_directories_are_removed() {
         let live = RuntimeDir::create().unwrap();
         let dead = RuntimeDir::create().unwrap();
         let left = dead.path().to_owned();
@@ -161,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_not_taken() {
+    fn other_file_systems_are_rejected() {
         assert!(!is_memory_backed(Path::new("/proc")).unwrap());
     }
 }

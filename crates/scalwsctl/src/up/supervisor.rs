@@ -18,9 +18,9 @@ use super::enrollment::Enrollment;
 use super::plan::Plan;
 use super::{live, orphans};
 
-/// How many events of children may wait.
+/// The capacity of the exit event channel.
 const WAITING_EVENTS: usize = 256;
-/// After this, whatever has not ended is killed. A proxy drains for 5 s; everything has to be over within 10 s.
+/// The time between SIGTERM and SIGKILL. A proxy drains for 5 s, and shutdown must finish within 10 s.
 const PATIENCE: Duration = Duration::from_secs(8);
 /// How long the first start of the agents waits for the controller to listen.
 const CONTROLLER_START: Duration = Duration::from_secs(2);
@@ -32,17 +32,16 @@ pub struct Supervisor<'a> {
     enrollment: Enrollment,
     children: BTreeMap<Role, Child>,
     deaths: BTreeMap<Role, Backoff>,
-    /// Who is to be started again, when, and how it ended.
+    /// Pending restarts, with their time and the cause of the exit.
     due: BTreeMap<Role, (Instant, String)>,
     sender: mpsc::Sender<Exited>,
     events: mpsc::Receiver<Exited>,
 }
 
 impl<'a> Supervisor<'a> {
-    /// A supervisor that has started nothing yet.
+    /// Creates a supervisor without starting any process.
     ///
     /// # Errors
-    ///
     /// Fails if the CA or a join token cannot be written.
     pub fn new(plan: &'a Plan, keeper: Keeper) -> Result<Supervisor<'a>> {
         let (sender, events) = mpsc::channel(WAITING_EVENTS);
@@ -62,24 +61,23 @@ impl<'a> Supervisor<'a> {
         })
     }
 
-    /// Runs until SIGINT or SIGTERM. When it returns, every child has ended and is reaped.
+    /// Runs until SIGINT, SIGTERM or SIGHUP, then stops and reaps every child.
     ///
     /// # Errors
-    ///
-    /// When something cannot be started the first time.
+    /// Fails if a process cannot be started the first time.
     pub async fn run(mut self) -> Result<()> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
-        // A terminal that is closed means stop, too, unless `nohup` says otherwise.
+        // Stop when the terminal closes, except under `nohup`.
         let mut hangup = if hangup_is_ignored() { None } else { Some(signal(SignalKind::hangup())?) };
-        let listener = UnixListener::bind(self.plan.keeper_socket()).context("the keeper's socket cannot be opened")?;
+        let listener = UnixListener::bind(self.plan.keeper_socket()).context("failed to bind the keeper socket")?;
         let keeper = self.keeper.clone();
         let serving = tokio::spawn(async move { keeper.serve(listener).await });
         let _echo = if self.plan.echo { Some(Echo::start(self.plan.manifests.clone(), self.plan.log)?) } else { None };
 
         let started = self.start_all().await;
         if started.is_ok() {
-            self.plan.up_file().write(&self.plan.state).context("up.json cannot be written")?;
+            self.plan.up_file().write(&self.plan.state).context("failed to write up.json")?;
             let announcing = tokio::spawn(live::announce(self.plan.clone()));
             loop {
                 let next = self.due.values().map(|(at, _)| *at).min();
@@ -106,7 +104,7 @@ impl<'a> Supervisor<'a> {
             {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            self.start(role).with_context(|| format!("the {role} cannot be started"))?;
+            self.start(role).with_context(|| format!("failed to start the {role}"))?;
         }
         Ok(())
     }
@@ -139,14 +137,14 @@ impl<'a> Supervisor<'a> {
             match self.start(role) {
                 Ok(()) => self.plan.log.say(&format!("restarted {role} ({how})")),
                 Err(error) => {
-                    self.plan.log.say(&format!("the {role} ({how}) cannot be started again: {error}"));
+                    self.plan.log.say(&format!("failed to restart the {role} ({how}): {error}"));
                     self.plan_restart(role, Duration::ZERO, how);
                 }
             }
         }
     }
 
-    /// Ends every child: asks, then insists.
+    /// Sends SIGTERM to every child, then SIGKILL after a timeout or a second signal.
     async fn stop(&mut self, interrupt: &mut tokio::signal::unix::Signal, terminate: &mut tokio::signal::unix::Signal) {
         self.due.clear();
         self.plan.log.say("stopping");
@@ -161,7 +159,7 @@ impl<'a> Supervisor<'a> {
                 () = tokio::time::sleep_until(end), if !killed => {
                     killed = true;
                     for role in self.children.keys() {
-                        self.plan.log.say(&format!("the {role} did not end within {} s and is killed", PATIENCE.as_secs()));
+                        self.plan.log.say(&format!("the {role} did not exit within {} s; killing it", PATIENCE.as_secs()));
                     }
                     self.signal_all(Signal::KILL);
                 }

@@ -1,4 +1,4 @@
-//! Judges what the controllers say: of their source, their certificates, their agents and the versions.
+//! Checks what the controller replicas report about their watches, certificates, agents and versions.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -23,18 +23,18 @@ pub(super) fn judge(survey: &Survey, target: &Target, now: SystemTime) -> Vec<Fi
         Some(Err(error)) => findings.push(check.missed(
             error,
             match target {
-                Target::Cluster(_) => "proxies serve on what they have; a ready controller takes over within seconds",
+                Target::Cluster(_) => "proxies keep their current configuration; a ready controller replica takes over within seconds",
                 Target::Up(_) => "start it with `scalwsctl up DIR`, or read its log",
-                Target::Socket(_) => "give the socket of the controller that leads",
+                Target::Socket(_) => "pass the socket of the leader",
             },
         )),
         Some(Ok(overview)) => {
             findings.push(match &overview.held {
                 Some(why) => check.failed(
-                    format!("the world is held: {why}"),
-                    format!("if that is meant: {}", suggestion("confirm", target)),
+                    format!("updates are paused: {why}"),
+                    format!("if the deletion is intended: {}", suggestion("confirm", target)),
                 ),
-                None => check.ok("one leads, answers and publishes"),
+                None => check.ok("the leader is reachable and publishing"),
             });
             findings.extend(overview.fleets.iter().flat_map(|fleet| agents(fleet, target)));
             findings.push(versions(overview));
@@ -54,19 +54,19 @@ fn replica(name: &str, seen: &Seen<Replica>) -> Vec<Finding> {
         Ok(replica) => &replica.ready,
         Err(error) => {
             let missed =
-                check.missed(error, "see that it runs; in a cluster also whether `kubectl port-forward` reaches it");
+                check.missed(error, "check that it is running and, in a cluster, that `kubectl port-forward` reaches it");
             return vec![Finding { message: format!("{name}: {}", missed.message), ..missed }];
         }
     };
     let text = ready.text();
-    // A line for each trouble follows the one that says whether it is ready.
+    // `/readyz` lists one problem per line after the readiness line.
     let troubles = text.lines().skip(usize::from(ready.status.is_success())).filter(|line| !line.starts_with("held: "));
-    let way_out = "see to its rights and its way to the API server; it tries again by itself";
+    let way_out = "check its RBAC permissions and its connection to the API server; it retries automatically";
     let findings = troubles.map(|trouble| check.failed(format!("{name}: {trouble}"), way_out));
-    check.unless(findings.collect(), format!("{name} answers and follows every change"))
+    check.unless(findings.collect(), format!("{name} is reachable and its watches are healthy"))
 }
 
-/// Of the certificates that controllers show to agents, the one that expires first.
+/// Checks the controller server certificate that expires first.
 fn certificates(replicas: &[(String, Seen<Replica>)], now: SystemTime) -> Option<Finding> {
     let ends = replicas.iter().filter_map(|(name, seen)| {
         let seconds = seen.as_ref().ok()?.metrics.lines().find_map(|line| line.strip_prefix(EXPIRY))?;
@@ -75,10 +75,10 @@ fn certificates(replicas: &[(String, Seen<Replica>)], now: SystemTime) -> Option
     });
     let (check, (end, name)) = (Check("certificates"), ends.min()?);
     Some(match end.duration_since(now) {
-        Ok(left) => check.ok(format!("those of the controllers are valid for {} or more", span(left))),
+        Ok(left) => check.ok(format!("the controller certificates are valid for at least {}", span(left))),
         Err(past) => check.failed(
-            format!("that of {name} expired {} ago, so agents refuse it", span(past.duration())),
-            "its log says why it is not renewed; compare the clocks too",
+            format!("the certificate of {name} expired {} ago, so agents reject it", span(past.duration())),
+            "check its log for renewal errors, and check for clock skew",
         ),
     })
 }
@@ -86,7 +86,7 @@ fn certificates(replicas: &[(String, Seen<Replica>)], now: SystemTime) -> Option
 fn agents(fleet: &FleetStatus, target: &Target) -> Vec<Finding> {
     let check = Check("agents");
     if fleet.agents.is_empty() {
-        let way_out = "see that its workload has pods; the log of an agent says why it does not get through";
+        let way_out = "check that its workload has pods, and check the agent logs for connection errors";
         return vec![check.failed(format!("fleet {} has no agent", fleet.name), way_out)];
     }
     let namespace = fleet.name.split('/').next().unwrap_or_default();
@@ -99,11 +99,11 @@ fn agents(fleet: &FleetStatus, target: &Target) -> Vec<Finding> {
         };
         Some(match agent.state {
             AgentState::Current => return None,
-            AgentState::Outdated => check.failed(message, "give proxies and controllers the same release"),
-            AgentState::Absent => check.failed(message, format!("it has to run and to reach the controllers: {log}")),
+            AgentState::Outdated => check.failed(message, "run the same release on proxies and controllers"),
+            AgentState::Absent => check.failed(message, format!("check that it is running and can reach the controller: {log}")),
             AgentState::Refused => check.failed(message, log),
             AgentState::Lagging if agent.behind_us > Some(push::limits::PUSH_MS * 1_000) => check.failed(message, log),
-            AgentState::Lagging => check.warning(message, format!("if it stays so: {log}")),
+            AgentState::Lagging => check.warning(message, format!("if this persists: {log}")),
             AgentState::NotLive => check.failed(message, suggestion("agents", target)),
         })
     });
@@ -119,7 +119,7 @@ fn versions(overview: &Overview) -> Finding {
     let message = format!("controller {}, proxies {proxies}, scalwsctl {own}", overview.version);
     match are_equal {
         true => check.ok(message),
-        false => check.warning(message, "neighbouring releases work together; finish this upgrade before the next"),
+        false => check.warning(message, "adjacent releases are compatible; finish this upgrade before starting another"),
     }
 }
 
@@ -130,8 +130,8 @@ mod tests {
     use crate::client::Answer;
 
     #[test]
-    fn a_controller_that_is_ready_may_still_be_blind_expired_or_of_another_release() {
-        let ready = Answer { status: http::StatusCode::OK, body: "ready\nSecret is not followed: 403\n".into() };
+    fn a_ready_controller_can_fail_the_watch_certificate_and_version_checks() {
+        let ready = Answer { status: http::StatusCode::OK, body: "ready\nSecret is not watched: 403\n".into() };
         let survey = Survey {
             replicas: vec![("c".to_owned(), Ok(Replica { ready, metrics: format!("{EXPIRY}100\n") }))],
             overview: Some(Ok(Overview { version: "99.0.0".to_owned(), ..Overview::default() })),

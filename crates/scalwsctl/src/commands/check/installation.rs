@@ -1,4 +1,4 @@
-//! Judges what the API server has of an installation. None of it needs a controller that runs.
+//! Checks the installation's Kubernetes objects, which requires no running controller.
 
 use std::time::SystemTime;
 
@@ -11,18 +11,18 @@ use crate::client::ClientError;
 use crate::client::cluster::{Installation, list, named, text};
 use crate::output::{count, span};
 
-/// The oldest Kubernetes is 1.31: `kubeVersion` of the chart.
+/// The oldest supported Kubernetes minor version; matches the chart's `kubeVersion`.
 const OLDEST_MINOR: u32 = 31;
 
 pub(super) fn server(version: &Seen<Value>) -> Finding {
     let check = Check("api-server");
     let version = match version {
         Ok(version) => text(&version["gitVersion"]),
-        Err(error) => return check.missed(error, "see whether `kubectl version` gets through, with the same context"),
+        Err(error) => return check.missed(error, "check that `kubectl version` works with the same context"),
     };
     match version.split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok()) {
         Some(..OLDEST_MINOR) => {
-            check.failed(format!("Kubernetes {version} is too old"), format!("1.{OLDEST_MINOR} is needed"))
+            check.failed(format!("Kubernetes {version} is too old"), format!("upgrade to 1.{OLDEST_MINOR} or later"))
         }
         _ => check.ok(format!("Kubernetes {version}")),
     }
@@ -33,7 +33,7 @@ pub(super) fn definition(seen: &Seen<Value>) -> Finding {
     let way_out = "install or upgrade the chart scalws-crds, or: scalwsctl crds | kubectl apply --server-side -f -";
     let there = match seen {
         Ok(there) => there,
-        Err(ClientError::Absent(_)) => return check.failed("ProxyFleet is not defined", way_out),
+        Err(ClientError::Absent(_)) => return check.failed("the ProxyFleet CRD is not installed", way_out),
         Err(error) => return check.unknown(error),
     };
     let ours = &translate::objects::fleet_definition()["spec"]["versions"][0];
@@ -44,13 +44,13 @@ pub(super) fn definition(seen: &Seen<Value>) -> Finding {
     };
     match missing_field(&ours["schema"]["openAPIV3Schema"], &served["schema"]["openAPIV3Schema"]) {
         Some(field) => {
-            check.warning(format!("ProxyFleet is of an earlier release: the API server drops {field}"), way_out)
+            check.warning(format!("the ProxyFleet CRD is outdated: the API server drops {field}"), way_out)
         }
         None => check.ok(format!("ProxyFleet {name} has every field of this release")),
     }
 }
 
-/// The first field of one schema that the other lacks.
+/// Returns the first field of the expected schema that the installed schema lacks.
 fn missing_field(ours: &Value, there: &Value) -> Option<String> {
     if let Some(items) = ours.get("items") {
         return missing_field(items, &there["items"]);
@@ -80,19 +80,19 @@ pub(super) fn judge(installed: &Installed, now: SystemTime) -> Vec<Finding> {
 
 fn rights(denied: &Seen<Vec<String>>) -> Vec<Finding> {
     let check = Check("rbac");
-    let way_out = "`helm upgrade` puts the roles and bindings of the chart back";
+    let way_out = "run `helm upgrade` to restore the chart's roles and bindings";
     let findings = match denied {
-        Ok(all) => all.iter().map(|what| check.failed(format!("the controllers may not {what}"), way_out)).collect(),
+        Ok(all) => all.iter().map(|what| check.failed(format!("the controller is not allowed to {what}"), way_out)).collect(),
         Err(error) => vec![check.unknown(error)],
     };
-    check.unless(findings, "the controllers may do all that they need")
+    check.unless(findings, "the controller has all required permissions")
 }
 
 fn deployment(Installation { namespace, name, deployment }: &Installation) -> Finding {
     let check = Check("installation");
     let [wanted, ready] =
         [&deployment["spec"]["replicas"], &deployment["status"]["readyReplicas"]].map(|n| n.as_u64().unwrap_or(0));
-    // A quota or an admission policy: there is no pod that could say so.
+    // When a quota or admission policy blocks pod creation, only the Deployment reports it.
     let refusal = conditions(deployment).find(|condition| condition["type"] == "ReplicaFailure");
     let refusal = refusal.map(|condition| format!(": {}", text(&condition["message"]))).unwrap_or_default();
     let message = format!("Deployment {namespace}/{name} has {ready} of {wanted} controllers ready{refusal}");
@@ -119,31 +119,31 @@ fn pods(Namespace { name: namespace, pods, .. }: &Namespace) -> Vec<Finding> {
     check.unless(findings.collect(), format!("{} ready in {namespace}", count(pods.len(), "pod")))
 }
 
-/// Why a pod is not ready, and the command of kubectl that says more.
+/// Returns why a pod is not ready, and a kubectl command that shows details.
 fn unready(pod: &Value) -> (String, String) {
     let name = text(&pod["metadata"]["name"]);
     let describe = format!("describe pod {name}");
     let Some(status) = list(&pod["status"]["containerStatuses"]).iter().find(|status| status["ready"] != true) else {
         let said = conditions(pod).find_map(|condition| condition["message"].as_str());
-        return (said.unwrap_or("its node does not report on it").to_owned(), describe);
+        return (said.unwrap_or("its node reports no status").to_owned(), describe);
     };
     let container = text(&status["name"]);
     let (waiting, ended) = (&status["state"]["waiting"], &status["lastState"]["terminated"]);
     let logs = format!("logs {name} -c {container}");
     match text(&waiting["reason"]) {
-        "" if status["state"]["running"].is_null() => (format!("container {container} has ended"), logs),
-        "" => (format!("container {container} runs and fails its probe"), logs),
+        "" if status["state"]["running"].is_null() => (format!("container {container} has exited"), logs),
+        "" => (format!("container {container} is failing its readiness probe"), logs),
         "CrashLoopBackOff" => (
-            format!("container {container} keeps ending ({}, exit code {})", text(&ended["reason"]), ended["exitCode"]),
+            format!("container {container} is in CrashLoopBackOff ({}, exit code {})", text(&ended["reason"]), ended["exitCode"]),
             format!("{logs} --previous"),
         ),
-        reason => (format!("container {container} waits: {reason} {}", text(&waiting["message"])), describe),
+        reason => (format!("container {container} is waiting: {reason} {}", text(&waiting["message"])), describe),
     }
 }
 
 fn trust(Namespace { name, trust, .. }: &Namespace, now: SystemTime) -> Finding {
     let check = Check("authority");
-    let way_out = "the leader renews and publishes it: see that one leads, and what its log says";
+    let way_out = "the leader rotates and publishes the CA bundle; check that there is a leader, and read its log";
     let map = match trust {
         Ok(map) => map,
         Err(ClientError::Absent(why)) => {
@@ -156,12 +156,12 @@ fn trust(Namespace { name, trust, .. }: &Namespace, now: SystemTime) -> Finding 
         return check.failed(format!("ca.crt of ConfigMap {} has no certificate", named(map)), way_out);
     };
     let life = newest.not_after.duration_since(newest.signed_at).unwrap_or_default();
-    let what = format!("the certificate that proxies in {name} trust");
+    let what = format!("the CA certificate in namespace {name}");
     match newest.not_after.duration_since(now) {
         Err(past) => check.failed(format!("{what} expired {} ago", span(past.duration())), way_out),
-        // A successor is due at half of its life.
+        // Rotation is due at half the lifetime.
         Ok(left) if left < life / 4 => {
-            check.warning(format!("{what} expires in {} without a successor", span(left)), way_out)
+            check.warning(format!("{what} expires in {} and has not been rotated", span(left)), way_out)
         }
         Ok(left) => check.ok(format!("{what} is valid for {}", span(left))),
     }
@@ -173,7 +173,7 @@ fn fleets(fleets: &Seen<Vec<Value>>) -> Vec<Finding> {
         Ok(fleets) if !fleets.is_empty() => fleets,
         Ok(_) | Err(ClientError::Absent(_)) => {
             return vec![
-                check.failed("there is no ProxyFleet, so no proxy can enroll", "`helm upgrade` makes it again"),
+                check.failed("there is no ProxyFleet, so no proxy can enroll", "run `helm upgrade` to recreate it"),
             ];
         }
         Err(error) => return vec![check.unknown(error)],
@@ -181,22 +181,22 @@ fn fleets(fleets: &Seen<Vec<Value>>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for fleet in fleets {
         if conditions(fleet).next().is_none() {
-            let way_out = "see that a controller leads, and that controller.watchNamespaces has its namespace";
+            let way_out = "check that there is a leader and that controller.watchNamespaces includes the namespace";
             findings.push(check.warning(format!("ProxyFleet {} has no status", named(fleet)), way_out));
         }
         for condition in conditions(fleet).filter(|condition| condition["status"] == "False") {
             let way_out = match text(&condition["type"]) {
-                "Accepted" => "correct its spec",
-                "Consented" => "name it in spec.parameters of an IngressClass",
-                "TrustPublished" => "give the controllers the Role for that ConfigMap, as the chart does",
-                // How its agents are, the leader says itself.
+                "Accepted" => "fix its spec",
+                "Consented" => "reference it in spec.parameters of an IngressClass",
+                "TrustPublished" => "grant the controller a Role for that ConfigMap, as the chart does",
+                // The `agents` check covers agent health.
                 _ => continue,
             };
             findings
                 .push(check.failed(format!("ProxyFleet {}: {}", named(fleet), text(&condition["message"])), way_out));
         }
     }
-    check.unless(findings, format!("{}, accepted and named by a class", count(fleets.len(), "ProxyFleet")))
+    check.unless(findings, format!("{}, accepted and referenced by a class", count(fleets.len(), "ProxyFleet")))
 }
 
 #[cfg(test)]
@@ -206,7 +206,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_definition_of_an_earlier_release_is_told_by_the_field_that_it_lacks() {
+    fn an_outdated_crd_is_reported_with_its_missing_field() {
         let mut there = translate::objects::fleet_definition();
         assert_eq!(definition(&Ok(there.clone())).outcome, Outcome::Failed, "not established");
         there["status"] = json!({ "conditions": [{ "type": "Established", "status": "True" }] });
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_that_is_not_renewed_is_a_warning_before_it_is_a_failure() {
+    fn an_unrotated_ca_warns_before_it_fails() {
         let year = |year| rcgen::date_time_ymd(year, 1, 1);
         let mut parameters = rcgen::CertificateParams::default();
         (parameters.not_before, parameters.not_after) = (year(2020), year(2030));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_keeps_ending_leads_to_its_last_log() {
+    fn a_crash_looping_pod_suggests_its_previous_log() {
         let pod = json!({ "metadata": { "name": "p" }, "status": { "containerStatuses": [{
             "name": "agent", "state": { "waiting": { "reason": "CrashLoopBackOff" } },
             "lastState": { "terminated": { "reason": "OOMKilled", "exitCode": 137 } },
@@ -239,12 +239,12 @@ mod tests {
         let (why, look) = unready(&pod);
         assert_eq!(
             [why, look],
-            ["container agent keeps ending (OOMKilled, exit code 137)", "logs p -c agent --previous"]
+            ["container agent is in CrashLoopBackOff (OOMKilled, exit code 137)", "logs p -c agent --previous"]
         );
     }
 
     #[test]
-    fn versions_of_providers_are_read() {
+    fn vendor_version_suffixes_are_parsed() {
         let outcomes = ["v1.30.9-eks-1", "v1.31.0+k3s1"].map(|v| server(&Ok(json!({ "gitVersion": v }))).outcome);
         assert_eq!(outcomes, [Outcome::Failed, Outcome::Ok]);
     }

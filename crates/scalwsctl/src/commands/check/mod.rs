@@ -1,4 +1,4 @@
-//! `scalwsctl check`: what is wrong with an installation, causes before their effects, each with the way out.
+//! `scalwsctl check` diagnoses an installation, listing causes before effects and suggesting fixes.
 
 mod controllers;
 mod installation;
@@ -16,21 +16,21 @@ use crate::client::{ClientError, Target};
 use crate::output::{Paint, clean, count, note, show};
 use survey::Survey;
 
-/// So many findings of one check are shown, unless it is to be wide.
+/// The maximum findings shown per check without `-o wide`.
 const ALIKE: usize = 5;
 
-/// How a check came out, the worst first.
+/// The result of a check, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Outcome {
     Failed,
-    /// It could not be looked at.
+    /// The check could not run.
     Unknown,
     Warning,
     Ok,
 }
 
-/// One thing that a check found.
+/// One result of a check.
 #[derive(Debug, Serialize)]
 pub(super) struct Finding {
     check: &'static str,
@@ -40,7 +40,7 @@ pub(super) struct Finding {
     way_out: String,
 }
 
-/// A check, by its name.
+/// A named check.
 #[derive(Clone, Copy)]
 struct Check(&'static str);
 
@@ -57,7 +57,7 @@ impl Check {
         Finding { check: self.0, outcome: Outcome::Failed, message: message.into(), way_out: way_out.into() }
     }
 
-    /// What had to be there was not to be had. That the user may not look says nothing about the installation.
+    /// Reports a failed lookup. The user's own missing permission is unknown rather than a failure.
     fn missed(self, error: &ClientError, way_out: impl Into<String>) -> Finding {
         match error {
             ClientError::Forbidden(_) => self.unknown(error),
@@ -66,11 +66,11 @@ impl Check {
     }
 
     fn unknown(self, error: &ClientError) -> Finding {
-        let way_out = if matches!(error, ClientError::Forbidden(_)) { "run it as somebody who may" } else { "" };
+        let way_out = if matches!(error, ClientError::Forbidden(_)) { "run as a user with this permission" } else { "" };
         Finding { outcome: Outcome::Unknown, ..self.failed(error.to_string(), way_out) }
     }
 
-    /// The findings, the worst first, or that all is well.
+    /// Returns the findings by severity, or a single passing finding if there are none.
     fn unless(self, mut findings: Vec<Finding>, well: impl Into<String>) -> Vec<Finding> {
         findings.sort_by_key(|finding| finding.outcome);
         if findings.is_empty() { vec![self.ok(well)] } else { findings }
@@ -88,7 +88,7 @@ pub(super) async fn run(target: &Target, format: Format) -> Result<u8> {
     })
 }
 
-/// Everything that follows from what was seen.
+/// Runs all checks on the collected data.
 pub(super) fn judge(survey: &Survey, target: &Target, now: SystemTime) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend(survey.server.as_ref().map(installation::server));
@@ -125,10 +125,10 @@ pub(super) fn render(findings: &[Finding], wide: bool, paint: Paint) -> String {
     }
     let with = |outcome| findings.iter().filter(|finding| finding.outcome == outcome).count();
     let summary = match (with(Outcome::Failed), with(Outcome::Unknown), with(Outcome::Warning)) {
-        (0, 0, 0) => paint.good("All is well."),
-        (0, 0, warnings) => paint.fair(&format!("It works, with {}.", count(warnings, "warning"))),
-        (0, unknown, _) => paint.fair(&format!("Nothing failed, but {} could not be made.", count(unknown, "check"))),
-        (failed, ..) => paint.bad(&format!("{failed} failed. Begin at the top: what is below may follow from it.")),
+        (0, 0, 0) => paint.good("All checks passed."),
+        (0, 0, warnings) => paint.fair(&format!("Passed with {}.", count(warnings, "warning"))),
+        (0, unknown, _) => paint.fair(&format!("Nothing failed, but {} could not run.", count(unknown, "check"))),
+        (failed, ..) => paint.bad(&format!("{failed} failed. Start with the first failure, which may cause the others.")),
     };
     format!("{out}\n{summary}\n")
 }

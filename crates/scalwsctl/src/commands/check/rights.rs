@@ -1,4 +1,4 @@
-//! Asks the API server whether the controllers may do what they need, whichever roles give it.
+//! Checks the controller's RBAC permissions with SubjectAccessReviews.
 
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use crate::client::ClientError;
 use crate::client::cluster::{Cluster, Installation, list, text};
 
-/// What they need. Tests hold both the chart and the controller to this file.
+/// The required permissions. Tests check both the chart and the controller against this file.
 const NEEDED: &str = include_str!("../../../../../docs/reference/controller-rights.yaml");
 
-/// What they may not do, such as `list, watch secrets`.
+/// Returns the missing permissions, such as `list, watch secrets`.
 pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Result<Vec<String>, ClientError> {
     let roles =
         serde_saphyr::from_multiple::<Value>(NEEDED).map_err(|error| ClientError::Lasting(error.to_string()))?;
@@ -32,7 +32,7 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
     Ok(denied)
 }
 
-/// The `spec` of a SubjectAccessReview, with the names that this installation has in the place of those of the file.
+/// Builds a SubjectAccessReview `spec` with this installation's resource names.
 fn review(installation: &Installation, role: &Value, rule: &Value, resource: &str, verb: &str) -> Value {
     let namespace = &installation.namespace;
     let account = installation.deployment["spec"]["template"]["spec"]["serviceAccountName"].as_str();

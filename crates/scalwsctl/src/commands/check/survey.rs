@@ -1,4 +1,4 @@
-//! Looks at everything that `check` judges and `dump` keeps. What cannot be had stops nothing else. No Secret is read.
+//! Collects the data for `check` and `dump`, continuing past failures and never reading Secrets.
 
 use std::collections::BTreeSet;
 
@@ -11,42 +11,42 @@ use super::rights;
 use crate::client::cluster::{Cluster, Installation, OF_THE_CHART, text};
 use crate::client::{Answer, ClientError, Connection, Controller, Target, within};
 
-/// Something, or why it was not to be had.
+/// The result of one lookup.
 pub(crate) type Seen<T> = Result<T, ClientError>;
 
-/// What was seen. None is what there was no reason to look for.
+/// The collected data. `None` means that the lookup was skipped.
 #[derive(Default)]
 pub(crate) struct Survey {
     /// `/version` of the API server.
     pub server: Option<Seen<Value>>,
-    /// The definition of ProxyFleet.
+    /// The ProxyFleet CRD.
     pub definition: Option<Seen<Value>>,
     pub installed: Option<Seen<Installed>>,
-    /// Each controller that runs, by name.
+    /// The running controller replicas by name.
     pub replicas: Vec<(String, Seen<Replica>)>,
-    /// What the leader says.
+    /// The leader's overview.
     pub overview: Option<Seen<Overview>>,
 }
 
-/// What the API server has of an installation.
+/// The installation's Kubernetes objects.
 pub(crate) struct Installed {
     pub installation: Installation,
-    /// What the controllers need and may not do.
+    /// The permissions that the controller lacks.
     pub denied: Seen<Vec<String>>,
     pub fleets: Seen<Vec<Value>>,
-    /// That of the controllers, then the others with a fleet.
+    /// The controller's namespace, followed by other namespaces with a fleet.
     pub namespaces: Vec<Namespace>,
 }
 
 pub(crate) struct Namespace {
     pub name: String,
-    /// Those of the chart.
+    /// The chart's pods.
     pub pods: Seen<Vec<Value>>,
-    /// The ConfigMap with the certificates that proxies trust.
+    /// The CA bundle ConfigMap.
     pub trust: Seen<Value>,
 }
 
-/// What one controller says of itself.
+/// The `/readyz` and `/metrics` responses of one controller replica.
 pub(crate) struct Replica {
     pub ready: Answer,
     pub metrics: String,
@@ -80,7 +80,7 @@ pub(crate) fn is_controller(pod: &Value) -> bool {
     pod["metadata"]["labels"]["app.kubernetes.io/component"] == "controller"
 }
 
-/// Whether a pod ends or has ended, so that another takes its place.
+/// Returns whether a pod is terminating or has terminated.
 pub(crate) fn is_over(pod: &Value) -> bool {
     !pod["metadata"]["deletionTimestamp"].is_null() || matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed")
 }

@@ -1,4 +1,4 @@
-//! The file of a dump: a tar.gz of texts, with a list of what is missing from it.
+//! Writes a support bundle as a tar.gz archive that lists its missing parts.
 
 use std::fs::File;
 use std::io;
@@ -15,23 +15,23 @@ use crate::output::{clean, clean_json};
 
 pub(super) struct Bundle {
     archive: tar::Builder<GzEncoder<File>>,
-    /// The time of its files, in seconds since 1970.
+    /// The modification time of the entries, in Unix seconds.
     time: u64,
     missing: Vec<String>,
 }
 
 impl Bundle {
-    /// A new file that only its owner reads.
+    /// Creates a new archive with mode 0600.
     pub(super) fn create(path: &Path, time: u64) -> io::Result<Bundle> {
         let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
         let archive = tar::Builder::new(GzEncoder::new(file, Compression::default()));
         Ok(Bundle { archive, time, missing: Vec::new() })
     }
 
-    /// Adds a text, or why there is none.
+    /// Adds a text file, or records why it is missing.
     pub(super) fn text(&mut self, name: &str, text: Seen<String>) -> io::Result<()> {
         let text = match text {
-            // Whoever gets it prints it. Most of it is JSON, and for the rest its escapes do as well.
+            // The recipient may print the file. JSON escapes are harmless in the other files too.
             Ok(text) => clean_json(&text),
             Err(error) => {
                 self.miss(name, &error.to_string());
@@ -47,7 +47,7 @@ impl Bundle {
         self.archive.append_data(&mut header, format!("scalws-dump/{name}"), text.as_bytes())
     }
 
-    /// Adds objects of the API server, redacted.
+    /// Adds redacted Kubernetes objects.
     pub(super) fn objects(&mut self, name: &str, objects: Seen<impl Into<Value>>) -> io::Result<()> {
         let text = objects.map(Into::into).map(|mut objects| {
             redact(&mut objects);
@@ -60,7 +60,7 @@ impl Bundle {
         self.missing.push(clean(&format!("{what}: {why}")) + "\n");
     }
 
-    /// Ends the file; gives how many parts are missing.
+    /// Finishes the archive and returns the number of missing parts.
     pub(super) fn finish(mut self) -> io::Result<usize> {
         self.text("missing.txt", Ok(self.missing.concat()))?;
         self.archive.into_inner()?.finish()?.sync_all()?;

@@ -1,4 +1,4 @@
-//! `scalwsctl dump`: one file with what somebody needs who is to help, and without secrets.
+//! `scalwsctl dump` writes a support bundle without secrets.
 
 mod bundle;
 mod redact;
@@ -21,11 +21,11 @@ use crate::client::{Controller, Target};
 use crate::output::{Paint, answer, clean, count, note};
 use bundle::Bundle;
 
-/// Of so many pods the logs are taken.
+/// The maximum number of pods whose logs are collected.
 const PODS: usize = 30;
-/// How much of each log.
+/// The query that limits the size of each log.
 const LOG: &str = "tailLines=5000&limitBytes=8388608";
-/// Logs that are asked for at a time: each on a lost node takes its whole limit.
+/// Concurrent log requests. Each request to a failed node takes the full timeout.
 const AT_ONCE: usize = 8;
 
 pub(super) async fn run(target: &Target, arguments: &DumpArguments) -> Result<u8> {
@@ -39,11 +39,11 @@ pub(super) async fn run(target: &Target, arguments: &DumpArguments) -> Result<u8
         fill(&mut bundle, target).await?;
         bundle.finish()
     };
-    let missing = written.await.with_context(|| format!("{} cannot be written", path.display()))?;
+    let missing = written.await.with_context(|| format!("failed to write {}", path.display()))?;
     if missing > 0 {
-        note(&format!("{} could not be had; missing.txt in it says why.", count(missing, "part")));
+        note(&format!("{} could not be collected; see missing.txt in the bundle.", count(missing, "part")));
     }
-    note("No Secret was read. Names, hosts, paths and addresses are in it: look before you pass it on.");
+    note("No Secret was read. The bundle contains names, hosts, paths and addresses; review it before sharing.");
     answer(&path.display().to_string());
     Ok(DONE)
 }
@@ -58,7 +58,7 @@ async fn fill(bundle: &mut Bundle, target: &Target) -> io::Result<()> {
             bundle.text("status.json", reply.map(|reply| reply.text()))?;
         }
         Some(Err(error)) => bundle.miss("status.json", &error.to_string()),
-        None => bundle.miss("the installation", "check.txt says why it was not found"),
+        None => bundle.miss("the installation", "not found; see check.txt"),
     }
     for (name, replica) in &survey.replicas {
         let metrics = replica.as_ref().map(|replica| replica.metrics.clone()).map_err(Clone::clone);
@@ -89,7 +89,7 @@ async fn objects(bundle: &mut Bundle, cluster: &Cluster, installed: &Installed) 
             ours.extend(objects.iter().flatten().map(named));
             bundle.objects(&format!("objects/{name}/{kind}"), objects)?;
         }
-        // The namespace may be shared, and what is said of others is not ours to pass on.
+        // The namespace may be shared, so exclude the Events of other workloads.
         let is_ours = |event: &Value| ours.contains(&format!("{name}/{}", text(&event["involvedObject"]["name"])));
         let events = cluster.items(&format!("/api/v1/namespaces/{name}/events?limit=5000")).await;
         let events = events.map(|events| events.into_iter().filter(is_ours).collect::<Value>());
@@ -98,7 +98,7 @@ async fn objects(bundle: &mut Bundle, cluster: &Cluster, installed: &Installed) 
     Ok(())
 }
 
-/// The logs of the controllers, then of the proxies that are not `current`, then of the others.
+/// Collects logs from controller replicas first, then from proxies that are not `current`, then from the rest.
 async fn logs(
     bundle: &mut Bundle,
     cluster: &Cluster,
@@ -110,7 +110,7 @@ async fn logs(
     if pods.len() > PODS {
         bundle.miss(
             &format!("logs of {}", count(pods.len() - PODS, "pod")),
-            &format!("{PODS} are taken, the worst first"),
+            &format!("limited to {PODS} pods, unhealthy ones first"),
         );
     }
     let mut wanted = Vec::new();

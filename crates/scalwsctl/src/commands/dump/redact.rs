@@ -1,10 +1,10 @@
-//! Takes out of Kubernetes objects and logs the places where people and webhooks put credentials.
+//! Redacts the parts of Kubernetes objects and logs that may contain credentials.
 
 use serde_json::Value;
 
-/// The containers of the chart. Of others neither settings nor logs are known to be free of secrets.
+/// The chart's containers. The settings and logs of other containers may contain secrets.
 pub(super) const CONTAINERS: [&str; 3] = ["controller", "agent", "scalwsd"];
-const LEFT_OUT: &str = "(left out)";
+const LEFT_OUT: &str = "(redacted)";
 
 /// Redacts an object, or a list of them.
 pub(super) fn redact(value: &mut Value) {
@@ -19,9 +19,9 @@ pub(super) fn redact(value: &mut Value) {
             }
             for (key, field) in fields {
                 match key.as_str() {
-                    // `value` is that of a variable or of a probe's header; the last two are settings of volumes.
+                    // `value` covers environment variables and probe headers; the last two are volume settings.
                     "annotations" | "value" | "exec" | "volumeAttributes" | "options" => *field = LEFT_OUT.into(),
-                    // No flag of ours takes a secret, but a URL may carry one.
+                    // No ScalWS flag takes a secret, but a URL may contain one.
                     "args" | "command" => (field.as_array_mut().into_iter().flatten())
                         .filter(|argument| argument.as_str().is_some_and(|text| text.contains("://")))
                         .for_each(|argument| *argument = LEFT_OUT.into()),
@@ -33,7 +33,7 @@ pub(super) fn redact(value: &mut Value) {
     }
 }
 
-/// A container's log without the lines of the access log, in either form: queries hold tokens.
+/// Removes access log lines of either format, because query strings may contain tokens.
 pub(super) fn without_requests(log: &str) -> String {
     let begins_with_address =
         |line: &str| line.split(' ').next().is_some_and(|word| word.parse::<std::net::IpAddr>().is_ok());
@@ -45,14 +45,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_taken_out_of_a_log_and_events_and_panics_stay() {
+    fn access_log_lines_are_removed_and_other_lines_kept() {
         let kept = "{\"timestamp\":\"t\"}\nthread 'main' panicked\n";
         let log = format!("{{\"time\":\"t\",\"target\":\"/?CANARY\"}}\n{kept}::1 - - [t] \"GET /?CANARY");
         assert_eq!(without_requests(&log), kept);
     }
 
     #[test]
-    fn credentials_go_and_what_explains_a_pod_stays() {
+    fn credentials_are_redacted_and_diagnostics_kept() {
         let mut pods = serde_json::json!([{
             "metadata": { "annotations": { "a": "CANARY" } },
             "spec": { "containers": [

@@ -1,4 +1,4 @@
-//! `scalwsctl explain`: gets the resources from a folder or a controller, and says what a proxy does with one request.
+//! `scalwsctl explain` loads resources from a directory or controller and shows how a request is handled.
 
 mod render;
 
@@ -17,18 +17,18 @@ use crate::client::{Controller, Target};
 use crate::explain::{Explanation, Request, Resources, Stage, explain};
 use crate::output::{clean, say, show};
 
-/// All that is shown.
+/// The command's output.
 #[derive(Debug, Serialize)]
 struct Report {
     fleet: String,
     #[serde(flatten)]
     explanation: Explanation,
-    /// The warnings of the object that has the route, or else of those that have the host.
+    /// Warnings on the matched route's object or, without a match, on the host's objects.
     warnings: Vec<Warning>,
-    /// Whether each proxy has it so; none of a folder.
+    /// Liveness per proxy; `None` with `--dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
     agents: Option<Vec<AtAgent>>,
-    /// Why the objects may be others than those that were looked at.
+    /// Why the input may be stale or incomplete.
     #[serde(skip_serializing_if = "Option::is_none")]
     doubt: Option<String>,
 }
@@ -52,7 +52,7 @@ pub(super) fn run(arguments: &ExplainArguments) -> u8 {
 
 fn of_folder(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
     let mut folder =
-        manifests::read(path).with_context(|| format!("the folder of manifests {} cannot be read", path.display()))?;
+        manifests::read(path).with_context(|| format!("failed to read the manifest directory {}", path.display()))?;
     let settings = Settings {
         allow_loopback_endpoints: arguments.echo,
         cross_namespace_paths: arguments.cross_namespace_paths,
@@ -67,13 +67,13 @@ fn of_folder(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
     }
     let unread = folder.take_findings().into_iter().find(|(_, findings)| !findings.is_empty());
     report.doubt =
-        unread.map(|(file, _)| format!("not all of {} can be used; `scalwsctl lint` says why", display_path(&file)));
+        unread.map(|(file, _)| format!("{} has errors; run `scalwsctl lint` for details", display_path(&file)));
     report.show(arguments)
 }
 
 async fn of_controller(target: &Target, arguments: &ExplainArguments) -> Result<u8> {
     let mut controller = Controller::announced(target.clone());
-    // Path and headers stay here: they may hold credentials.
+    // Send only the host, because the path and headers may contain credentials.
     let path = format!("/v1/hosts/{}", host(arguments)?);
     let Excerpts { fleets, doubt } = controller.patiently(async |at| at.get(&path).await).await?.read()?;
     let loaded = fleets.iter().map(|excerpt| Ok((excerpt.fleet.clone(), Resources::of_excerpt(excerpt)?)));
@@ -83,7 +83,7 @@ async fn of_controller(target: &Target, arguments: &ExplainArguments) -> Result<
     for object in report.concerned() {
         let path = format!("/v1/objects/{object}");
         let reply = controller.patiently(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
-        // It may have gone since.
+        // The object may have been deleted in the meantime.
         if reply.status != StatusCode::NOT_FOUND {
             report.warn_of(reply.success()?.read::<Why>()?.object);
         }
@@ -105,7 +105,7 @@ fn request(ExplainArguments { url, header, method, client_ip, .. }: &ExplainArgu
 }
 
 impl Report {
-    /// Of the fleet that is meant. None when that is not clear, which is said.
+    /// Builds the report for the selected fleet. Prints an error and returns `None` unless exactly one matches.
     fn new(mut fleets: Vec<(String, Resources)>, arguments: &ExplainArguments) -> Result<Option<Report>> {
         anyhow::ensure!(!fleets.is_empty(), "there is no fleet, so nothing is served");
         let (host, all) =
@@ -119,14 +119,14 @@ impl Report {
             format!("{} the host {host}", if fleets.is_empty() { "no fleet has" } else { "several fleets have" })
         };
         let Ok([(fleet, resources)]) = <[_; 1]>::try_from(fleets) else {
-            say(&clean(&format!("{unclear}; give --fleet with one of: {all}")));
+            say(&clean(&format!("{unclear}; pass --fleet with one of: {all}")));
             return Ok(None);
         };
         let explanation = explain(&resources, &request(arguments)?);
         Ok(Some(Report { fleet, explanation, warnings: Vec::new(), agents: None, doubt: None }))
     }
 
-    /// The objects whose warnings may say why the answer is what it is.
+    /// Returns the objects whose warnings may explain the outcome.
     fn concerned(&self) -> Vec<String> {
         let last = self.explanation.steps.iter().rfind(|step| matches!(step.stage, Stage::Host | Stage::Route));
         last.map(|step| step.from.clone()).unwrap_or_default()
@@ -141,7 +141,7 @@ impl Report {
         }));
     }
 
-    /// Gives the exit code.
+    /// Prints the report and returns the exit code.
     fn show(&self, arguments: &ExplainArguments) -> Result<u8> {
         let asked = format!("{} {} from {}", arguments.method, arguments.url, arguments.client_ip);
         show(arguments.output, self, |wide, paint| render::render(self, &asked, wide, paint))?;

@@ -1,4 +1,4 @@
-//! An explanation for people: the outcome first, then the way to it, then what speaks against believing it.
+//! Renders an explanation as text: outcomes, steps, then warnings.
 
 use status::AtAgent;
 
@@ -7,7 +7,7 @@ use crate::commands::columns::{self, cell};
 use crate::explain::{Branch, Condition, Need, Outcome, Stage, Step};
 use crate::output::{Paint, clean};
 
-/// So many of a list are shown, unless it is to be wide.
+/// The maximum list length without `-o wide`.
 const FEW: usize = 4;
 
 pub(super) fn render(report: &Report, asked: &str, wide: bool, paint: Paint) -> String {
@@ -42,24 +42,24 @@ fn sentence(outcome: &Outcome, wide: bool) -> String {
     match outcome {
         Outcome::Forward { pool, endpoints, host, target, instead_of } => {
             let error =
-                instead_of.as_ref().map(|own| format!("{}; for a page it ", sentence(own, wide))).unwrap_or_default();
+                instead_of.as_ref().map(|own| format!("{}; for the error page it ", sentence(own, wide))).unwrap_or_default();
             format!("{error}goes to {pool} ({}) as {target} with Host {host}", listed(endpoints))
         }
         Outcome::Stream { pool, endpoints } => format!("is passed through to {pool} ({})", listed(endpoints)),
         Outcome::Redirect { status, location } => format!("gets {status} to {location}"),
         Outcome::Answer { status, why } => format!("gets {status}: {why}"),
-        Outcome::Closed { why } => format!("gets no answer: {why}"),
+        Outcome::Closed { why } => format!("gets no response: {why}"),
     }
 }
 
 fn condition(Condition { any_of, otherwise }: &Condition) -> String {
     let needs = any_of.iter().map(|need| match need {
         Need::Certificate => "the client's certificate is trusted",
-        Need::NoCertificate => "it shows none",
+        Need::NoCertificate => "it presents none",
         Need::Subject => "the subject of the client's certificate matches",
         Need::WithinLimits => "the client is within the limits",
-        Need::Password => "user and password are right",
-        Need::Approval => "the authentication service agrees",
+        Need::Password => "the username and password are valid",
+        Need::Approval => "the authentication service allows it",
     });
     let otherwise = match otherwise {
         Outcome::Answer { status, .. } => format!("gets {status}"),
@@ -91,7 +91,7 @@ fn liveness(agents: &[AtAgent], wide: bool, paint: Paint) -> String {
     let verdict = match (others.clone().count(), agents.len()) {
         (_, 0) => paint.bad("NOT LIVE: the fleet has no proxy"),
         (0, all) => paint.good(&format!("live on {all} of {all} proxies")),
-        (without, all) => paint.bad(&format!("NOT LIVE on {without} of {all} proxies, which may answer otherwise")),
+        (without, all) => paint.bad(&format!("NOT LIVE on {without} of {all} proxies, which may respond differently")),
     };
     let lines = few(others.map(|agent| format!("{}: {}", agent.agent, agent.why)), wide);
     lines.iter().fold(format!("This is {verdict}\n"), |out, line| out + "  " + &clean(line) + "\n")
@@ -104,7 +104,7 @@ mod tests {
     use crate::explain::Explanation;
 
     #[test]
-    fn no_field_steers_the_terminal_and_a_proxy_that_lacks_it_is_named() {
+    fn fields_are_sanitized_and_lagging_proxies_are_listed() {
         let x = || "a\x1b[2J\r\u{202e}".to_owned();
         let explanation = Explanation {
             outcomes: vec![Branch {

@@ -1,4 +1,4 @@
-//! Which Ingresses lead to a server whose certificate is verified here. ingress-nginx took any, unless it was told otherwise.
+//! Finds the Ingresses affected by backend certificate verification, which ingress-nginx skips by default.
 
 use config::{BackendTls, Body, Kind, State};
 use translate::{Draft, Translation};
@@ -6,14 +6,14 @@ use translate::{Draft, Translation};
 use super::ingress::NginxIngress;
 use super::report::{Remark, Verdict};
 
-/// What the remarks are about.
+/// The topic of these remarks.
 pub(super) const BACKEND_TLS: &str = "backend-tls";
 
-const WAY_OUT: &str = "else requests fail. For a backend set proxy-ssl-name and proxy-ssl-secret; or set proxy-ssl-verify to off and list \
-                       the namespace in tenancy.unverifiedBackends";
+const WAY_OUT: &str = "or requests fail. For a backend, set proxy-ssl-name and proxy-ssl-secret; or set proxy-ssl-verify to off and \
+ list the namespace in tenancy.unverifiedBackends";
 
-/// By the pools that the translation made. A refused Ingress has none, but is concerned once it is mended; so is a canary of one
-/// that speaks TLS (`inherited`).
+/// Returns a remark per TLS pool. A refused Ingress has no pools and gets a general remark, as does a canary whose main
+/// Ingress uses backend TLS (`inherited`).
 pub(super) fn remarks(
     ingress: &NginxIngress,
     inherited: bool,
@@ -32,7 +32,7 @@ pub(super) fn remarks(
     if remarks.is_empty()
         && (inherited || ingress.has_tls_backends() || is_https("auth-url") || is_https("mirror-target"))
     {
-        let message = format!("the servers behind it must show certificates that can be verified, {WAY_OUT}");
+        let message = format!("its upstream servers must present verifiable certificates, {WAY_OUT}");
         return vec![Remark::new(Verdict::Differs, BACKEND_TLS, message)];
     }
     remarks
@@ -43,10 +43,10 @@ fn remark(tls: &BackendTls) -> Remark {
     if tls.insecure_skip_verify {
         return Remark::new(Verdict::Same, BACKEND_TLS, format!("{name} is not verified, which the fleet allows"));
     }
-    let signer = if tls.ca_bundle.is_some() { "the authority in proxy-ssl-secret" } else { "a public authority" };
+    let signer = if tls.ca_bundle.is_some() { "the CA in proxy-ssl-secret" } else { "a public CA" };
     Remark::new(
         Verdict::Differs,
         BACKEND_TLS,
-        format!("the server must show a certificate for {name} from {signer}, {WAY_OUT}"),
+        format!("the server must present a certificate for {name} from {signer}, {WAY_OUT}"),
     )
 }

@@ -1,4 +1,4 @@
-//! Where a fleet differs from ingress-nginx on purpose, and which Ingresses each difference concerns.
+//! Lists the intentional differences from ingress-nginx and detects the Ingresses they affect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use translate::objects::IngressSettings;
 use super::ingress::{Location, NginxIngress};
 use super::report::{Remark, Verdict};
 
-/// A difference that belongs to no annotation. The guide has them all in these words.
+/// A difference that is not tied to an annotation. The migration guide quotes each `text` verbatim.
 pub(super) struct Difference<Concerns> {
     pub(super) name: &'static str,
     pub(super) text: &'static str,
@@ -19,52 +19,54 @@ pub(super) struct Difference<Concerns> {
 type OfAll = Difference<fn(&IngressSettings) -> bool>;
 type OfOne = Difference<fn(&NginxIngress, &Neighbours<'_>) -> bool>;
 
-/// Those that concern every Ingress.
+/// Differences that affect every Ingress.
 pub(super) const OF_ALL: [OfAll; 6] = [
     OfAll {
         name: "balancing",
-        text: "a request goes to the less loaded of two endpoints, not to each in turn; defaults.roundRobin brings that back",
+        text: "requests go to the less loaded of two endpoints instead of round robin; set defaults.roundRobin to restore it",
         concerns: |settings| !settings.defaults.round_robin,
     },
     OfAll {
         name: "forwarded-headers",
-        text: "X-Forwarded headers count, and reach a backend, only from forwarded.trustedProxies; X-Forwarded-Host never changes the Host",
+        text: "X-Forwarded headers are honored and forwarded only from forwarded.trustedProxies; X-Forwarded-Host \
+         never changes the Host",
         concerns: |_| true,
     },
     OfAll {
         name: "ambiguous-paths",
-        text: "a path that a backend could read as that of another route (by %2F, //, or ;) gets 400",
+        text: "a path that a backend could interpret as another route's (through %2F, // or ;) returns 400",
         concerns: |_| true,
     },
     OfAll {
         name: "unmatched-paths",
-        text: "a path that no rule has is answered at once, without the redirect or authentication of the host's oldest Ingress",
+        text: "a path that matches no rule skips the redirect and authentication of the host's oldest Ingress",
         concerns: |_| true,
     },
     OfAll {
         name: "refusal",
-        text: "there is no webhook: an Ingress that cannot be honoured gets an Event and answers 503, and its older version is not kept",
+        text: "there is no admission webhook: an invalid Ingress gets an Event and returns 503, and its previous \
+         version is not kept",
         concerns: |_| true,
     },
     OfAll {
         name: "monitoring",
-        text: "metrics have other names, and the proxy's own errors are plain text",
+        text: "metric names differ, and the proxy's own error responses are plain text",
         concerns: |_| true,
     },
 ];
 
-/// Those that concern some.
+/// Differences that affect only some Ingresses.
 pub(super) const OF_ONE: [OfOne; 9] = [
     OfOne {
         name: "shared-host",
-        text: "a host belongs to the namespace of its oldest Ingress; others may add paths only with tenancy.crossNamespacePaths, and never \
-               decide its certificate, client certificates or regex mode",
+        text: "a host belongs to the namespace of its oldest Ingress; other namespaces can add paths only with \
+         tenancy.crossNamespacePaths, and never control its certificate, client certificates or regex mode",
         concerns: |ingress, all| all.shares_a_host(ingress),
     },
     OfOne {
         name: "equal-age",
-        text: "of two Ingresses of the same second with one path or two certificates for a host, the first by name wins, not the last; \
-               remove one of the two claims",
+        text: "if two Ingresses created in the same second conflict over a path or a host's certificate, the first by \
+         name wins instead of the last; remove one of the claims",
         concerns: |ingress, all| {
             claims(ingress).iter().any(|(claim, _)| all.rivals.get(claim).is_some_and(|them| them.len() > 1))
         },
@@ -80,7 +82,8 @@ pub(super) const OF_ONE: [OfOne; 9] = [
     },
     OfOne {
         name: "regex-neighbour",
-        text: "on a host that another Ingress puts into regex mode its paths stay literal text; add use-regex if they are expressions",
+        text: "paths stay literal when another Ingress puts the host into regex mode; add use-regex if they are \
+         regular expressions",
         concerns: |ingress, all| {
             let is_special = |c| r".+*?()[]{}|^$\".contains(c);
             ingress.locations().any(|at| {
@@ -90,13 +93,13 @@ pub(super) const OF_ONE: [OfOne; 9] = [
     },
     OfOne {
         name: "default-backend-beside-rules",
-        text: "spec.defaultBackend beside rules also answers unknown hosts unless another Ingress asks for them, and its own hosts even \
-               if an older Ingress has them; a path / is for one host alone",
+        text: "spec.defaultBackend in an Ingress with rules also serves unknown hosts unless another Ingress claims \
+         them, and its own hosts even if an older Ingress has them; use a path / to cover only one host",
         concerns: |ingress, _| ingress.object.spec.default_backend.is_some() && !ingress.object.spec.rules.is_empty(),
     },
     OfOne {
         name: "tls-host-without-rule",
-        text: "a host that stands only in spec.tls is claimed for the namespace and gets the certificate; ingress-nginx ignored it",
+        text: "a host listed only in spec.tls is claimed for the namespace and gets the certificate; ingress-nginx ignored it",
         concerns: |ingress, all| {
             ingress
                 .object
@@ -109,15 +112,16 @@ pub(super) const OF_ONE: [OfOne; 9] = [
     },
     OfOne {
         name: "shared-service",
-        text: "the canary, hashing, balancing or service-upstream that another Ingress has for the same Service does not hold for this \
-               one; copy what it needs",
+        text: "canary, hashing, balancing and service-upstream annotations on another Ingress for the same Service do \
+         not apply to this one; copy the ones it needs",
         concerns: |ingress, all| {
             ingress.locations().filter_map(|at| all.ways.get(&service(ingress, &at)?)).any(|ways| ways.len() > 1)
         },
     },
     OfOne {
         name: "exempt-paths",
-        text: "noAuthPaths and noRedirectPaths exempt no path that is rewritten, is an expression, or also matches something beside them",
+        text: "noAuthPaths and noRedirectPaths do not exempt a path that is rewritten, is a regular expression, or \
+         also matches non-exempt paths",
         concerns: |ingress, all| {
             ingress.locations().any(|at| {
                 let mut rests =
@@ -130,7 +134,7 @@ pub(super) const OF_ONE: [OfOne; 9] = [
     },
     OfOne {
         name: "no-class",
-        text: "an Ingress without a class is served only while the fleet's class is the default one; write spec.ingressClassName",
+        text: "an Ingress without a class is served only if the fleet's class is the default; set spec.ingressClassName",
         concerns: |NginxIngress { object, .. }, _| {
             object.spec.ingress_class_name.is_none()
                 && object.metadata.annotations.get("kubernetes.io/ingress.class").is_none()
@@ -138,25 +142,25 @@ pub(super) const OF_ONE: [OfOne; 9] = [
     },
 ];
 
-/// Annotations that ingress-nginx applied to all who use a Service.
+/// Annotations that ingress-nginx applies to every user of a Service.
 const OF_A_SERVICE: [&str; 3] = ["upstream-hash-by", "load-balance", "service-upstream"];
 
-/// A time of creation, a host, and a path with whether it is exact; without a path it is the host's certificate.
+/// (creation time, host, (path, is exact)). Without a path, the claim is for the host's certificate.
 type Claim<'a> = (i64, &'a str, Option<(&'a str, bool)>);
 
-/// What all Ingresses together come to.
+/// Indexes over all Ingresses, for differences that involve several.
 #[derive(Default)]
 pub(super) struct Neighbours<'a> {
-    /// Paths without authentication, or without redirect.
+    /// Paths exempt from authentication or redirects.
     exempt: Vec<&'a String>,
-    /// By host.
+    /// The namespaces that use each host.
     namespaces: BTreeMap<&'a str, BTreeSet<&'a str>>,
     regex_hosts: BTreeSet<&'a str>,
-    /// The Ingresses that want a path, or the Secrets that are offered.
+    /// The Ingresses that claim each path, or the Secrets offered for each host.
     rivals: BTreeMap<Claim<'a>, BTreeSet<NamespacedName>>,
-    /// By Service: the values of [`OF_A_SERVICE`] of the paths that lead to it, and whether they have a canary.
+    /// Per Service, the distinct ([`OF_A_SERVICE`] values, has canary) pairs of its paths.
     ways: BTreeMap<NamespacedName, BTreeSet<([&'a str; 3], bool)>>,
-    /// Hosts and paths whose backends speak TLS.
+    /// Hosts and paths with TLS backends.
     with_tls: BTreeSet<(&'a str, &'a str)>,
 }
 
@@ -186,12 +190,12 @@ impl<'a> Neighbours<'a> {
         all
     }
 
-    /// Whether another namespace has one of its hosts too.
+    /// Returns whether another namespace also uses one of the Ingress's hosts.
     pub(super) fn shares_a_host(&self, ingress: &NginxIngress) -> bool {
         ingress.hosts().iter().any(|host| self.namespaces.get(host).is_some_and(|them| them.len() > 1))
     }
 
-    /// Whether it is a canary that is spoken to with TLS, because its main Ingress says so.
+    /// Returns whether this is a canary whose main Ingress uses backend TLS.
     pub(super) fn inherits_tls(&self, ingress: &NginxIngress) -> bool {
         ingress.uses("canary") && ingress.locations().any(|at| self.with_tls.contains(&(at.host, at.path)))
     }
@@ -236,8 +240,8 @@ pub(super) fn of_one(ingress: &NginxIngress, all: &Neighbours<'_>, settings: &In
         .collect()
 }
 
-/// What the difference of an annotation means for this Ingress. None: it cannot concern it. `Same`: only in a case of which
-/// another remark would tell.
+/// Rates an annotation's documented difference for this Ingress. Returns `None` if it does not apply, and `Same` if it
+/// applies only in cases that another remark reports.
 fn weight(entry: &Entry, ingress: &NginxIngress, settings: &IngressSettings) -> Option<Verdict> {
     let value = ingress.value(entry.name);
     let only_if = |concerns: bool| concerns.then_some(Verdict::Differs);

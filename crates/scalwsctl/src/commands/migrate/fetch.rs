@@ -1,4 +1,4 @@
-//! Gathers the objects from a cluster. It only reads, in pages, and of Secrets only those that an Ingress names.
+//! Fetches the migration input from a cluster, reading only the Secrets that Ingresses reference.
 
 use std::collections::BTreeSet;
 
@@ -13,15 +13,15 @@ use crate::cli::{MigrateArguments, TargetArguments};
 use crate::client::ClientError;
 use crate::client::cluster::{Cluster, list, text};
 
-/// Objects in one answer.
+/// The number of objects per list page.
 const PAGE: usize = 250;
-/// Requests under way.
+/// The maximum number of requests in flight.
 const AT_ONCE: usize = 8;
 
 pub(super) fn inventory(arguments: &MigrateArguments) -> Result<Inventory> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let gathered = runtime.block_on(gather(arguments));
-    // A name server that does not answer is not waited for.
+    // Do not wait for a hung DNS lookup.
     runtime.shutdown_background();
     gathered
 }
@@ -32,7 +32,7 @@ async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
     let cluster = Cluster::open(&at).await.map_err(|error| Unclear(error.to_string()))?;
     let mut fetch = Fetch { cluster, inventory: Inventory::default() };
     for path in ["/apis/networking.k8s.io/v1/ingresses?", "/apis/networking.k8s.io/v1/ingressclasses?"] {
-        fetch.list(path).await.context("the Ingresses of all namespaces, and their classes, are needed")?;
+        fetch.list(path).await.context("failed to list Ingresses in all namespaces and IngressClasses")?;
     }
     let selector = escaped(&format!("app.kubernetes.io/name in ({})", NAMES.join(",")));
     for path in ["/apis/apps/v1/deployments", "/apis/apps/v1/daemonsets", "/api/v1/configmaps"] {
@@ -59,13 +59,13 @@ struct Fetch {
 }
 
 impl Fetch {
-    /// `query` ends where a parameter may follow.
+    /// `query` must end in `?` or `&`.
     async fn list(&mut self, query: &str) -> Result<(), ClientError> {
         let mut next = String::new();
         loop {
             let page = self.cluster.get(&format!("{query}limit={PAGE}&continue={next}")).await?;
             for mut item in list(&page["items"]).iter().filter_map(|item| item.as_object().cloned()) {
-                // The items of a list do not say what they are.
+                // List items carry no `kind` or `apiVersion`.
                 item.insert("kind".to_owned(), text(&page["kind"]).trim_end_matches("List").into());
                 item.insert("apiVersion".to_owned(), page["apiVersion"].clone());
                 if let Some(metadata) = item.get_mut("metadata").and_then(|metadata| metadata.as_object_mut()) {
@@ -87,7 +87,7 @@ impl Fetch {
         }
     }
 
-    /// Gets Services, Secrets and ConfigMaps by name. One that is forbidden stays unseen.
+    /// Gets Services, Secrets and ConfigMaps by name, skipping forbidden ones.
     async fn get(&mut self, mut wanted: BTreeSet<ObjectId>) -> Result<(), ClientError> {
         wanted.retain(|id| self.inventory.is_unseen(id));
         let cluster = &self.cluster;
@@ -108,7 +108,7 @@ impl Fetch {
     }
 }
 
-/// The value of a parameter (RFC 3986 section 2.1).
+/// Encodes a query parameter value.
 fn escaped(text: &str) -> String {
     text.bytes()
         .map(|b| if b.is_ascii_alphanumeric() { char::from(b).to_string() } else { format!("%{b:02X}") })

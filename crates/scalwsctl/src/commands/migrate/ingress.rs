@@ -1,4 +1,4 @@
-//! An Ingress as ingress-nginx saw it.
+//! Interprets an Ingress as ingress-nginx does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::keys::switch;
 
 pub(super) struct NginxIngress {
     pub(super) object: Ingress,
-    /// By name without prefix; none is empty.
+    /// The non-empty annotations, keyed by name without the prefix.
     pub(super) annotations: BTreeMap<String, String>,
 }
 
@@ -32,27 +32,26 @@ impl NginxIngress {
         &self.object.metadata.key
     }
 
-    /// The value of an annotation; empty without it.
+    /// Returns an annotation's value, or `""` if it is missing.
     pub(super) fn value(&self, name: &str) -> &str {
         self.annotations.get(name).map_or("", String::as_str)
     }
 
-    /// Whether an annotation is there, and not switched off.
+    /// Returns whether an annotation is present and not false.
     pub(super) fn uses(&self, name: &str) -> bool {
         self.annotations.get(name).is_some_and(|value| switch(value) != Some(false))
     }
 
-    /// Whether its backends speak TLS.
     pub(super) fn has_tls_backends(&self) -> bool {
         ["HTTPS", "GRPCS"].iter().any(|protocol| self.value("backend-protocol").eq_ignore_ascii_case(protocol))
     }
 
-    /// Whether this path of it puts its host into regex mode.
+    /// Returns whether `path` puts its host into regex mode.
     pub(super) fn is_regex(&self, path: &str) -> bool {
         self.uses("use-regex") || (self.uses("rewrite-target") && self.value("rewrite-target") != path)
     }
 
-    /// The hosts of its rules.
+    /// Returns the hosts of the rules.
     pub(super) fn hosts(&self) -> BTreeSet<&str> {
         self.object.spec.rules.iter().map(|rule| rule.host.as_deref().unwrap_or_default()).collect()
     }

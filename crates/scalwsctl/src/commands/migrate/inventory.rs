@@ -1,4 +1,4 @@
-//! The objects that were found, as they are written: translation keeps too little of a ConfigMap, and nothing of a Deployment.
+//! Stores the input objects as raw JSON, because the typed model omits Deployments and most ConfigMap data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,16 +16,16 @@ const KINDS: [&str; 8] =
 #[derive(Default)]
 pub(super) struct Inventory {
     objects: BTreeMap<ObjectId, Value>,
-    /// What an API server has said that it does not have. Of all else that is missing nothing is known.
+    /// Objects for which the API server returned 404. Other missing objects may exist.
     pub(super) absent: BTreeSet<ObjectId>,
-    /// What could not be read, and why.
+    /// Errors for unreadable input.
     pub(super) unread: Vec<String>,
 }
 
 impl Inventory {
     pub(super) fn of_folder(root: &Path) -> Result<Inventory> {
         let values = manifests::read_values(root)
-            .with_context(|| format!("the folder of manifests {} cannot be read", root.display()))?;
+            .with_context(|| format!("failed to read the manifest directory {}", root.display()))?;
         let mut inventory = Inventory::default();
         for (path, value) in values {
             if let Err(error) = value.and_then(|object| inventory.add_once(object)) {
@@ -38,7 +38,7 @@ impl Inventory {
     fn add_once(&mut self, object: Value) -> Result<(), String> {
         match id(&object) {
             Some(id) if self.get(&id).is_some_and(|first| *first != object) => {
-                Err(format!("{id} is there twice, and the first counts; render overlays and charts before"))
+                Err(format!("{id} is defined twice; using the first. Render overlays and charts before running migrate"))
             }
             _ => {
                 self.add(object);
@@ -59,12 +59,12 @@ impl Inventory {
         self.objects.iter().filter(move |(id, _)| id.kind() == kind).map(|(id, object)| (id.key(), object))
     }
 
-    /// Whether it cannot be told what the object holds, or that there is none.
+    /// Returns whether the object was neither read nor confirmed absent.
     pub(super) fn is_unseen(&self, id: &ObjectId) -> bool {
         self.get(id).is_none() && !self.absent.contains(id)
     }
 
-    /// The values of a ConfigMap. Numbers and switches without quotes are read as the texts that were meant.
+    /// Returns a ConfigMap's data, converting unquoted numbers and booleans to strings.
     pub(super) fn data(&self, name: &NamespacedName) -> Option<BTreeMap<String, String>> {
         let data = self.get(&ObjectId::new("ConfigMap", name.clone()))?["data"].as_object().into_iter().flatten();
         let written = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
@@ -78,7 +78,7 @@ fn id(object: &Value) -> Option<ObjectId> {
     Some(ObjectId::new(kind, NamespacedName::new(namespace, text(&object["metadata"]["name"]))))
 }
 
-/// Reads `namespace/name`, or a name in `namespace`. What it gives can stand in a URL as it is.
+/// Parses `namespace/name`, or a name in `namespace`. The result needs no URL escaping.
 pub(super) fn named(written: &str, namespace: &str) -> Option<NamespacedName> {
     let (namespace, name) = written.split_once('/').unwrap_or((namespace, written));
     let checked = |text| crate::cli::reference::name(text).ok();

@@ -1,24 +1,24 @@
-//! The keys of the ConfigMap of ingress-nginx, and its flags: which setting each becomes, or why none.
+//! Maps ingress-nginx ConfigMap keys and flags to fleet settings.
 
 use serde_json::Value;
 
 use super::report::Verdict::{self, Differs, Refused, Same};
 
-/// How a value is written.
+/// The syntax of a value.
 #[derive(Clone, Copy)]
 pub(super) enum Form {
     Switch,
     Number,
     Size,
     Text,
-    /// With commas or spaces between the entries.
+    /// A list separated by commas or whitespace.
     Texts,
     Numbers,
 }
 
 use Form::{Number, Numbers, Size, Switch, Text, Texts};
 
-/// Keys that become one setting as they are.
+/// Keys that map directly to one setting.
 pub(super) const CARRIED: &[(&str, &str, Form)] = &[
     ("--annotations-prefix", "annotationsPrefix", Text),
     ("ssl-redirect", "defaults.sslRedirect", Switch),
@@ -62,32 +62,32 @@ pub(super) const CARRIED: &[(&str, &str, Form)] = &[
     ("otel-service-name", "tracing.serviceName", Text),
 ];
 
-/// Keys without a setting: their names, in which `*` begins or ends many; the state of a switch at which nothing changes; and
-/// what it means otherwise. The first row that fits counts.
+/// Keys without an equivalent setting, as (names with an optional `*`, the boolean value that matches ScalWS behavior,
+/// the result for other values, message). The first matching row applies.
 const LEFT: &[(&str, Option<bool>, Verdict, &str)] = &[
     (
         "*-snippet",
         None,
         Refused,
-        "text of nginx cannot be honoured; for headers there is the setting headers, for addresses blockedSources",
+        "nginx snippets are not supported; use the headers setting for headers and blockedSources for addresses",
     ),
     (
         "enable-modsecurity enable-owasp-modsecurity-crs plugins",
         Some(false),
         Refused,
-        "there is no ModSecurity and no Lua here; put a web application firewall before the fleet",
+        "ModSecurity and Lua are not supported; put a web application firewall in front of the fleet",
     ),
     (
         "block-user-agents block-referers",
         None,
         Refused,
-        "these clients would get in; block them by address (blockedSources), or before the fleet",
+        "these clients would be allowed; block them by address (blockedSources) or in front of the fleet",
     ),
     (
         "--watch-namespace --watch-namespace-selector",
         None,
         Differs,
-        "Ingresses of all namespaces are examined, and served; see controller.watchNamespaces of the chart",
+        "Ingresses in all namespaces are examined and served; see the chart value controller.watchNamespaces",
     ),
     (
         "--disable-catch-all --disable-svc-external-name annotation-value-word-blocklist",
@@ -99,62 +99,62 @@ const LEFT: &[(&str, Option<bool>, Verdict, &str)] = &[
         "--publish-status-address",
         None,
         Differs,
-        "write the addresses of the new proxies into fleet.addresses of the chart",
+        "set the chart value fleet.addresses to the addresses of the new proxies",
     ),
     (
         "allow-snippet-annotations",
         Some(false),
         Differs,
-        "an Ingress with a snippet is refused, or served without it in the namespaces of tenancy.ignoreSnippets",
+        "an Ingress with a snippet is refused, or served without it if its namespace is in tenancy.ignoreSnippets",
     ),
     (
         "allow-cross-namespace-resources",
         Some(false),
         Differs,
-        "an Ingress that names a Secret or ConfigMap of another namespace is refused; copy it",
+        "an Ingress that references a Secret or ConfigMap in another namespace is refused; copy the object",
     ),
     (
         "annotations-risk-level strict-validate-path-type",
         None,
         Same,
-        "no path and no annotation ever becomes text of a configuration",
+        "paths and annotations are never interpolated into configuration text",
     ),
-    ("proxy-ssl-location-only", Some(true), Differs, "proxy-ssl-* hold for their Ingress alone"),
-    ("ignore-invalid-headers", Some(true), Differs, "only headers.allowUnderscores lets unusual names of headers pass"),
-    ("use-gzip enable-brotli", Some(false), Differs, "answers are not compressed; have the backend or a CDN do it"),
+    ("proxy-ssl-location-only", Some(true), Differs, "proxy-ssl-* annotations apply only to their own Ingress"),
+    ("ignore-invalid-headers", Some(true), Differs, "nonstandard header names pass only with headers.allowUnderscores"),
+    ("use-gzip enable-brotli", Some(false), Differs, "responses are not compressed; compress in the backend or a CDN"),
     ("gzip-* brotli-*", None, Same, "see use-gzip and enable-brotli"),
-    ("ssl-ciphers ssl-ecdh-curve ssl-dh-param", None, Differs, "only ciphers with forward secrecy and AEAD are spoken"),
-    ("global-auth-cache-*", None, Differs, "the service is asked for every request"),
+    ("ssl-ciphers ssl-ecdh-curve ssl-dh-param", None, Differs, "only AEAD ciphers with forward secrecy are supported"),
+    ("global-auth-cache-*", None, Differs, "the authentication service is called for every request"),
     (
         "global-auth-request-redirect global-auth-always-set-cookie",
         Some(false),
         Differs,
-        "only an Ingress can say that, with auth-url and the annotation of this name",
+        "supported only per Ingress, with auth-url and the annotation of the same name",
     ),
-    ("otlp-collector-port", None, Differs, "spans go by OTLP/HTTP to tracing.port, not by gRPC"),
+    ("otlp-collector-port", None, Differs, "spans are sent to tracing.port over OTLP/HTTP, not gRPC"),
     ("retry-non-idempotent", Some(false), Differs, "add non_idempotent to defaults.proxyNextUpstream"),
-    ("use-port-in-redirects", Some(false), Differs, "redirects lead to publicPorts.https"),
-    ("server-tokens use-geoip use-geoip2 enable-ocsp ssl-early-data", Some(false), Differs, "there is no such feature"),
+    ("use-port-in-redirects", Some(false), Differs, "redirects use publicPorts.https"),
+    ("server-tokens use-geoip use-geoip2 enable-ocsp ssl-early-data", Some(false), Differs, "not supported"),
     (
         "worker-* max-worker-* *-hash-max-size *-hash-bucket-size lua-shared-dicts reuse-port enable-multi-accept ssl-session-* \
          ssl-buffer-size client-body-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size error-log-*",
         None,
         Same,
-        "it tunes nginx itself",
+        "nginx tuning does not apply",
     ),
 ];
 
-/// What it means that a key has no setting. Its value is never told: snippets often hold credentials.
+/// Rates a key that has no equivalent setting. The message omits the value, because snippets often contain credentials.
 pub(super) fn left(key: &str, value: &str) -> Option<(Verdict, &'static str)> {
     let fits = |name: &str| match name.split_once('*') {
         Some((beginning, end)) => key.starts_with(beginning) && key.ends_with(end),
         None => key == name,
     };
     let &(_, idle, verdict, why) = LEFT.iter().find(|(names, ..)| names.split(' ').any(fits))?;
-    Some(if idle.is_some() && switch(value) == idle { (Same, "that is how it is here") } else { (verdict, why) })
+    Some(if idle.is_some() && switch(value) == idle { (Same, "matches the built-in behavior") } else { (verdict, why) })
 }
 
-/// The words of Go's `strconv.ParseBool`, and those of nginx.
+/// Parses the booleans of Go's `strconv.ParseBool` and of nginx.
 pub(super) fn switch(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "1" | "t" | "true" | "on" => Some(true),
@@ -168,7 +168,7 @@ pub(super) fn entries(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Form {
-    /// The value of the setting. What is not of this form stays a text, so that the check of the settings says what is allowed.
+    /// Converts a value. Malformed input stays a string, so that settings validation reports what is allowed.
     pub(super) fn read(self, text: &str) -> Value {
         let read = match self {
             Switch => switch(text).map(Value::from),

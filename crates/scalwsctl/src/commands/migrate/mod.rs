@@ -1,7 +1,7 @@
-//! `scalwsctl migrate`: what becomes of the Ingresses of an ingress-nginx, and of its ConfigMap, when a fleet takes them over.
+//! `scalwsctl migrate` reports how a fleet would serve the Ingresses and ConfigMap of ingress-nginx.
 //!
-//! `inventory` and `fetch` gather objects, `nginx` finds the installation among them, `settings` carries its ConfigMap over, and
-//! `trial` runs the controller's own translation. `differences` adds what that cannot know: how ingress-nginx behaved.
+//! `inventory` and `fetch` collect the objects, `nginx` finds the installation, `settings` converts its ConfigMap, and
+//! `dry_run` runs the controller's translation. `differences` adds known behavior differences.
 
 mod backend_tls;
 mod differences;
@@ -29,7 +29,7 @@ use crate::output::{answer, clean, say, show};
 use inventory::Inventory;
 use nginx::{Nginx, Unclear};
 
-/// Runs the command and gives its exit code.
+/// Runs the command and returns its exit code.
 pub(super) fn run(arguments: &MigrateArguments) -> u8 {
     examine(arguments).unwrap_or_else(|error| {
         say(&clean(&format!("{error:#}")));
@@ -56,11 +56,11 @@ fn examine(arguments: &MigrateArguments) -> Result<u8> {
     Ok(report.exit_code(arguments.strict))
 }
 
-/// `fleet.ingress` of a file with values of the chart.
+/// Reads `fleet.ingress` from a Helm values file.
 fn chosen_settings(file: &Path) -> Result<Value> {
     let read = || -> Result<Value> {
-        let values = manifests::values(&std::fs::read(file)?).into_iter().next().context("it is empty")??;
-        values.pointer("/fleet/ingress").cloned().context("it has no fleet.ingress; --print-values shows the form")
+        let values = manifests::values(&std::fs::read(file)?).into_iter().next().context("the file is empty")??;
+        values.pointer("/fleet/ingress").cloned().context("fleet.ingress is missing; see --print-values for the format")
     };
-    read().with_context(|| format!("--values {} cannot be used", file.display()))
+    read().with_context(|| format!("failed to load --values {}", file.display()))
 }

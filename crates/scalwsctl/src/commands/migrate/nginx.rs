@@ -1,4 +1,4 @@
-//! Finds one installation of ingress-nginx among the objects: its flags, its ConfigMap, its classes and so its Ingresses.
+//! Finds an ingress-nginx installation with its flags, ConfigMap, classes and Ingresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,34 +10,34 @@ use super::inventory::{Inventory, named};
 use crate::cli::MigrateArguments;
 use crate::client::cluster::{list, text};
 
-/// The label `app.kubernetes.io/name` in the charts of the project itself, of RKE2 and of Bitnami.
+/// The `app.kubernetes.io/name` labels of the upstream, RKE2 and Bitnami charts.
 pub(super) const NAMES: [&str; 3] = ["ingress-nginx", "rke2-ingress-nginx", "nginx-ingress-controller"];
 
-/// The arguments do not say what is to be looked at.
+/// The arguments do not select exactly one cluster and installation.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct Unclear(pub(super) String);
 
-/// An installation.
+/// An ingress-nginx installation.
 pub(super) struct Nginx {
-    /// Of its controller, with their dashes; none if its workload was not found.
+    /// The controller's flags, including dashes; empty if its workload was not found.
     pub(super) flags: BTreeMap<String, String>,
     pub(super) config_map: Option<NamespacedName>,
     pub(super) classes: BTreeSet<String>,
 }
 
-/// The Ingresses of an inventory, by whose they are.
+/// The Ingresses of an inventory, split by whether they belong to the installation.
 #[derive(Default)]
 pub(super) struct Ingresses {
     pub(super) taken: Vec<NginxIngress>,
-    /// Those that an API server would refuse, and why.
+    /// Ingresses that an API server would reject, with the reason.
     pub(super) invalid: Vec<(NamespacedName, String)>,
-    /// How many there are of each other class.
+    /// The number of Ingresses in each other class.
     pub(super) left_out: BTreeMap<String, usize>,
 }
 
 impl Nginx {
-    /// Never guesses between two: one is often internal, and one fleet for both would publish it.
+    /// Fails if several installations match: one is often internal, and a shared fleet would expose it.
     pub(super) fn find(inventory: &Inventory, arguments: &MigrateArguments) -> Result<Nginx, Unclear> {
         let workloads = inventory.all("Deployment").chain(inventory.all("DaemonSet"));
         let flags = workloads.filter_map(|(name, workload)| flags(&name.namespace, workload));
@@ -56,7 +56,7 @@ impl Nginx {
         if told.len() > 1 {
             let told = Vec::from_iter(told).join(", or ");
             return Err(Unclear(format!(
-                "there are several installations of ingress-nginx, and each becomes a fleet; say which: {told}"
+                "found several installations of ingress-nginx, each needing its own fleet; select one: {told}"
             )));
         }
         let mut nginx = found.pop().unwrap_or_else(|| Nginx::with(BTreeMap::new(), inventory));
@@ -96,7 +96,7 @@ impl Nginx {
             |class: &Value| class["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true";
         self.flags.get("--watch-ingress-without-class").is_some_and(|value| value == "true")
             || inventory.all("IngressClass").any(|(name, class)| is_default(class) && self.classes.contains(&*name.name))
-            // A folder of an application does not say which class is the default.
+            // Application manifests usually include no IngressClass.
             || inventory.all("IngressClass").next().is_none()
     }
 
@@ -123,10 +123,10 @@ impl Nginx {
     }
 }
 
-/// What the decoder says of annotations may quote a snippet.
+/// Formats a decode error. Annotation errors are replaced because they may quote a snippet.
 fn invalid(field: &str, why: &str) -> String {
     let why =
-        if field.starts_with("metadata.annotations") { "every value must be a text; put it in quotes" } else { why };
+        if field.starts_with("metadata.annotations") { "every value must be a string; put it in quotes" } else { why };
     format!("{field}: {why}")
 }
 
@@ -134,7 +134,7 @@ fn has_its_label(object: &Value) -> bool {
     NAMES.contains(&text(&object["metadata"]["labels"]["app.kubernetes.io/name"]))
 }
 
-/// Those for headers and for TCP have the same labels.
+/// Identifies the main ConfigMap. The header and TCP ConfigMaps have the same labels.
 fn is_its_config_map(name: &str, object: &Value) -> bool {
     let is_another = ["tcp", "udp", "headers", "leader"].iter().any(|word| name.contains(word));
     name.ends_with("ingress-nginx-controller")
@@ -142,7 +142,7 @@ fn is_its_config_map(name: &str, object: &Value) -> bool {
         || (has_its_label(object) && !is_another)
 }
 
-/// The flags of the controller, if this is its workload.
+/// Returns the controller's flags if `workload` runs ingress-nginx.
 fn flags(namespace: &str, workload: &Value) -> Option<BTreeMap<String, String>> {
     list(&workload["spec"]["template"]["spec"]["containers"]).iter().find_map(|container| {
         let words = list(&container["command"]).iter().chain(list(&container["args"])).map(text);

@@ -1,4 +1,4 @@
-//! The report for people. Ingresses of which the same is said stand together, and what matters most stands last, where the eye is.
+//! Renders the report as text, grouping Ingresses with equal remarks and printing the most important last.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,17 +8,17 @@ use super::backend_tls::BACKEND_TLS;
 use super::report::{Judged, Remark, Report, Verdict};
 use crate::output::{Paint, clean};
 
-/// So many groups are shown of each verdict, and so many names of each group, unless all is asked for or they are refused.
+/// The maximum groups per section and names per group, except with `-o wide` or for refused Ingresses.
 const SHOWN: usize = 20;
-/// Where lines are broken, in characters.
+/// The line width in characters.
 const WIDTH: usize = 120;
 
-/// The values of the chart, as YAML.
+/// Renders the Helm values as YAML.
 pub(super) fn values(report: &Report) -> Result<String> {
     Ok(serde_saphyr::to_string(&report.values)?.lines().map(|line| clean(line) + "\n").collect())
 }
 
-/// Comments for a file of values: whoever installs it must see what it lacks.
+/// Renders YAML comments that list what the values do not cover.
 pub(super) fn missing_from_values(report: &Report) -> String {
     let remarks = report.settings.iter().filter(|remark| remark.verdict != Verdict::Same);
     let lines = remarks.map(|Remark { verdict, about, message }| format!("{}: {about}: {message}", word(*verdict)));
@@ -34,7 +34,7 @@ pub(super) fn text(report: &Report, values: &str, wide: bool, paint: Paint) -> S
         report.objects.iter().filter(|object| object.remarks.iter().any(|remark| remark.about == BACKEND_TLS));
     let sections = [
         (
-            "VALUES FOR THE CHART (fleet.ingress is spec.ingress of the ProxyFleet)",
+            "HELM VALUES (fleet.ingress becomes spec.ingress of the ProxyFleet)",
             values.lines().map(|line| format!("  {line}\n")).collect(),
         ),
         (&format!("SETTINGS{source}"), remarks(&report.settings, "  ", paint)),
@@ -69,7 +69,7 @@ fn label(verdict: Verdict, paint: Paint) -> String {
     }
 }
 
-/// Lines of which the first begins with `first` and the others with `further`.
+/// Wraps `text`, prefixing the first line with `first` and the rest with `further`.
 fn wrapped(first: &str, further: &str, text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in clean(text).split_whitespace() {
@@ -100,7 +100,7 @@ fn names(objects: &[&Judged], most: usize) -> String {
 
 fn groups(report: &Report, verdict: Verdict, wide: bool, paint: Paint) -> String {
     let most = if wide || verdict == Verdict::Refused { usize::MAX } else { SHOWN };
-    // What was not seen is another object for each Ingress, and would leave no two of many together.
+    // `NotChecked` remarks name a different object for each Ingress and would prevent grouping.
     let is_told = |remark: &&Remark| remark.verdict != Verdict::NotChecked || wide || report.objects.len() <= SHOWN;
     let mut alike: BTreeMap<Vec<&Remark>, Vec<&Judged>> = BTreeMap::new();
     for object in report.objects.iter().filter(|object| object.verdict == verdict) {
@@ -136,7 +136,7 @@ fn summary(report: &Report) -> String {
     let others = report
         .left_out
         .iter()
-        .map(|(class, count)| format!("left out: {count} of class {} (see --class)\n", clean(class)));
+        .map(|(class, count)| format!("skipped: {count} of class {} (see --class)\n", clean(class)));
     format!(
         "{}Ingresses of class {}: {} work the same, {} differ, {} refused; settings: {} differ, {} refused\n",
         String::from_iter(others),

@@ -1,4 +1,4 @@
-//! What was found, as `-o json` shows it, and the exit code that follows from it.
+//! Defines the `-o json` report and derives the exit code from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +7,15 @@ use serde_json::Value;
 
 use crate::commands::{DONE, FAILED, UNKNOWN};
 
-/// The worst comes first.
+/// How an Ingress or setting migrates, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Verdict {
-    /// Something that was served, or kept out, is not any more until somebody acts.
+    /// Traffic that was served or blocked no longer is, so action is required.
     Refused,
-    /// It is served, and a client or a backend may notice a change.
+    /// Traffic is served, but clients or backends may notice a change.
     Differs,
-    /// Something could not be seen. Only remarks have this verdict.
+    /// An input was unavailable. Used only for remarks.
     NotChecked,
     Same,
 }
@@ -34,7 +34,7 @@ impl Remark {
     }
 }
 
-/// One Ingress.
+/// The result for one Ingress.
 #[derive(Debug, Serialize)]
 pub(super) struct Judged {
     #[serde(rename = "ref")]
@@ -54,13 +54,13 @@ impl Judged {
 pub(super) struct Report {
     pub(super) classes: BTreeSet<String>,
     pub(super) config_map: Option<String>,
-    /// Values of the chart, with which the Ingresses were translated.
+    /// The Helm values used for the translation.
     pub(super) values: Value,
     pub(super) settings: BTreeSet<Remark>,
-    /// What differs for all Ingresses.
+    /// Differences that affect all Ingresses.
     pub(super) everywhere: Vec<Remark>,
     pub(super) objects: Vec<Judged>,
-    /// How many Ingresses there are of each other class.
+    /// The number of Ingresses in each other class.
     pub(super) left_out: BTreeMap<String, usize>,
     pub(super) unread: Vec<String>,
 }

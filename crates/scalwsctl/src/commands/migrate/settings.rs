@@ -1,4 +1,4 @@
-//! Carries the ConfigMap and the flags of ingress-nginx over to `ProxyFleet.spec.ingress`, with a remark on every key.
+//! Converts the ingress-nginx ConfigMap and flags to `ProxyFleet.spec.ingress`, with a remark for every key.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use super::report::Verdict::{self, Differs, NotChecked, Refused, Same};
 const HEADERS: [(&str, &str); 2] = [("proxy-set-headers", "request"), ("add-headers", "response")];
 const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configmap"];
 
-/// The settings, all of which an API server takes, and the remarks.
+/// Returns valid fleet settings and the remarks.
 pub(super) fn carry(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>) {
     let mut work =
         Work { given: given(inventory, nginx), settings: json!({}), carried: Vec::new(), remarks: Vec::new() };
@@ -24,11 +24,11 @@ pub(super) fn carry(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>
         work.say(
             NotChecked,
             "--configmap",
-            "the ConfigMap of ingress-nginx was not found, so its defaults are assumed",
+            "the ingress-nginx ConfigMap was not found; assuming defaults",
         );
     }
     if nginx.flags.is_empty() {
-        let why = "the workload of ingress-nginx was not found: default certificate, default backend and TCP services are not known";
+        let why = "the ingress-nginx workload was not found; the default certificate, default backend and TCP services are unknown";
         work.say(NotChecked, "flags", why);
     }
     work.plain_keys();
@@ -44,7 +44,7 @@ pub(super) fn carry(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>
     work.finish()
 }
 
-/// The ConfigMaps that keys and flags name.
+/// Returns the ConfigMaps that keys and flags reference.
 pub(super) fn further_config_maps(inventory: &Inventory, nginx: &Nginx) -> Vec<NamespacedName> {
     let given = given(inventory, nginx);
     HEADERS.map(|(key, _)| key).iter().chain(&STREAMS).filter_map(|key| named(given.get(*key)?, "")).collect()
@@ -53,12 +53,12 @@ pub(super) fn further_config_maps(inventory: &Inventory, nginx: &Nginx) -> Vec<N
 fn given(inventory: &Inventory, nginx: &Nginx) -> BTreeMap<String, String> {
     let mut given = nginx.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
     given.extend(nginx.flags.clone());
-    // An empty value is as none, but where the default is a list that is not empty.
+    // An empty value means unset, except where the default is a non-empty list.
     given.retain(|key, value| !value.is_empty() || key.ends_with("-locations"));
     given
 }
 
-/// The report is printed into logs of CI.
+/// Detects likely credentials, because the report may end up in CI logs.
 fn names_a_credential(text: &str) -> bool {
     ["auth", "token", "secret", "key", "pass", "cookie", "sig"]
         .iter()
@@ -71,10 +71,10 @@ fn url_has_a_credential(url: &str) -> bool {
 }
 
 struct Work {
-    /// What has not been looked at yet.
+    /// The keys not yet processed.
     given: BTreeMap<String, String>,
     settings: Value,
-    /// Each key that counted, with the setting that it went into.
+    /// Each converted key and its target setting.
     carried: Vec<(&'static str, &'static str)>,
     remarks: Vec<Remark>,
 }
@@ -103,12 +103,12 @@ impl Work {
                 self.say(
                     Refused,
                     key,
-                    format!("it seems to hold a credential, so it is not printed; write {path} by hand"),
+                    format!("not printed because it may contain a credential; set {path} manually"),
                 );
                 continue;
             }
             self.set(path, form.read(&text));
-            // What differs for an annotation differs for its default.
+            // An annotation's difference also applies to its global default.
             let like =
                 annotations::entry(key.trim_start_matches("global-")).filter(|entry| !entry.difference.is_empty());
             if let Some(entry) = like.filter(|_| keys::switch(&text) != Some(false) && key != "service-upstream") {
@@ -117,7 +117,7 @@ impl Work {
         }
     }
 
-    /// ingress-nginx believes everybody unless it is told otherwise. That is never carried over silently.
+    /// Converts client address settings. ingress-nginx trusts every peer by default, which is never converted silently.
     fn clients(&mut self) {
         const TRUSTED: &str = "forwarded.trustedProxies";
         let all_headers = self.is_on("use-forwarded-headers", TRUSTED);
@@ -129,9 +129,9 @@ impl Work {
         if proxy_protocol {
             self.set("proxyProtocol", Form::Texts.read(&peers));
             let how = if everybody {
-                "whoever reaches a proxy can claim any address; narrow proxyProtocol to your load balancers"
+                "any peer can spoof its address; restrict proxyProtocol to your load balancers"
             } else {
-                "only the peers in proxyProtocol send its header; all others speak without it"
+                "only peers listed in proxyProtocol send the PROXY header; all others must connect without it"
             };
             self.say(Differs, "use-proxy-protocol", how);
         }
@@ -141,13 +141,15 @@ impl Work {
                 Differs,
                 key,
                 format!(
-                    "no header is believed; if an HTTP proxy stands before the load balancer, name it in {TRUSTED}"
+                    "forwarded headers are not trusted; if an HTTP proxy is in front of the load balancer, add \
+                     it to {TRUSTED}"
                 ),
             );
         } else if !proxy_protocol && (all_headers || address) {
             if everybody {
-                let why = "ingress-nginx believed every client (proxy-real-ip-cidr 0.0.0.0/0), so anybody could pass an allow list";
-                self.say(Refused, key, format!("{why}; write the networks of your load balancers into {TRUSTED}"));
+                let why = "ingress-nginx trusted every client (proxy-real-ip-cidr 0.0.0.0/0), so any client could bypass \
+                 an allow list";
+                self.say(Refused, key, format!("{why}; set {TRUSTED} to the CIDRs of your load balancers"));
             } else {
                 self.set(TRUSTED, Form::Texts.read(&peers));
             }
@@ -163,7 +165,7 @@ impl Work {
             keys::entries(&text).partition(|one| ["TLSv1.2", "TLSv1.3"].contains(one));
         self.set("tls.versions", spoken);
         if !older.is_empty() {
-            self.say(Differs, "ssl-protocols", "versions before TLS 1.2 are never spoken (RFC 8996)");
+            self.say(Differs, "ssl-protocols", "versions before TLS 1.2 are not supported (RFC 8996)");
         }
     }
 
@@ -172,7 +174,7 @@ impl Work {
             self.set("defaults.roundRobin", name != "ewma");
         }
         if let Some(seconds) = self.take("proxy-connect-timeout", "defaults.proxyConnectTimeout") {
-            // Many write the same large number for all three timeouts; nginx does not wait longer either.
+            // All three timeouts are often set to one large value; nginx also stops connecting after 75 s.
             let seconds = Form::Number.read(&seconds);
             self.set(
                 "defaults.proxyConnectTimeout",
@@ -181,7 +183,7 @@ impl Work {
         }
         if let Some(size) = self.given.remove("proxy-buffer-size") {
             let fits = Form::Size.read(&size).as_u64().is_some_and(|bytes| bytes <= 64 << 10);
-            let how = "the head of an answer may have 64k; an Ingress that needs more says so with this annotation";
+            let how = "response headers are limited to 64k; raise the limit per Ingress with the annotation of the same name";
             self.say(if fits { Same } else { Differs }, "proxy-buffer-size", how);
         }
     }
@@ -195,7 +197,7 @@ impl Work {
             self.say(
                 Differs,
                 "limit-conn-status-code",
-                "limitStatus is one status for limits of rates and of connections",
+                "limitStatus applies to both rate and connection limits",
             );
         }
     }
@@ -209,7 +211,7 @@ impl Work {
             self.say(
                 Differs,
                 "log-format-upstream",
-                "accessLog is Json or IngressNginx, each with fixed fields; adapt what reads the log",
+                "accessLog is Json or IngressNginx, each with fixed fields; update your log parsers",
             );
         }
         let format = if own.is_some_and(|format| format.starts_with('{')) { "Json" } else { "IngressNginx" };
@@ -232,19 +234,19 @@ impl Work {
             (
                 "--default-backend-service",
                 "defaultBackend.service",
-                "run it there, or make an ExternalName Service there for",
+                "deploy it there, or create an ExternalName Service for",
             ),
         ] {
             let Some(name) = self.take(flag, path) else { continue };
             self.set(path, name.rsplit('/').next());
-            self.say(Differs, flag, format!("{path} is looked for in the namespace of the fleet: {way} {name}"));
+            self.say(Differs, flag, format!("{path} must be in the fleet's namespace: {way} {name}"));
         }
     }
 
     fn config_map(&mut self, key: &str, inventory: &Inventory) -> BTreeMap<String, String> {
         let Some(name) = self.given.remove(key) else { return BTreeMap::new() };
         named(&name, "").and_then(|name| inventory.data(&name)).unwrap_or_else(|| {
-            self.say(NotChecked, key, format!("ConfigMap {name} was not found, so nothing of it is carried over"));
+            self.say(NotChecked, key, format!("ConfigMap {name} was not found and is not converted"));
             BTreeMap::new()
         })
     }
@@ -253,17 +255,17 @@ impl Work {
         for (key, side) in HEADERS {
             for (name, value) in self.config_map(key, inventory) {
                 let fault = if value.contains('$') {
-                    Some("its value has a variable of nginx".to_owned())
+                    Some("its value contains an nginx variable".to_owned())
                 } else if side == "request" && names_a_credential(&name) {
                     Some(
-                        "it seems to be a credential, so it is not printed; add it to headers.request by hand"
+                        "it may be a credential; add it to headers.request manually"
                             .to_owned(),
                     )
                 } else {
                     remove_bad_settings(&mut json!({ "headers": { side: { &name: value } } })).pop().map(|bad| bad.why)
                 };
                 match fault {
-                    Some(why) => self.say(Differs, key, format!("{name} is not carried over: {why}")),
+                    Some(why) => self.say(Differs, key, format!("{name} is not converted: {why}")),
                     None => {
                         self.say(Same, key, format!("{name} is now in headers.{side}"));
                         self.settings["headers"][side][name] = value.into();
@@ -279,7 +281,7 @@ impl Work {
                 self.say(
                     Refused,
                     flag,
-                    format!("port {port} is not served; give its backend a Service of type LoadBalancer"),
+                    format!("port {port} is not served; expose its backend with a LoadBalancer Service"),
                 );
             }
         }
@@ -296,7 +298,7 @@ impl Work {
                 self.say(
                     if bad.guards { Refused } else { Differs },
                     key,
-                    format!("not carried over to {field}: {}", bad.why),
+                    format!("not converted to {field}: {}", bad.why),
                 );
             }
         }
@@ -308,12 +310,12 @@ impl Work {
         for (key, value) in std::mem::take(&mut self.given) {
             match keys::left(&key, &value) {
                 Some((verdict, why)) => self.say(verdict, &key, why),
-                // The other flags are about running the controller.
+                // The remaining flags only affect how the controller runs.
                 None if key.starts_with('-') => {}
                 None if annotations::entry(&key).is_some() => {
-                    self.say(Differs, &key, "not carried over: see the annotation of this name")
+                    self.say(Differs, &key, "not converted: use the annotation of the same name")
                 }
-                None => self.say(Differs, &key, "not carried over: there is no such setting"),
+                None => self.say(Differs, &key, "not converted: no equivalent setting"),
             }
         }
         (self.settings, self.remarks)

@@ -1,4 +1,4 @@
-//! What Ingresses refer to, and faultless stand-ins for what of it cannot be seen. With them the translation judges all the rest.
+//! Creates valid placeholders for unavailable referenced objects, so that the rest of an Ingress can be assessed.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +10,14 @@ use translate::objects::PortRef;
 use super::ingress::NginxIngress;
 use super::inventory::named;
 
-/// A hash of the form that an htpasswd file has.
+/// A well-formed htpasswd hash.
 const HASH: &str = "{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
-/// What an Ingress needs of an object.
+/// What an Ingress requires from a referenced object.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
     Port(PortRef),
-    /// For this host.
+    /// A certificate for this host.
     Certificate(String),
     Authority,
     UserFile,
@@ -25,7 +25,7 @@ pub(super) enum Need {
     Headers,
 }
 
-/// The objects of its own namespace that an Ingress names. Those of others refuse it, whatever they hold.
+/// Returns the referenced objects in the Ingress's namespace. Cross-namespace references are always refused.
 pub(super) fn referents(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
     let users = if ingress.value("auth-secret-type") == "auth-map" { Need::UserMap } else { Need::UserFile };
     let mut all = vec![
@@ -47,7 +47,7 @@ pub(super) fn referents(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
     all.into_iter().filter_map(|(kind, name, need)| Some((ObjectId::new(kind, own(name)?), need))).collect()
 }
 
-/// An object that meets these needs.
+/// Builds an object that meets `needs`.
 pub(super) fn stand_in(id: &ObjectId, needs: &BTreeSet<Need>) -> Result<Value> {
     let metadata = json!({ "namespace": id.key().namespace, "name": id.key().name });
     let mut object = json!({ "apiVersion": "v1", "kind": id.kind(), "metadata": metadata });

@@ -1,4 +1,4 @@
-//! From objects to the report, without files or a cluster.
+//! Tests the migration report on in-memory objects.
 
 use serde_json::{Value, json};
 use translate::annotations::{Treatment, entries, entry};
@@ -70,7 +70,7 @@ fn text(report: &Report, wide: bool) -> String {
     render::text(report, &render::values(report).unwrap(), wide, Paint::plain())
 }
 
-/// The worst that is said about something, of the first Ingress or of the settings.
+/// Returns the most severe remark on a topic, from the first Ingress or the settings.
 fn said(report: &Report, about: &str) -> Option<Verdict> {
     let remarks = report.objects[0].remarks.iter().chain(&report.settings);
     remarks.filter(|remark| remark.about == about).map(|remark| remark.verdict).min()
@@ -98,13 +98,13 @@ fn every_warning_refusal_and_difference_of_the_table_appears() {
             Treatment::Snippet | Treatment::Refused => (Some(Refused), entry.meaning),
         };
         let shown = Vec::from_iter(text(&report, false).split_whitespace()).join(" ");
-        assert!(shown.contains(words) && said(&report, entry.name).is_some(), "{} is not told of: {shown}", entry.name);
+        assert!(shown.contains(words) && said(&report, entry.name).is_some(), "{} is not reported: {shown}", entry.name);
         assert!(verdict.is_none_or(|verdict| verdict == report.objects[0].verdict), "{}: {shown}", entry.name);
     }
 }
 
 #[test]
-fn a_difference_is_not_told_where_it_does_not_apply() {
+fn an_inapplicable_difference_is_not_reported() {
     for given in [
         ("backend-protocol", "HTTP"),
         ("backend-protocol", "grpc"),
@@ -141,7 +141,7 @@ fn every_difference_without_an_annotation_is_found_and_is_in_the_guide() {
     for (name, text) in
         OF_ONE.iter().map(|one| (one.name, one.text)).chain(OF_ALL.iter().map(|one| (one.name, one.text)))
     {
-        assert!(GUIDE.contains(&format!("| `{name}` | {text} |")), "the guide does not say this of {name}: {text}");
+        assert!(GUIDE.contains(&format!("| `{name}` | {text} |")), "the guide lacks the text of {name}: {text}");
     }
 }
 
@@ -153,11 +153,11 @@ fn chosen_settings_decide_what_is_refused() {
     assert_eq!(code(json!({"crossNamespacePaths": true, "typo": 1})), 1);
     let guarded = inventory(&[one(&[("whitelist-source-range", "10.0.0.0/8")]), ingress("b/two", "h.test/b", &[])]);
     let report = judge(&guarded, Some(json!({"tenancy": {"crossNamespacePaths": true}})));
-    assert_eq!(report.objects[1].verdict, Refused, "a path that is lost: {}", text(&report, true));
+    assert_eq!(report.objects[1].verdict, Refused, "a dropped path: {}", text(&report, true));
 }
 
 #[test]
-fn what_cannot_be_seen_is_not_checked_and_what_is_known_to_be_missing_refuses() {
+fn unavailable_objects_are_not_checked_and_absent_objects_refuse_the_ingress() {
     for form in ["auth-file", "auth-map"] {
         let given = [
             ("auth-type", "basic"),
@@ -176,7 +176,7 @@ fn what_cannot_be_seen_is_not_checked_and_what_is_known_to_be_missing_refuses() 
         for remark in remarks.iter().filter(|remark| remark.verdict != NotChecked && remark.about != "backend-tls") {
             assert!(
                 entry(&remark.about).is_some_and(|entry| entry.difference == remark.message),
-                "a stand-in is at fault: {remark:?}"
+                "a placeholder is invalid: {remark:?}"
             );
         }
         inventory.absent.insert(ObjectId::new("Secret", NamespacedName::new("a", "users")));
@@ -202,7 +202,7 @@ fn every_ingress_with_a_verified_server_is_named() {
 }
 
 #[test]
-fn every_name_that_the_reference_gives_leads_to_its_setting() {
+fn every_documented_key_is_converted_to_its_setting() {
     let given = "ssl-redirect=false force-ssl-redirect=true preserve-trailing-slash=true proxy-body-size=2M proxy-connect-timeout=600 \
         proxy-send-timeout=7 proxy-read-timeout=8 proxy-next-upstream=http_502 proxy-next-upstream-tries=2 proxy-next-upstream-timeout=9 \
         proxy-request-buffering=off proxy-buffering=on load-balance=round_robin service-upstream=true custom-http-errors=404,503 \
@@ -224,7 +224,7 @@ fn every_name_that_the_reference_gives_leads_to_its_setting() {
         let cells = Vec::from_iter(row.split('|').map(|cell| cell.trim().replace('`', "")));
         let value = settings.pointer(&format!("/{}", cells[1].replace('.', "/")));
         for name in cells[5].split_terminator(", ") {
-            assert!(said(&report, name).is_some(), "nothing is said of {name}");
+            assert!(said(&report, name).is_some(), "no remark for {name}");
             assert!(value.is_some() || cells[1] == "proxyProtocol", "{name} does not lead to {}", cells[1]);
         }
     }
@@ -242,7 +242,7 @@ fn every_name_that_the_reference_gives_leads_to_its_setting() {
 }
 
 #[test]
-fn a_key_that_is_not_carried_over_is_named_and_fails_if_it_protected() {
+fn unconverted_keys_are_reported_and_security_keys_fail() {
     for (key, value, verdict) in [
         ("use-forwarded-headers", "true", Refused),
         ("whitelist-source-range", "10.0.0.0/8,office", Refused),
@@ -287,7 +287,7 @@ fn no_secret_and_no_snippet_is_printed() {
 }
 
 #[test]
-fn the_ingresses_are_those_of_one_installation() {
+fn only_one_installation_is_selected() {
     let class = |name: &str, controller: &str, default: &str| {
         let annotations = json!({"ingressclass.kubernetes.io/is-default-class": default});
         json!({"kind": "IngressClass", "metadata": {"name": name, "annotations": annotations}, "spec": {"controller": controller}})
@@ -317,7 +317,7 @@ fn the_ingresses_are_those_of_one_installation() {
 }
 
 #[test]
-fn two_thousand_ingresses_fit_on_a_few_screens_and_no_refused_one_is_left_out() {
+fn a_large_report_is_short_but_lists_every_refused_ingress() {
     let given = |n: usize| {
         if n.is_multiple_of(50) { ("server-snippet", "x") } else { [("affinity", "cookie"), ("limit-rps", "5")][n % 2] }
     };
@@ -330,7 +330,7 @@ fn two_thousand_ingresses_fit_on_a_few_screens_and_no_refused_one_is_left_out() 
 }
 
 #[test]
-fn the_guide_shows_what_the_example_gives() {
+fn the_guide_matches_the_example_output() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx");
     let shown = text(&judge(&Inventory::of_folder(&folder).unwrap(), None), false);
     let quoted = GUIDE.split("```").nth(1).unwrap();

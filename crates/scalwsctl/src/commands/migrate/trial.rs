@@ -1,4 +1,4 @@
-//! Gives the Ingresses to a fleet that exists only here, runs the translation of the controller, and judges what comes out.
+//! Translates the Ingresses for an in-memory fleet and turns the findings into a report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ use super::{backend_tls, settings};
 
 /// The fleet of [`Settings::local`].
 const FLEET: (&str, &str) = ("scalws", "default");
-/// Warnings that mean: what ingress-nginx served is not served.
+/// Warnings that mean traffic served by ingress-nginx is no longer served.
 const LOST: &[&str] = &[
     reasons::REJECTED,
     reasons::HOST_CONFLICT,
@@ -30,10 +30,10 @@ const LOST: &[&str] = &[
     reasons::CAP_EXCEEDED,
     reasons::EXTERNAL_NAME_REFUSED,
 ];
-/// Warnings about what did not work under ingress-nginx either.
+/// Warnings for problems that also exist under ingress-nginx.
 const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_FOUND, reasons::SECRET_MISSING];
 
-/// `chosen` are settings in place of those that the ConfigMap comes to.
+/// Builds the report. `chosen` overrides the settings converted from the ConfigMap.
 pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -> Result<Report> {
     let (written, mut of_settings) = fleet_settings(inventory, nginx, chosen);
     let settings: IngressSettings = serde_json::from_value(written.clone())?;
@@ -70,7 +70,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -
         .map(|(name, why)| Judged::new(name, [Remark::new(Verdict::Refused, "ManifestInvalid", why)].into()));
     let missing = nginx.config_map.iter().filter(|name| inventory.data(name).is_none());
     let missing =
-        missing.map(|name| format!("ConfigMap {name} is not there or may not be read, so its settings are not known"));
+        missing.map(|name| format!("ConfigMap {name} is missing or forbidden, so its settings are unknown"));
     Ok(Report {
         classes: nginx.classes.clone(),
         config_map: nginx.config_map.as_ref().map(ToString::to_string),
@@ -86,7 +86,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -
 fn fleet_settings(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -> (Value, Vec<Remark>) {
     let (carried, mut remarks) = settings::carry(inventory, nginx);
     let Some(mut chosen) = chosen else { return (carried, remarks) };
-    // Whoever wrote the settings has decided about what cannot be carried over.
+    // With explicit values, the user has already decided about unconvertible settings.
     remarks.retain(|remark| remark.verdict != Verdict::Same);
     remarks.iter_mut().for_each(|remark| remark.verdict = remark.verdict.max(Verdict::Differs));
     let bad = remove_bad_settings(&mut chosen);
@@ -95,7 +95,7 @@ fn fleet_settings(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -
     (chosen, remarks)
 }
 
-/// Tells of each setting that the ConfigMap comes to and the chosen ones do not have.
+/// Adds a remark for each converted setting that differs in `chosen`.
 fn departures(path: &str, carried: &Value, chosen: &Value, remarks: &mut Vec<Remark>) {
     match carried.as_object() {
         Some(fields) => {
@@ -108,13 +108,13 @@ fn departures(path: &str, carried: &Value, chosen: &Value, remarks: &mut Vec<Rem
     }
 }
 
-/// The Ingresses with all that they refer to, and which of that are stand-ins.
+/// Returns the Ingresses and their referenced objects, and the IDs of the placeholders among them.
 fn world(
     inventory: &Inventory,
     ingresses: &[NginxIngress],
     settings: &IngressSettings,
 ) -> Result<(World, BTreeSet<ObjectId>)> {
-    // Only a folder for `up --echo` has loopback endpoints: an API server takes none.
+    // Loopback endpoints occur only in directories for `up --echo`; an API server rejects them.
     let mut world = World::new(Settings { allow_loopback_endpoints: true, ..Settings::local(80, 443) });
     let mut put = |object: Object| world.apply(&Change::Put(object.into()));
     let mut needs: BTreeMap<ObjectId, BTreeSet<Need>> = BTreeMap::new();
@@ -133,7 +133,7 @@ fn world(
     }
     let mut assumed = BTreeSet::new();
     for (id, needs) in needs.into_iter().filter(|(id, _)| !inventory.absent.contains(id)) {
-        // A Secret in a repository is often encrypted, and then as good as not there.
+        // Treat a SOPS-encrypted Secret as unavailable.
         if let Some(Ok(object)) =
             inventory.get(&id).filter(|object| object["sops"].is_null()).cloned().map(Object::from_value)
         {
@@ -152,7 +152,7 @@ fn world(
 }
 
 fn not_checked(id: &ObjectId) -> Remark {
-    Remark::new(Verdict::NotChecked, id.kind(), format!("{} could not be seen, and is taken to be in order", id.key()))
+    Remark::new(Verdict::NotChecked, id.kind(), format!("{} is unavailable and assumed to be valid", id.key()))
 }
 
 fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
@@ -160,7 +160,7 @@ fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
         Severity::Note => Verdict::Same,
         Severity::Warning if BROKEN_BEFORE.contains(&finding.reason) => Verdict::Same,
         Severity::Warning if LOST.contains(&finding.reason) => Verdict::Refused,
-        // Within a namespace the older Ingress had the path before, too.
+        // Within one namespace, the older Ingress also wins under ingress-nginx.
         Severity::Warning if finding.reason == reasons::PATH_CONFLICT && shares_a_host => Verdict::Refused,
         Severity::Warning => Verdict::Differs,
     };
@@ -168,7 +168,7 @@ fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
     else {
         return Remark::new(verdict, finding.reason, &finding.message);
     };
-    // The message of an Event names the annotation; here that stands before it.
+    // The remark's topic already names the annotation, so strip it from the message.
     let message = finding.message.split_once(&format!("{annotation}: ")).map_or(&*finding.message, |(_, rest)| rest);
     Remark::new(verdict, annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation), message)
 }

@@ -1,4 +1,4 @@
-//! `scalwsctl top`: asks for the overview every second and keeps the terminal up to date.
+//! `scalwsctl top` polls the overview every second and redraws the terminal.
 
 mod screen;
 
@@ -16,17 +16,17 @@ use crate::client::{Controller, Target, within};
 use screen::Screen;
 
 const EVERY: Duration = Duration::from_secs(1);
-/// The rows of Page Up and Page Down.
+/// How many rows Page Up and Page Down move.
 const PAGE: isize = 10;
 
 pub(super) async fn run(target: &Target) -> Result<u8> {
-    ensure!(stdout().is_terminal(), "`top` needs a terminal; `scalwsctl agents` prints the same once");
+    ensure!(stdout().is_terminal(), "`top` needs a terminal; use `scalwsctl agents` for one-time output");
     let mut controller = Controller::at(target.clone());
     let mut screen = Screen::default();
-    // Before the terminal is taken, so that what stands in the way can be read and copied.
+    // Connect before entering the alternate screen, so that errors stay visible.
     let first = controller.patiently(Controller::overview).await?;
     screen.take(controller.source(), Ok(first));
-    let mut terminal = ratatui::try_init().context("the terminal cannot be used")?;
+    let mut terminal = ratatui::try_init().context("failed to initialize the terminal")?;
     let ended = follow(controller, screen, &mut terminal).await;
     ratatui::restore();
     ended.map(|()| DONE)
@@ -70,7 +70,7 @@ async fn follow(mut controller: Controller, mut screen: Screen, terminal: &mut D
                 None => return Ok(()),
             },
             _ = terminated.recv() => return Ok(()),
-            // What is shown ages also while nobody answers.
+            // Keep updating the displayed age while the controller is unresponsive.
             () = tokio::time::sleep(EVERY) => {}
         }
     }

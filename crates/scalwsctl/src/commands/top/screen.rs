@@ -1,4 +1,4 @@
-//! What `top` shows: is anything late, where, and why.
+//! Draws the `top` screen.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -17,22 +17,22 @@ use crate::commands::agents::{counted, is_well, micros};
 use crate::commands::verdict::Judged as _;
 use crate::output::{clean, span};
 
-/// How many answers the graph remembers: more than a terminal is wide.
+/// The number of samples kept for the graph; more than a terminal has columns.
 const HISTORY: usize = 512;
-/// The graph is at least as high as the time after which an agent lags, in microseconds, so that noise stays flat.
+/// The graph's minimum range in microseconds. It equals the lag threshold, so that noise looks flat.
 const SCALE: u64 = 1_000_000;
-/// An answer that is older is not shown as the present.
+/// The age at which data is marked stale.
 const STALE: Duration = Duration::from_secs(3);
-/// The most lines for fleets, and for objects.
+/// The maximum lines in the fleet and object sections.
 const LINES: usize = 5;
 
-/// The last answer, and what is remembered of earlier ones.
+/// The latest overview and the lag history.
 #[derive(Default)]
 pub(super) struct Screen {
     source: String,
     overview: Overview,
     error: Option<String>,
-    /// The age of the oldest unacknowledged publication in microseconds, the newest first.
+    /// Samples of the oldest unacknowledged change's age in microseconds, newest first.
     behind: VecDeque<u64>,
     table: TableState,
 }
@@ -51,17 +51,17 @@ impl Screen {
         }
     }
 
-    /// Moves the selection by so many rows.
+    /// Moves the selection by `rows`.
     pub(super) fn select(&mut self, rows: isize) {
         self.table.select(Some(self.table.selected().unwrap_or(0).saturating_add_signed(rows)));
     }
 
-    /// Draws it, `age` after the last answer.
+    /// Draws the screen. `age` is the time since the last successful poll.
     pub(super) fn draw(&mut self, frame: &mut Frame<'_>, age: Duration) {
         let is_stale = self.error.is_some() || age > STALE;
         let mut head = vec![Line::from(self.source.clone()).bold()];
         if is_stale {
-            let why = self.error.as_deref().unwrap_or("no answer");
+            let why = self.error.as_deref().unwrap_or("no response");
             head.push(Line::from(format!("STALE for {}: {why}", span(age))).red().reversed());
         }
         head.extend(self.overview.doubt.iter().map(|why| Line::from(format!("IN DOUBT: {}", clean(why))).red()));
@@ -77,7 +77,7 @@ impl Screen {
         self.agents(frame, for_agents);
         let title = format!("Objects: {}, {} with a warning", self.overview.objects, self.overview.troubled);
         frame.render_widget(Paragraph::new(objects).block(section(&title)), for_objects);
-        frame.render_widget(Line::from("q quit   ↑↓ PgUp PgDn choose an agent").dim(), keys);
+        frame.render_widget(Line::from("q quit   ↑↓ PgUp PgDn select an agent").dim(), keys);
         if is_stale {
             frame.buffer_mut().set_style(body, Style::new().fg(Color::Reset).dim());
         }
@@ -115,11 +115,11 @@ impl Screen {
         let fleets = self.overview.fleets.iter();
         let mut agents: Vec<_> =
             fleets.flat_map(|fleet| fleet.agents.iter().map(move |agent| (fleet, agent))).collect();
-        // Those that are well keep their places.
+        // Healthy agents keep their order.
         agents.sort_by_key(|(_, agent)| (agent.state, Reverse(agent.behind_us.filter(|age| *age > SCALE))));
         let widest = |title: &str, of: fn(&AgentStatus) -> &str| {
             let width = agents.iter().map(|(_, agent)| of(agent).chars().count()).fold(title.len(), usize::max);
-            // However long names are, the state stays in sight.
+            // Keep the state column visible with long names.
             Length(cells(width).min(area.width.saturating_sub(14) / 2))
         };
         let (name, node) = (widest(TITLES[0], |agent| &agent.name), widest(TITLES[1], |agent| &agent.node));
@@ -135,7 +135,7 @@ impl Screen {
         let table = Table::new(rows, [name, node, Length(8), Length(7), Length(7), Fill(1)])
             .header(Row::new(TITLES).bold())
             .highlight_symbol("> ")
-            .block(section(&format!("Agents: {}, the worst first", agents.len())));
+            .block(section(&format!("Agents: {}, unhealthy first", agents.len())));
         let [list, detail] = Layout::vertical([Fill(1), Length(3)]).areas(area);
         frame.render_stateful_widget(table, list, &mut self.table);
         if let Some((fleet, agent)) = self.table.selected().and_then(|row| agents.get(row)) {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn one_stuck_among_many_is_in_sight_and_silence_is_not_shown_as_the_present() {
+    fn an_unhealthy_agent_is_visible_and_old_data_is_marked_stale() {
         let agent = |n| AgentStatus { name: format!("p-{n}"), state: AgentState::Current, ..AgentStatus::default() };
         let mut agents: Vec<_> = (0..500).map(agent).collect();
         (agents[400].state, agents[400].why) = (AgentState::Absent, "gone\x1b[2J".to_owned());

@@ -1,4 +1,4 @@
-//! The loopback endpoints of EndpointSlices (discovery.k8s.io/v1), as addresses to listen on.
+//! Extracts the loopback addresses to listen on from EndpointSlices.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,12 +6,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use translate::objects::EndpointSlice;
 
-/// Who answers at an address.
+/// The identity that an echo server reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     /// `namespace/service`.
     pub service: String,
-    /// The name of the pod, or of the slice and the endpoint's place in it.
+    /// The pod name, or `<slice>-<index>` if there is none.
     pub pod: String,
 }
 
@@ -21,7 +21,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// The loopback addresses of EndpointSlices, ready or not. The first slice that names an address has it.
+/// Returns all loopback TCP endpoints, ready or not. The first slice that lists an address wins.
 pub fn of<'a>(slices: impl IntoIterator<Item = &'a EndpointSlice>) -> BTreeMap<SocketAddr, Endpoint> {
     let mut out = BTreeMap::new();
     for slice in slices {

@@ -1,6 +1,4 @@
-//! Echo servers behind the loopback endpoints of a folder of manifests, so that there is something to reach.
-//!
-//! They run on a thread of their own, follow the folder, and end with the process.
+//! Runs an echo server on each loopback endpoint of a manifest directory, on a dedicated thread.
 
 pub mod endpoints;
 pub mod server;
@@ -25,17 +23,16 @@ use server::Owner;
 /// How often the directory is rescanned and failed binds are retried.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Running echo servers. They end when this is dropped.
+/// A handle that stops the echo servers on drop.
 pub struct Echo {
     stop: Arc<Notify>,
 }
 
 impl Echo {
-    /// Starts them. It returns when those of the first reading are open.
+    /// Starts the servers and waits up to 5 s for the initial ones to listen.
     ///
     /// # Errors
-    ///
-    /// When the thread cannot be started. An endpoint that cannot be opened is only said.
+    /// Fails if the directory is missing or the thread cannot start. Bind failures are only logged.
     pub fn start(folder: PathBuf, log: Log) -> Result<Echo> {
         let watch = Watch::new(Directory::open(&folder)?);
         let stop = Arc::new(Notify::new());
@@ -52,8 +49,7 @@ impl Echo {
                     }
                 });
             })
-            .context("the thread of the echo servers cannot be started")?;
-        // An error means that the thread has ended; then there is no echo, which it has said.
+            .context("failed to start the echo server thread")?;
         let _ = started.recv_timeout(Duration::from_secs(5));
         Ok(Echo { stop })
     }
@@ -107,13 +103,13 @@ impl Watch {
     }
 }
 
-/// The echo servers that are wanted.
+/// The echo servers by address.
 #[derive(Default)]
 struct Servers(BTreeMap<SocketAddr, Server>);
 
 struct Server {
     owner: Owner,
-    /// Nothing when the address could not be opened.
+    /// `None` if binding failed.
     task: Option<JoinHandle<()>>,
 }
 
@@ -126,14 +122,13 @@ impl Drop for Server {
 }
 
 impl Servers {
-    /// Closes what is not wanted any more and opens what is new. An address that goes over to another owner stays open:
-    /// only the name in its answers changes.
+    /// Starts and stops servers to match `wanted`. An address that moves to another pod keeps its connections.
     async fn arrange(&mut self, wanted: BTreeMap<SocketAddr, Endpoint>, log: Log) {
         let unwanted: Vec<SocketAddr> = self.0.keys().filter(|a| !wanted.contains_key(a)).copied().collect();
         for address in unwanted {
             if let Some(task) = self.0.remove(&address).and_then(|mut server| server.task.take()) {
                 task.abort();
-                // The address is free only when the task is gone. Its result is that it was stopped.
+                // The address is released only when the task has exited.
                 let _ = task.await;
             }
         }
@@ -149,9 +144,9 @@ impl Servers {
             let task = match server::open(address, owner.clone()).await {
                 Ok(task) => Some(task),
                 Err(error) => {
-                    // Said once.
+                    // Log only the first failure.
                     if known.is_none() {
-                        log.say(&format!("no echo server on {address} ({endpoint}): {error}"));
+                        log.say(&format!("failed to start an echo server on {address} ({endpoint}): {error}"));
                     }
                     None
                 }
@@ -172,13 +167,13 @@ mod tests {
         Endpoint { service: "shop/web".to_owned(), pod: pod.to_owned() }
     }
 
-    /// An address that nobody listens on now.
+    /// Returns an unused address.
     fn free() -> SocketAddr {
         let socket = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         socket.local_addr().unwrap()
     }
 
-    /// Asks on a connection and gives the answer when the pod's name is in it.
+    /// Sends a request and returns the response.
     async fn answer(stream: &mut TcpStream) -> String {
         stream.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
         let mut text = Vec::new();
@@ -213,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_with_another_owner_stays_open_and_names_it() {
+    async fn a_reassigned_address_keeps_connections_and_reports_the_new_pod() {
         let (address, mut servers) = (free(), Servers::default());
         servers.arrange(BTreeMap::from([(address, endpoint("first"))]), Log::new(crate::cli::LogFormat::Text)).await;
         let mut kept = TcpStream::connect(address).await.unwrap();
@@ -225,7 +220,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_wanted_is_closed_and_what_could_not_be_opened_is_tried_again() {
+    async fn removed_servers_stop_and_failed_binds_are_retried() {
         let (gone, taken, mut servers) = (free(), free(), Servers::default());
         let other = std::net::TcpListener::bind(taken).unwrap();
         servers
@@ -244,12 +239,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_that_was_closed_can_be_opened_again_at_once() {
+    async fn a_released_address_can_be_rebound_immediately() {
         let (address, mut servers) = (free(), Servers::default());
         let wanted = BTreeMap::from([(address, endpoint("a"))]);
         servers.arrange(wanted.clone(), Log::new(crate::cli::LogFormat::Text)).await;
         servers.arrange(BTreeMap::new(), Log::new(crate::cli::LogFormat::Text)).await;
         servers.arrange(wanted, Log::new(crate::cli::LogFormat::Text)).await;
-        assert!(TcpStream::connect(address).await.is_ok(), "it is closed until the next look");
+        assert!(TcpStream::connect(address).await.is_ok(), "the address was not rebound");
     }
 }

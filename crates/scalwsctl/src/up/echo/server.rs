@@ -1,4 +1,4 @@
-//! One echo server: HTTP/1.1, HTTP/2 by prior knowledge and WebSocket on one address.
+//! Serves echo responses over HTTP/1.1, HTTP/2 with prior knowledge, and WebSocket.
 
 use std::convert::Infallible;
 use std::io;
@@ -20,20 +20,20 @@ use tokio::task::{JoinHandle, JoinSet};
 use super::endpoints::Endpoint;
 use super::websocket;
 
-/// How long to pause when the system has no descriptors left.
+/// The delay after a failed `accept`, usually caused by the file descriptor limit.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Who answers at an address now. It may change while the server is open.
+/// The endpoint that a server represents, replaceable while it runs.
 #[derive(Clone, Debug)]
 pub struct Owner(Arc<Mutex<Arc<Endpoint>>>);
 
 impl Owner {
-    /// Someone.
+    /// Creates a shared handle.
     pub fn new(endpoint: Endpoint) -> Owner {
         Owner(Arc::new(Mutex::new(Arc::new(endpoint))))
     }
 
-    /// Someone else.
+    /// Replaces the endpoint for subsequent requests.
     pub fn set(&self, endpoint: Endpoint) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(endpoint);
     }
@@ -43,15 +43,14 @@ impl Owner {
     }
 }
 
-/// Opens the address and answers there in the owner's name until the task is aborted.
+/// Serves on `address` until the returned task is aborted.
 ///
 /// # Errors
-///
-/// When the address cannot be opened.
+/// Fails if the address cannot be bound.
 pub async fn open(address: SocketAddr, owner: Owner) -> io::Result<JoinHandle<()>> {
     let listener = TcpListener::bind(address).await?;
     Ok(tokio::spawn(async move {
-        // Aborting the task drops the set, which ends the connections.
+        // Aborting the task drops the set, which closes the connections.
         let mut connections = JoinSet::new();
         loop {
             while connections.try_join_next().is_some() {}
@@ -71,7 +70,7 @@ async fn converse(stream: TcpStream, owner: Owner) {
         let endpoint = owner.now();
         async move { Ok::<_, Infallible>(answer(request, &endpoint).await) }
     });
-    // A client that goes away is no error here.
+    // Client disconnects are expected.
     let _ =
         auto::Builder::new(TokioExecutor::new()).serve_connection_with_upgrades(TokioIo::new(stream), service).await;
 }
@@ -93,7 +92,7 @@ async fn answer(mut request: Request<Incoming>, endpoint: &Endpoint) -> Response
         return response;
     }
     let description = describe(&request, endpoint);
-    // The body is read to its end, so that the connection can be used again; an error ends the connection anyway.
+    // Drain the body so that the connection can be reused.
     let length = match request.into_body().collect().await {
         Ok(body) => body.to_bytes().len(),
         Err(_) => 0,
@@ -130,7 +129,7 @@ fn describe(request: &Request<Incoming>, endpoint: &Endpoint) -> Value {
     })
 }
 
-/// The answer to the client's key (RFC 6455, section 4.2.2), if this is a WebSocket handshake.
+/// Returns `Sec-WebSocket-Accept` (RFC 6455, section 4.2.2) if this is a WebSocket handshake.
 fn websocket_accept(request: &Request<Incoming>) -> Option<HeaderValue> {
     let upgrade = request.headers().get(UPGRADE)?.to_str().ok()?;
     if !upgrade.eq_ignore_ascii_case("websocket") {

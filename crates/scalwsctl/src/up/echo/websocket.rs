@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_come_back_unmasked_and_close_ends() {
+    async fn messages_and_the_close_frame_are_echoed() {
         let (mut client, server) = tokio::io::duplex(1024);
         let echoing = tokio::spawn(echo(server));
         // "Hello" masked, the example of RFC 6455, section 5.7; then close.
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_frame_that_is_too_long_ends_the_connection() {
+    async fn an_oversized_frame_closes_the_connection() {
         let (mut client, server) = tokio::io::duplex(1024);
         client.write_all(&[0x82, 0xff, 0, 0, 0, 0, 0xff, 0, 0, 0]).await.unwrap();
         assert!(echo(server).await.is_err());
