@@ -153,7 +153,7 @@ impl Up {
         };
         let mut words = options.within.iter().map(Into::into).chain([first.into_os_string()]);
         let mut command = Command::new(words.next().context("no program")?);
-        command.args(words).arg("up").arg(manifests).arg("--state").arg(state);
+        command.args(words).args(["up", "--verbose"]).arg(manifests).arg("--state").arg(state);
         command.args(["--http", &options.http.to_string(), "--https", &options.https.to_string()]);
         command.args(["--replicas", &options.replicas.to_string()]).args(&options.more);
         command.envs(options.log.iter().map(|filter| ("SCALWS_LOG", filter)));

@@ -32,9 +32,7 @@ pub const MAX_FILE_OBJECTS: usize = 50_000;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManifestError {
     /// Longer than [`MAX_FILE_BYTES`].
-    #[error(
-        "the file has {bytes} bytes, but the limit is {MAX_FILE_BYTES}; split it into several files"
-    )]
+    #[error("the file has {bytes} bytes, but the limit is {MAX_FILE_BYTES}; split it into several files")]
     TooLong {
         /// Its length in bytes.
         bytes: u64,

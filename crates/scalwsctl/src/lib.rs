@@ -14,7 +14,9 @@
 pub mod cli;
 pub mod client;
 pub mod commands;
+pub mod exit_code;
 pub mod explain;
+mod migrate;
 pub mod output;
 pub mod state;
 pub mod up;

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use scalwsctl::up::orphans;
 
@@ -17,12 +17,7 @@ fn state_and_parent(pid: u32) -> Option<(String, u32)> {
 }
 
 fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(20);
-    while !holds() {
-        assert!(Instant::now() < end, "not within 20 s: {what}");
-        // sleep: looks again until it holds, within the limit.
-        std::thread::sleep(Duration::from_millis(2));
-    }
+    testkit::until(Duration::from_secs(20), what, || Ok(holds())).unwrap();
 }
 
 /// Starts `command` from a shell that exits immediately, and returns the orphan's PID.
@@ -55,7 +50,7 @@ fn orphans_are_adopted_reaped_and_killed() {
     let all: Vec<u32> = below().split_whitespace().map(|pid| pid.parse().unwrap()).chain([parent]).collect();
     orphans::reap(&BTreeSet::new());
     assert!(state_and_parent(parent).is_some(), "a running orphan was killed before shutdown");
-    orphans::end_all();
+    orphans::kill_all();
     for pid in all {
         assert_eq!(state_and_parent(pid), None, "{pid} is left");
     }

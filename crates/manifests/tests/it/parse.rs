@@ -160,7 +160,11 @@ fn the_first_file_owns_an_object_until_it_is_removed() {
     assert_eq!(findings_of(&mut index, "a/a.yaml").len(), 1);
     rescan(&mut index, &[("a/a.yaml", two.clone()), ("a/y.yaml", one), ("b.yaml", two)]);
     assert_eq!(values(&index), pairs(&[("x", "2")]), "the first remaining file wins");
-    assert_eq!(findings_of(&mut index, "b.yaml"), [already.replace("a/z.yaml", "a/a.yaml")], "the finding names the new owner");
+    assert_eq!(
+        findings_of(&mut index, "b.yaml"),
+        [already.replace("a/z.yaml", "a/a.yaml")],
+        "the finding names the new owner"
+    );
 }
 
 #[test]

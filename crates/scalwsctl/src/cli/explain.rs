@@ -40,7 +40,7 @@ pub struct ExplainArguments {
     pub output: Format,
     /// The controller to query.
     #[command(flatten)]
-    pub at: TargetArguments,
+    pub target: TargetArguments,
 }
 
 fn url(text: &str) -> Result<Uri, String> {

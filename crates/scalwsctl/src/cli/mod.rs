@@ -1,8 +1,8 @@
 //! Defines the command line, including examples and exit codes.
 
-mod asking;
 mod explain;
 mod migrate;
+mod query;
 pub mod reference;
 
 use std::path::PathBuf;
@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-pub use asking::{
+pub use explain::ExplainArguments;
+pub use migrate::MigrateArguments;
+pub use query::{
     AgentsArguments, CheckArguments, DumpArguments, Format, Namespaces, StatusArguments, TargetArguments,
     WaitArguments, WhyArguments,
 };
-pub use explain::ExplainArguments;
-pub use migrate::MigrateArguments;
 
 /// The parsed command line.
 #[derive(Debug, Parser)]
@@ -53,7 +53,7 @@ Examples:
   scalwsctl status --context prod -n shop -o wide
   scalwsctl status --state STATEDIR -o json | jq '.objects[] | select(.events != [])'
 
-Exit codes: 0 shown, 1 no controller answers.")]
+Exit codes: 0 success, 1 the controller is unreachable.")]
     Status(StatusArguments),
     /// Wait until every current object is live on all proxies or permanently refused.
     #[command(after_help = "Lists refused and partially served objects. Reconnects if the leader changes.
@@ -75,7 +75,8 @@ Exit codes: 0 fully live on every proxy, 1 not live or not found,
 4 the controller is unreachable or its view may be stale.")]
     Why(WhyArguments),
     /// Show the listener, certificate, host, route, policies and endpoints that handle a request.
-    #[command(after_help = "No request is sent. Checks made at request time (passwords, client certificates, limits) appear as conditions,
+    #[command(
+        after_help = "No request is sent. Checks made at request time (passwords, client certificates, limits) appear as conditions,
 and weights as percentages. The scheme selects the listener; with --dir the default fleet uses ports 80 and 443.
 
 Examples:
@@ -85,26 +86,31 @@ Examples:
 
 Exit codes: 0 forwarded, redirected or a CORS preflight, 1 the proxy rejects some or all such requests,
 2 invalid arguments or ambiguous fleet,
-4 the controller is unreachable, the configuration is not live on every proxy, or it may be stale.")]
+4 the controller is unreachable, the configuration is not live on every proxy, or it may be stale."
+    )]
     Explain(Box<ExplainArguments>),
     /// List the agents of each fleet, unhealthy ones first.
-    #[command(after_help = "APPLIED is the agent's active generation, LAG the time from publishing it to the ACK or NACK,
+    #[command(
+        after_help = "APPLIED is the agent's active generation, LAG the time from publishing it to the ACK or NACK,
 and BEHIND the age of the oldest unacknowledged change.
 
 Examples:
   scalwsctl agents
   scalwsctl agents --node node-2 -o wide
 
-Exit codes: 0 success, 1 the controller is unreachable, or no fleet or node matches.")]
+Exit codes: 0 success, 1 the controller is unreachable, or no fleet or node matches."
+    )]
     Agents(AgentsArguments),
     /// Monitor agents and push lag in the terminal.
-    #[command(after_help = "Refreshes every second and reconnects if the leader changes. Arrow keys select an agent; q quits.
+    #[command(
+        after_help = "Refreshes every second and reconnects if the leader changes. Arrow keys select an agent; q quits.
 
 Examples:
   scalwsctl top
   scalwsctl top --state STATEDIR
 
-Exit codes: 0 quit, 1 no terminal, or the controller is unreachable at startup.")]
+Exit codes: 0 quit, 1 no terminal, or the controller is unreachable at startup."
+    )]
     Top(TargetArguments),
     /// Check an installation: RBAC, CRDs, pods, certificates, connectivity, versions.
     #[command(after_help = "Read-only, and works without a running controller. Suggests a fix for each problem.
@@ -116,14 +122,16 @@ Examples:
 Exit codes: 0 passed, possibly with warnings, 1 a check failed, 4 none failed, but some could not run.")]
     Check(CheckArguments),
     /// Write a support bundle without secrets.
-    #[command(after_help = "Contains the `check` result and the controller status and metrics; in a cluster also the installation's objects,
+    #[command(
+        after_help = "Contains the `check` result and the controller status and metrics; in a cluster also the installation's objects,
 Events and logs. Secrets are not read. Annotations and environment variable values are redacted.
 
 Examples:
   scalwsctl dump
   scalwsctl dump incident.tar.gz --context prod
 
-Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed to write FILE.")]
+Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed to write FILE."
+    )]
     Dump(DumpArguments),
     /// Report objects in DIR that would be refused or partially served.
     #[command(
@@ -131,21 +139,23 @@ Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed 
     )]
     Lint(LintArguments),
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.
-    #[command(after_help = "Reads Ingresses, the objects they reference, and the ingress-nginx ConfigMap and flags. Changes nothing.
+    #[command(
+        after_help = "Reads Ingresses, the objects they reference, and the ingress-nginx ConfigMap and flags. Changes nothing.
 Secrets and snippets are never printed. See docs/guides/migrate-from-ingress-nginx.md.
 
 Examples:
   scalwsctl migrate examples/ingress-nginx
   scalwsctl migrate --cluster --print-values > values.yaml
   scalwsctl migrate --cluster --values values.yaml -n shop
-  scalwsctl migrate manifests/ -o json | jq '.objects[] | select(.verdict == \"refused\")'
+  scalwsctl migrate manifests/ -o json | jq '.objects[] | select(.result == \"refused\")'
 
 Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused (with --strict: or differs),
-2 several installations match, 4 some input was unreadable, or no Ingress was found.")]
+2 several installations match, 4 some input was unreadable, or no Ingress was found."
+    )]
     Migrate(MigrateArguments),
     /// Approve a mass deletion that the controller paused.
     #[command(
-        after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was held), 1 no controller answers."
+        after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was paused), 1 the controller is unreachable."
     )]
     Confirm(TargetArguments),
     /// Manage the CA that controller replicas share outside a cluster.
@@ -161,7 +171,7 @@ Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused (with --str
     JoinToken(JoinTokenArguments),
     /// Print the ProxyFleet CustomResourceDefinition of this release as YAML.
     #[command(
-        after_help = "Examples:\n  scalwsctl crds | kubectl apply --server-side --filename -\n\nExit codes: 0 printed, 1 it cannot be written."
+        after_help = "Examples:\n  scalwsctl crds | kubectl apply --server-side --filename -\n\nExit codes: 0 printed, 1 serialization failed."
     )]
     Crds,
     /// Print a shell completion script.
@@ -209,6 +219,9 @@ pub struct UpArguments {
     /// Serve the status page on this port of 127.0.0.1. The page is unauthenticated.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub status_page: Option<u16>,
+    /// Print the full log instead of only warnings and errors. A filter in SCALWS_LOG takes precedence.
+    #[arg(short, long)]
+    pub verbose: bool,
     /// Format of the log on stderr.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log: LogFormat,
@@ -250,21 +263,21 @@ pub enum CaCommand {
     Init(CaInitArguments),
 }
 
-/// `scalwsctl ca init`.
+/// Arguments of `scalwsctl ca init`.
 #[derive(Debug, Args)]
 pub struct CaInitArguments {
     /// Output directory; created if missing.
     #[arg(value_name = "DIR")]
-    pub folder: PathBuf,
-    /// How long the CA is valid: a number with `h` or `d`.
-    #[arg(long, value_name = "TIME", default_value = "3650d", value_parser = validity)]
+    pub directory: PathBuf,
+    /// CA lifetime, such as `365d`.
+    #[arg(long, value_name = "TIME", default_value = "3650d", value_parser = lifetime)]
     pub valid: Duration,
 }
 
 /// Arguments of `scalwsctl join-token`.
 #[derive(Debug, Args)]
 pub struct JoinTokenArguments {
-    /// The folder with the CA's ca.crt and ca.key.
+    /// Directory containing ca.crt and ca.key.
     #[arg(long, value_name = "DIR")]
     pub ca_dir: PathBuf,
     /// Pod name, for display.
@@ -277,44 +290,21 @@ pub struct JoinTokenArguments {
     #[arg(long, value_name = "NS/NAME", default_value = "scalws/default", value_parser = fleet)]
     pub fleet: (String, String),
     /// Token lifetime, such as `15m` or `30d`.
-    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = validity)]
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = lifetime)]
     pub valid: Duration,
 }
 
-/// Reads `1500ms`, `30s`, `2m`, or a plain number of seconds.
+/// Parses a timeout of up to 24 hours. A bare number is in seconds.
 fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_| format!("{text:?} is not a time; write 30s, 500ms or 2m"))?;
-    let milliseconds = match unit {
-        "ms" => Some(number),
-        "s" | "" => number.checked_mul(1000),
-        "m" => number.checked_mul(60_000),
-        _ => return Err(format!("{text:?} has no unit that is known here; write 30s, 500ms or 2m")),
-    };
-    milliseconds
-        .filter(|ms| *ms <= 24 * 3_600_000)
-        .map(Duration::from_millis)
-        .ok_or_else(|| format!("{text:?} is too long; at most 24 hours"))
+    let parsed = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text));
+    let valid = parsed.ok().filter(|time| *time <= Duration::from_hours(24));
+    valid.ok_or_else(|| "expected a duration of at most 24h, such as 500ms, 30s or 1m30s".to_owned())
 }
 
-/// Reads `90s`, `15m`, `24h` or `30d`; ten years at most, and more than nothing.
-fn validity(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let seconds = match unit {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3_600,
-        "d" => 24 * 3_600,
-        _ => return Err(format!("{text:?} is not a time; write 90s, 15m, 24h or 30d")),
-    };
-    let number: u64 = number.parse().map_err(|_| format!("{text:?} is not a time; write 90s, 15m, 24h or 30d"))?;
-    number
-        .checked_mul(seconds)
-        .filter(|seconds| (1..=3_650 * 24 * 3_600).contains(seconds))
-        .map(Duration::from_secs)
-        .ok_or_else(|| format!("{text:?} is out of range; from 1s to 3650d"))
+/// Parses a lifetime from one second to ten years.
+fn lifetime(text: &str) -> Result<Duration, String> {
+    let valid = humantime::parse_duration(text).ok().filter(|time| (1..=3_650 * 86_400).contains(&time.as_secs()));
+    valid.ok_or_else(|| "expected a duration from 1s to 3650d, such as 15m, 24h or 30d".to_owned())
 }
 
 /// Parses `namespace/name`.
@@ -342,18 +332,19 @@ mod tests {
         assert_eq!(duration("30s"), Ok(Duration::from_secs(30)));
         assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
+        assert_eq!(duration("1h1m30s"), Ok(Duration::from_secs(3_690)));
         assert_eq!(duration("7"), Ok(Duration::from_secs(7)));
-        for bad in ["", "s", "-1s", "1h", "1.5s", "99999999999999999999s", "18446744073709551615m"] {
+        for bad in ["", "s", "-1s", "25h", "1x", "99999999999999999999s", "18446744073709551615m"] {
             assert!(duration(bad).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn lifetimes_and_fleet_names_are_validated() {
-        assert_eq!(validity("24h"), Ok(Duration::from_secs(86_400)));
-        assert_eq!(validity("3650d"), Ok(Duration::from_secs(3_650 * 86_400)));
-        for bad in ["", "0s", "5", "h", "-1h", "3651d", "99999999999999999999d", "1w"] {
-            assert!(validity(bad).is_err(), "{bad}");
+        assert_eq!(lifetime("24h"), Ok(Duration::from_secs(86_400)));
+        assert_eq!(lifetime("3650d"), Ok(Duration::from_secs(3_650 * 86_400)));
+        for bad in ["", "0s", "5", "h", "-1h", "3651d", "99999999999999999999d", "1x"] {
+            assert!(lifetime(bad).is_err(), "{bad}");
         }
         assert_eq!(fleet("a/b"), Ok(("a".to_owned(), "b".to_owned())));
         for bad in ["", "a", "/", "a/", "/b", "a/b/c"] {

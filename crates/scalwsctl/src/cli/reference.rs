@@ -23,9 +23,9 @@ fn known(text: &str) -> Result<(&'static str, bool), String> {
     // `kubectl get -o name` prints the group too.
     let word = text.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let found = KINDS.iter().find(|(kind, others, _)| kind.eq_ignore_ascii_case(&word) || others.contains(&&*word));
-    found.map(|(kind, _, namespaced)| (*kind, *namespaced)).ok_or_else(|| {
-        format!("unknown kind {text:?}; expected one of: {}", KINDS.map(|(kind, ..)| kind).join(", "))
-    })
+    found
+        .map(|(kind, _, namespaced)| (*kind, *namespaced))
+        .ok_or_else(|| format!("unknown kind {text:?}; expected one of: {}", KINDS.map(|(kind, ..)| kind).join(", ")))
 }
 
 /// Parses a kind, its plural or its short name, ignoring case.
@@ -57,7 +57,9 @@ pub fn object(text: &str, flag: Option<&str>, otherwise: &str) -> Result<String,
         [kind, object] => (kind, flag.unwrap_or(otherwise), object),
         [kind, namespace, object] if flag.is_none_or(|flag| flag == namespace) => (kind, namespace, object),
         [_, _, _] => return Err(format!("the namespace in {text:?} conflicts with -n; omit one")),
-        _ => return Err(format!("invalid object reference {text:?}; expected Ingress/shop/web, or ingress/web -n shop")),
+        _ => {
+            return Err(format!("invalid object reference {text:?}; expected Ingress/shop/web, or ingress/web -n shop"));
+        }
     };
     let (kind, namespaced) = known(kind)?;
     let namespace = if namespaced { name(namespace)? } else { String::new() };

@@ -11,15 +11,15 @@ use kube::{Api, Client, Config};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
-use super::{ClientError, Connection, within};
+use super::{ClientError, Connection, with_timeout};
 use crate::cli::{TargetArguments, reference};
 
 /// The query that selects every object of the chart.
-pub const OF_THE_CHART: &str = "labelSelector=app.kubernetes.io/name%3Dscalws";
+pub const CHART_SELECTOR: &str = "labelSelector=app.kubernetes.io/name%3Dscalws";
 /// The namespace to search if the user cannot list Deployments cluster-wide.
-const USUAL_NAMESPACE: &str = "scalws-system";
+const DEFAULT_NAMESPACE: &str = "scalws-system";
 /// How often the Lease is polled while a request is in flight.
-const LOOK: Duration = Duration::from_secs(2);
+const LEASE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A client for one cluster.
 pub struct Cluster {
@@ -93,7 +93,7 @@ impl Cluster {
         let unusable = |error: &dyn Error| {
             // Later lines quote the file, which contains credentials.
             let why = error.to_string().lines().next().unwrap_or_default().to_owned();
-            ClientError::Lasting(format!("failed to load the kubeconfig: {why}; see `kubectl config get-contexts`"))
+            ClientError::Permanent(format!("failed to load the kubeconfig: {why}; see `kubectl config get-contexts`"))
         };
         let (mut config, context) = configuration(arguments).await.map_err(|error| unusable(&*error))?;
         // Each command retries up to its own deadline and reports the last error.
@@ -124,8 +124,8 @@ impl Cluster {
     /// # Errors
     /// Fails on an error response, a connection failure or a timeout.
     pub async fn read(&self, path: &str) -> Result<String, ClientError> {
-        let request = Request::get(path).body(Vec::new()).map_err(unaskable)?;
-        self.answered(self.client.request_text(request)).await
+        let request = Request::get(path).body(Vec::new()).map_err(invalid_request)?;
+        self.call_api(self.client.request_text(request)).await
     }
 
     /// Returns the object at `path`.
@@ -133,8 +133,8 @@ impl Cluster {
     /// # Errors
     /// See [`Cluster::read`].
     pub async fn get(&self, path: &str) -> Result<Value, ClientError> {
-        let request = Request::get(path).body(Vec::new()).map_err(unaskable)?;
-        self.answered(self.client.request(request)).await
+        let request = Request::get(path).body(Vec::new()).map_err(invalid_request)?;
+        self.call_api(self.client.request(request)).await
     }
 
     /// Returns the items of the list at `path`.
@@ -153,25 +153,25 @@ impl Cluster {
         let request = Request::post("/apis/authorization.k8s.io/v1/subjectaccessreviews")
             .header(header::CONTENT_TYPE, "application/json")
             .body(serde_json::json!({ "spec": spec }).to_string().into_bytes())
-            .map_err(unaskable)?;
-        Ok(self.answered(self.client.request::<Value>(request)).await?["status"]["allowed"] == true)
+            .map_err(invalid_request)?;
+        Ok(self.call_api(self.client.request::<Value>(request)).await?["status"]["allowed"] == true)
     }
 
-    async fn answered<T>(&self, call: impl Future<Output = kube::Result<T>>) -> Result<T, ClientError> {
+    async fn call_api<T>(&self, call: impl Future<Output = kube::Result<T>>) -> Result<T, ClientError> {
         let server = format!("the API server of {}", self.name);
         let failed = |error| match error {
             kube::Error::Api(status) => match status.code {
-                401 => ClientError::Lasting(format!("{server} rejected your credentials; log in again")),
+                401 => ClientError::Permanent(format!("{server} rejected your credentials; log in again")),
                 403 => ClientError::Forbidden(status.message),
-                404 => ClientError::Absent(status.message),
-                code => ClientError::Passing(format!("{server} returned {code}: {}", status.message)),
+                404 => ClientError::NotFound(status.message),
+                code => ClientError::Transient(format!("{server} returned {code}: {}", status.message)),
             },
             error => {
                 let cause = anyhow::Error::from(error).root_cause().to_string();
-                ClientError::Passing(format!("{server} cannot be reached: {cause}"))
+                ClientError::Transient(format!("{server} cannot be reached: {cause}"))
             }
         };
-        within(&server, async { call.await.map_err(failed) }).await
+        with_timeout(&server, async { call.await.map_err(failed) }).await
     }
 
     /// Finds the controller Deployment by its labels. A recreated Lease has no labels to search by.
@@ -186,12 +186,12 @@ impl Cluster {
                     name: text(&deployment["metadata"]["name"]).to_owned(),
                     deployment: deployment.clone(),
                 }),
-                [] => Err(ClientError::Absent(format!(
+                [] => Err(ClientError::NotFound(format!(
                     "no controller found in cluster {}; install the scalws chart, or check --context and \
                      --controller-namespace",
                     self.name
                 ))),
-                several => Err(ClientError::Lasting(format!(
+                several => Err(ClientError::Permanent(format!(
                     "found several installations ({}); select one with --controller-namespace",
                     several.iter().map(named).collect::<Vec<_>>().join(", ")
                 ))),
@@ -201,14 +201,14 @@ impl Cluster {
     }
 
     async fn deployments(&self) -> Result<Vec<Value>, ClientError> {
-        let query = format!("deployments?{OF_THE_CHART},app.kubernetes.io/component%3Dcontroller");
+        let query = format!("deployments?{CHART_SELECTOR},app.kubernetes.io/component%3Dcontroller");
         let only = |namespace: &str| format!("/apis/apps/v1/namespaces/{namespace}/{query}");
         if let Some(namespace) = &self.controller_namespace {
             return self.items(&only(namespace)).await;
         }
         match self.items(&format!("/apis/apps/v1/{query}")).await {
             // A tenant could impersonate the controller in the context's namespace, so do not search there.
-            Err(ClientError::Forbidden(_)) => self.items(&only(USUAL_NAMESPACE)).await,
+            Err(ClientError::Forbidden(_)) => self.items(&only(DEFAULT_NAMESPACE)).await,
             found => found,
         }
     }
@@ -232,15 +232,15 @@ impl Cluster {
         // The holder identity is `<hostname>_<number>`.
         let holder = text(&lease["spec"]["holderIdentity"]).split('_').next().unwrap_or_default();
         reference::name(holder)
-            .map_err(|_| ClientError::Passing(format!("no leader: Lease {namespace}/{name} has no holder")))
+            .map_err(|_| ClientError::Transient(format!("no leader: Lease {namespace}/{name} has no holder")))
     }
 
     /// Resolves when another pod holds the Lease. A connection to a failed node would otherwise hang.
-    pub(super) async fn deposed(&self, pod: &str) -> ClientError {
+    pub(super) async fn leader_changed(&self, pod: &str) -> ClientError {
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(LEASE_POLL_INTERVAL).await;
             if self.leader().await.is_ok_and(|leader| leader != pod) {
-                return ClientError::Passing(format!("{pod} is no longer the leader"));
+                return ClientError::Transient(format!("{pod} is no longer the leader"));
             }
         }
     }
@@ -253,10 +253,10 @@ impl Cluster {
         let namespace = &self.installation().await?.namespace;
         let peer = format!("port {} of controller {namespace}/{pod}", status::PORT);
         let pods = Api::<Pod>::namespaced(self.client.clone(), namespace);
-        let unreached = |why: &str| ClientError::Passing(format!("{peer} cannot be reached: {why}"));
-        let mut forwarder = match self.answered(pods.portforward(pod, &[status::PORT])).await {
+        let unreached = |why: &str| ClientError::Transient(format!("{peer} cannot be reached: {why}"));
+        let mut forwarder = match self.call_api(pods.portforward(pod, &[status::PORT])).await {
             // The Lease may still name a deleted pod.
-            Err(ClientError::Absent(why) | ClientError::Passing(why)) => return Err(unreached(&why)),
+            Err(ClientError::NotFound(why) | ClientError::Transient(why)) => return Err(unreached(&why)),
             forwarder => forwarder?,
         };
         let stream = forwarder.take_stream(status::PORT).ok_or_else(|| unreached("the port was not forwarded"))?;
@@ -266,6 +266,6 @@ impl Cluster {
     }
 }
 
-fn unaskable(error: http::Error) -> ClientError {
-    ClientError::Lasting(format!("invalid request: {error}"))
+fn invalid_request(error: http::Error) -> ClientError {
+    ClientError::Permanent(format!("invalid request: {error}"))
 }

@@ -13,18 +13,18 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::ClientError;
 
 /// The maximum response size in bytes. The status of 50,000 objects is about 40 MiB.
-const ANSWER_LIMIT: usize = 1 << 30;
+const MAX_RESPONSE_BYTES: usize = 1 << 30;
 
 /// A buffered HTTP response.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct Response {
     /// The status code.
     pub status: StatusCode,
     /// The whole body.
     pub body: Bytes,
 }
 
-impl Answer {
+impl Response {
     /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
@@ -36,29 +36,29 @@ impl Answer {
     /// Fails if the body is not a valid `T`.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         serde_json::from_slice(&self.body).map_err(|error| {
-            let way_out = "use the scalwsctl of the controller's release";
-            ClientError::Lasting(format!("failed to parse the controller's response ({error}); {way_out}"))
+            let fix = "use the scalwsctl of the controller's release";
+            ClientError::Permanent(format!("failed to parse the controller's response ({error}); {fix}"))
         })
     }
 
     /// Returns the response if its status is 2xx.
     ///
     /// # Errors
-    /// Returns [`Answer::refusal`] otherwise.
-    pub fn success(self) -> Result<Answer, ClientError> {
-        if self.status.is_success() { Ok(self) } else { Err(self.refusal()) }
+    /// Returns [`Response::to_error`] otherwise.
+    pub fn success(self) -> Result<Response, ClientError> {
+        if self.status.is_success() { Ok(self) } else { Err(self.to_error()) }
     }
 
     /// Converts an error response to a [`ClientError`].
-    pub fn refusal(&self) -> ClientError {
+    pub fn to_error(&self) -> ClientError {
         let failure = self.read::<Failure>().ok().filter(|failure| !failure.error.is_empty());
         let why = failure.map_or_else(|| self.text(), |failure| failure.error);
         let text = format!("the controller returned {}: {}", self.status, why.trim_end());
-        if self.is_passing() { ClientError::Passing(text) } else { ClientError::Lasting(text) }
+        if self.is_transient() { ClientError::Transient(text) } else { ClientError::Permanent(text) }
     }
 
     /// Returns whether the controller is a follower, starting or shutting down.
-    pub(super) fn is_passing(&self) -> bool {
+    pub(super) fn is_transient(&self) -> bool {
         matches!(self.status, StatusCode::MISDIRECTED_REQUEST | StatusCode::SERVICE_UNAVAILABLE)
     }
 }
@@ -86,7 +86,7 @@ impl Connection {
     ///
     /// # Errors
     /// Fails if the connection closes before the response is complete.
-    pub async fn send(&mut self, method: Method, path: &str, body: Vec<u8>) -> Result<Answer, ClientError> {
+    pub async fn send(&mut self, method: Method, path: &str, body: Vec<u8>) -> Result<Response, ClientError> {
         let peer = &self.peer;
         let request = Request::builder()
             .method(method)
@@ -94,11 +94,11 @@ impl Connection {
             .header(header::HOST, "localhost")
             .header(header::CONTENT_TYPE, "application/json")
             .body(Full::new(Bytes::from(body)))
-            .map_err(|error| ClientError::Lasting(format!("invalid request path {path}: {error}")))?;
+            .map_err(|error| ClientError::Permanent(format!("invalid request path {path}: {error}")))?;
         self.sender.ready().await.map_err(|error| broken(peer, &error))?;
         let (head, body) = self.sender.send_request(request).await.map_err(|error| broken(peer, &error))?.into_parts();
-        let body = Limited::new(body, ANSWER_LIMIT).collect().await.map_err(|error| broken(peer, &error))?;
-        Ok(Answer { status: head.status, body: body.to_bytes() })
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| broken(peer, &error))?;
+        Ok(Response { status: head.status, body: body.to_bytes() })
     }
 }
 
@@ -112,5 +112,5 @@ impl Drop for Connection {
 }
 
 fn broken(peer: &str, error: &dyn std::fmt::Display) -> ClientError {
-    ClientError::Passing(format!("{peer} did not respond: {error}"))
+    ClientError::Transient(format!("{peer} did not respond: {error}"))
 }

@@ -9,7 +9,7 @@ use crate::state::UpFile;
 
 pub(super) async fn socket(path: &Path) -> Result<Connection, ClientError> {
     let stream = UnixStream::connect(path).await.map_err(|why| {
-        ClientError::Absent(format!("failed to connect to the controller socket {}: {why}", path.display()))
+        ClientError::NotFound(format!("failed to connect to the controller socket {}: {why}", path.display()))
     })?;
     Connection::over(stream, "the controller".to_owned()).await
 }
@@ -18,7 +18,7 @@ pub(super) async fn up(state: &Path) -> Result<Connection, ClientError> {
     let file = up_file(state)?;
     socket(&file.controller_socket).await.map_err(|error| match is_running(file.pid) {
         // The supervisor is alive and will restart the controller.
-        true => ClientError::Passing(error.to_string()),
+        true => ClientError::Transient(error.to_string()),
         false => not_up(state, &error.to_string()),
     })
 }
@@ -33,7 +33,7 @@ pub(super) fn up_file(state: &Path) -> Result<UpFile, ClientError> {
 }
 
 fn not_up(state: &Path, why: &str) -> ClientError {
-    ClientError::Absent(format!("`scalwsctl up` is not running in {}: {why}", state.display()))
+    ClientError::NotFound(format!("`scalwsctl up` is not running in {}: {why}", state.display()))
 }
 
 fn is_running(pid: u32) -> bool {
@@ -48,7 +48,7 @@ mod tests {
     #[tokio::test]
     async fn a_stale_up_file_is_reported_as_not_running() {
         let state = tempfile::tempdir().unwrap();
-        assert!(matches!(up(state.path()).await, Err(ClientError::Absent(_))));
+        assert!(matches!(up(state.path()).await, Err(ClientError::NotFound(_))));
         let mut child = std::process::Command::new("true").spawn().unwrap();
         child.wait().unwrap();
         let file = UpFile {
@@ -61,8 +61,8 @@ mod tests {
             https: 2,
         };
         file.write(state.path()).unwrap();
-        assert!(matches!(up(state.path()).await, Err(ClientError::Absent(_))));
+        assert!(matches!(up(state.path()).await, Err(ClientError::NotFound(_))));
         UpFile { pid: std::process::id(), ..file }.write(state.path()).unwrap();
-        assert!(matches!(up(state.path()).await, Err(ClientError::Passing(_))));
+        assert!(matches!(up(state.path()).await, Err(ClientError::Transient(_))));
     }
 }

@@ -11,43 +11,43 @@ use http::{Method, StatusCode};
 use status::{Overview, WaitAnswer, WaitRequest};
 use tokio::time::Instant;
 
-pub use connection::{Answer, Connection};
+pub use connection::{Connection, Response};
 pub use target::Target;
 
-use crate::output::{clean, note};
+use crate::output::{print_note, sanitize};
 
 /// The timeout of one step, and how long transient errors are retried.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of a request to a cluster, including a possibly large response body.
-const QUESTION_LIMIT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A failed request, classified by whether a retry can help.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
     /// The process or object does not exist.
     #[error("{0}")]
-    Absent(String),
+    NotFound(String),
     /// A restart, leader change or connection failure.
     #[error("{0}")]
-    Passing(String),
+    Transient(String),
     /// The API server denied access.
     #[error("{0}")]
     Forbidden(String),
     /// A retry cannot succeed.
     #[error("{0}")]
-    Lasting(String),
+    Permanent(String),
 }
 
 /// Runs `step` with a 10 s timeout.
 ///
 /// # Errors
 /// Returns the error of `step`, or a transient error that names `who`.
-pub async fn within<T>(who: &str, step: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
-    tokio::time::timeout(LIMIT, step).await.unwrap_or_else(|_| Err(silent(who, LIMIT)))
+pub async fn with_timeout<T>(who: &str, step: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
+    tokio::time::timeout(TIMEOUT, step).await.unwrap_or_else(|_| Err(timed_out(who, TIMEOUT)))
 }
 
-fn silent(who: &str, limit: Duration) -> ClientError {
-    ClientError::Passing(format!("{who} did not respond within {} s", limit.as_secs()))
+fn timed_out(who: &str, limit: Duration) -> ClientError {
+    ClientError::Transient(format!("{who} did not respond within {} s", limit.as_secs()))
 }
 
 /// A client for the leading controller replica of a [`Target`].
@@ -74,8 +74,8 @@ impl Controller {
     /// Returns the target and its leader, for display.
     pub fn source(&self) -> String {
         match self.pod.as_deref() {
-            None | Some("") => clean(&self.target.to_string()),
-            Some(pod) => clean(&format!("{}, leader {pod}", self.target)),
+            None | Some("") => sanitize(&self.target.to_string()),
+            Some(pod) => sanitize(&format!("{}, leader {pod}", self.target)),
         }
     }
 
@@ -98,7 +98,7 @@ impl Controller {
             }
         };
         if self.pod.replace(pod) != self.pod && self.is_announced {
-            note(&format!("# {}", self.source()));
+            print_note(&format!("# {}", self.source()));
         }
         Ok(connection)
     }
@@ -107,37 +107,37 @@ impl Controller {
     ///
     /// # Errors
     /// Fails if the controller is unreachable, or returns 421 or 503.
-    pub async fn send(&mut self, method: Method, path: &str, body: Vec<u8>) -> Result<Answer, ClientError> {
+    pub async fn send(&mut self, method: Method, path: &str, body: Vec<u8>) -> Result<Response, ClientError> {
         let mut connection = self.take_connection().await?;
         let sent = connection.send(method, path, body);
-        let answer = match (&self.target, &self.pod) {
+        let response = match (&self.target, &self.pod) {
             (Target::Cluster(cluster), Some(pod)) => tokio::select! {
-                answer = sent => answer?,
-                error = cluster.deposed(pod) => return Err(error),
+                response = sent => response?,
+                error = cluster.leader_changed(pod) => return Err(error),
             },
             _ => sent.await?,
         };
-        if answer.is_passing() {
-            return Err(answer.refusal());
+        if response.is_transient() {
+            return Err(response.to_error());
         }
         self.connection = Some(connection);
-        Ok(answer)
+        Ok(response)
     }
 
     /// Retries transient errors for up to 10 s.
     ///
     /// # Errors
     /// Returns the last error.
-    pub async fn patiently<T>(
+    pub async fn with_retries<T>(
         &mut self,
-        question: impl AsyncFn(&mut Controller) -> Result<T, ClientError>,
+        request: impl AsyncFn(&mut Controller) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
-        let end = Instant::now() + LIMIT;
-        let limit = if matches!(self.target, Target::Cluster(_)) { QUESTION_LIMIT } else { LIMIT };
+        let end = Instant::now() + TIMEOUT;
+        let limit = if matches!(self.target, Target::Cluster(_)) { REQUEST_TIMEOUT } else { TIMEOUT };
         loop {
-            match tokio::time::timeout(limit, question(self)).await.map_err(|_| silent("the controller", limit))? {
-                Err(ClientError::Passing(_)) if Instant::now() < end => tokio::time::sleep(self.pause()).await,
-                answer => return answer,
+            match tokio::time::timeout(limit, request(self)).await.map_err(|_| timed_out("the controller", limit))? {
+                Err(ClientError::Transient(_)) if Instant::now() < end => tokio::time::sleep(self.pause()).await,
+                response => return response,
             }
         }
     }
@@ -146,7 +146,7 @@ impl Controller {
     ///
     /// # Errors
     /// Fails like [`Controller::send`], and on any status other than 2xx.
-    pub async fn get(&mut self, path: &str) -> Result<Answer, ClientError> {
+    pub async fn get(&mut self, path: &str) -> Result<Response, ClientError> {
         self.send(Method::GET, path, Vec::new()).await?.success()
     }
 
@@ -161,7 +161,7 @@ impl Controller {
         }
         self.connection = None;
         let leader = overview.leader.map(|leader| format!("; the leader is {leader}")).unwrap_or_default();
-        Err(ClientError::Passing(format!("this controller replica is not the leader{leader}")))
+        Err(ClientError::Transient(format!("this controller replica is not the leader{leader}")))
     }
 
     /// Sends `POST /v1/wait` with the deadline `end`. Under `up`, waits for all of its agents.
@@ -178,11 +178,11 @@ impl Controller {
         }
         let left = end.saturating_duration_since(Instant::now());
         request.timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-        let body = serde_json::to_vec(&request).map_err(|error| ClientError::Lasting(error.to_string()))?;
-        let answer = self.send(Method::POST, "/v1/wait", body).await?;
-        match answer.status {
-            StatusCode::OK | StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT => answer.read(),
-            _ => Err(answer.refusal()),
+        let body = serde_json::to_vec(&request).map_err(|error| ClientError::Permanent(error.to_string()))?;
+        let response = self.send(Method::POST, "/v1/wait", body).await?;
+        match response.status {
+            StatusCode::OK | StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT => response.read(),
+            _ => Err(response.to_error()),
         }
     }
 }

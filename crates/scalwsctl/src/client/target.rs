@@ -38,10 +38,10 @@ impl Target {
         match (has_up, is_named || cluster::is_configured()) {
             (false, true) => Ok(Target::Cluster(Arc::new(Cluster::open(arguments).await?))),
             (true, false) => Ok(Target::Up(DEFAULT.into())),
-            (true, true) => Err(ClientError::Lasting(format!(
+            (true, true) => Err(ClientError::Permanent(format!(
                 "found both a cluster and a local `up`; select one with --context NAME, or --state {DEFAULT}"
             ))),
-            (false, false) => Err(ClientError::Lasting(format!(
+            (false, false) => Err(ClientError::Permanent(format!(
                 "found no kubeconfig and no `up` in ./{DEFAULT}; pass --kubeconfig FILE, or --state STATEDIR"
             ))),
         }

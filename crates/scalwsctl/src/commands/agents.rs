@@ -5,14 +5,14 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use status::{AgentState, AgentStatus, FleetStatus};
 
-use super::DONE;
-use super::columns::{self, Cell, cell, toned};
 use crate::cli::AgentsArguments;
 use crate::client::{Controller, Target};
-use crate::output::{Paint, clean, show, span};
+use crate::exit_code::SUCCESS;
+use crate::output::columns::{self, Cell, cell, styled};
+use crate::output::{Paint, format_duration, sanitize, show};
 
 pub(super) async fn run(target: &Target, arguments: &AgentsArguments) -> Result<u8> {
-    let mut fleets = Controller::announced(target.clone()).patiently(Controller::overview).await?.fleets;
+    let mut fleets = Controller::announced(target.clone()).with_retries(Controller::overview).await?.fleets;
     let all = fleets.iter().map(|fleet| fleet.name.as_str()).collect::<Vec<_>>().join(", ");
     let only = arguments.fleet.as_ref().map(|(namespace, name)| format!("{namespace}/{name}"));
     fleets.retain(|fleet| {
@@ -27,11 +27,11 @@ pub(super) async fn run(target: &Target, arguments: &AgentsArguments) -> Result<
     show(arguments.output, &fleets, |wide, paint| {
         fleets.iter().map(|fleet| render(fleet, true, wide, paint) + "\n").collect()
     })?;
-    Ok(DONE)
+    Ok(SUCCESS)
 }
 
 /// Summarizes the number of agents in each state.
-pub(super) fn counted(fleet: &FleetStatus) -> String {
+pub(super) fn state_counts(fleet: &FleetStatus) -> String {
     let counts = AgentState::ALL.into_iter().filter_map(|state| {
         let count = fleet.agents.iter().filter(|agent| agent.state == state).count();
         (count > 0).then(|| format!("{count} {}", state.as_str()))
@@ -39,30 +39,31 @@ pub(super) fn counted(fleet: &FleetStatus) -> String {
     if fleet.agents.is_empty() { "no agent".to_owned() } else { counts.collect::<Vec<_>>().join(", ") }
 }
 
-pub(super) fn is_well(fleet: &FleetStatus) -> bool {
+pub(super) fn is_healthy(fleet: &FleetStatus) -> bool {
     !fleet.agents.is_empty() && fleet.agents.iter().all(|agent| agent.state == AgentState::Current)
 }
 
 pub(super) fn state_cell(state: AgentState) -> Cell {
     match state {
-        AgentState::Current => toned(state.as_str(), Paint::good),
-        AgentState::Lagging | AgentState::NotLive => toned(state.as_str(), Paint::fair),
-        AgentState::Outdated | AgentState::Absent | AgentState::Refused => toned(state.as_str(), Paint::bad),
+        AgentState::Current => styled(state.as_str(), Paint::good),
+        AgentState::Lagging | AgentState::NotLive => styled(state.as_str(), Paint::warn),
+        AgentState::Outdated | AgentState::Absent | AgentState::Refused => styled(state.as_str(), Paint::bad),
     }
 }
 
 /// Formats microseconds, or returns an empty string for `None`.
 pub(super) fn micros(time: Option<u64>) -> String {
-    time.map(|time| span(Duration::from_micros(time))).unwrap_or_default()
+    time.map(|time| format_duration(Duration::from_micros(time))).unwrap_or_default()
 }
 
 /// Renders a fleet. Truncates the agent list unless `all` is set.
 pub(super) fn render(fleet: &FleetStatus, all: bool, wide: bool, paint: Paint) -> String {
-    let counts = if is_well(fleet) { paint.good(&counted(fleet)) } else { paint.bad(&counted(fleet)) };
-    let head = format!("{} {}, generation {}: {counts}\n", paint.strong("FLEET"), clean(&fleet.name), fleet.generation);
+    let counts = if is_healthy(fleet) { paint.good(&state_counts(fleet)) } else { paint.bad(&state_counts(fleet)) };
+    let head =
+        format!("{} {}, generation {}: {counts}\n", paint.strong("FLEET"), sanitize(&fleet.name), fleet.generation);
     let mut agents: Vec<&AgentStatus> = fleet.agents.iter().collect();
     agents.sort_by_key(|agent| agent.state);
-    let rest = columns::shorten(&mut agents, all, |agent| agent.state == AgentState::Current);
+    let rest = columns::truncate(&mut agents, all, |agent| agent.state == AgentState::Current);
     let row = |agent: &&AgentStatus| {
         [
             cell(&agent.name),
@@ -78,11 +79,11 @@ pub(super) fn render(fleet: &FleetStatus, all: bool, wide: bool, paint: Paint) -
     let titles = ["AGENT", "NODE", "STATE", "APPLIED", "LAG", "BEHIND", "SCALWSD", "WHY"];
     let mut out = head + &columns::render(titles, &agents.iter().map(row).collect::<Vec<_>>(), paint) + &rest;
     let mut refusals = agents.iter().flat_map(|agent| agent.refused.iter().map(|one| (&agent.name, one))).collect();
-    let rest = columns::shorten(&mut refusals, wide, |_| false);
+    let rest = columns::truncate(&mut refusals, wide, |_| false);
     for (agent, refused) in refusals {
         let what = if refused.resource == "*" { "the generation" } else { &refused.resource };
         let of = if refused.objects.is_empty() { String::new() } else { format!(" of {}", refused.objects.join(", ")) };
-        out += &clean(&format!("{agent} cannot use {what}{of}: {} ({})", refused.message, refused.code));
+        out += &sanitize(&format!("{agent} cannot use {what}{of}: {} ({})", refused.message, refused.code));
         out.push('\n');
     }
     out + &rest

@@ -4,21 +4,21 @@ use std::time::SystemTime;
 
 use pki::ca_dir::{self, CERTIFICATE, KEY};
 
-use super::{DONE, FAILED};
 use crate::cli::CaInitArguments;
-use crate::output::{answer, clean, say};
+use crate::exit_code::{FAILED, SUCCESS};
+use crate::output::{print_error, print_out, sanitize};
 
 /// Runs the command and returns its exit code.
-pub fn run(arguments: &CaInitArguments) -> u8 {
-    let folder = &arguments.folder;
-    match ca_dir::create(folder, "ScalWS CA", SystemTime::now(), arguments.valid) {
+pub(super) fn run(arguments: &CaInitArguments) -> u8 {
+    let directory = &arguments.directory;
+    match ca_dir::create(directory, "ScalWS CA", SystemTime::now(), arguments.valid) {
         Ok(()) => {
-            let shown = |file| clean(&folder.join(file).display().to_string());
-            answer(&format!("created {} and {}", shown(CERTIFICATE), shown(KEY)));
-            DONE
+            let shown = |file| sanitize(&directory.join(file).display().to_string());
+            print_out(&format!("created {} and {}", shown(CERTIFICATE), shown(KEY)));
+            SUCCESS
         }
         Err(error) => {
-            say(&clean(&error.to_string()));
+            print_error(&sanitize(&error.to_string()));
             FAILED
         }
     }

@@ -9,29 +9,29 @@ use pki::join_token::{Claims, JoinKey};
 use pki::{AgentIdentity, FleetId};
 use zeroize::Zeroizing;
 
-use super::{DONE, FAILED};
 use crate::cli::JoinTokenArguments;
-use crate::output::{answer, clean, say};
+use crate::exit_code::{FAILED, SUCCESS};
+use crate::output::{print_error, print_out, sanitize};
 
 /// Runs the command and returns its exit code.
-pub fn run(arguments: &JoinTokenArguments) -> u8 {
+pub(super) fn run(arguments: &JoinTokenArguments) -> u8 {
     match token(arguments, SystemTime::now()) {
         Ok(token) => {
-            answer(&token);
-            DONE
+            print_out(&token);
+            SUCCESS
         }
         Err(error) => {
-            say(&clean(&format!("{error:#}")));
+            print_error(&sanitize(&format!("{error:#}")));
             FAILED
         }
     }
 }
 
 fn token(arguments: &JoinTokenArguments, now: SystemTime) -> anyhow::Result<Zeroizing<String>> {
-    let authority = ca_dir::read(&arguments.ca_dir).map_err(|error| {
+    let ca = ca_dir::read(&arguments.ca_dir).map_err(|error| {
         let missing = matches!(&error, CaDirError::Io { cause, .. } if cause.kind() == ErrorKind::NotFound);
-        let told = anyhow::Error::from(error);
-        if missing { told.context("no CA found (create one with `scalwsctl ca init DIR`)") } else { told }
+        let error = anyhow::Error::from(error);
+        if missing { error.context("no CA found (create one with `scalwsctl ca init DIR`)") } else { error }
     })?;
     let (namespace, name) = &arguments.fleet;
     let uid = arguments.uid.as_deref().unwrap_or(&arguments.pod);
@@ -47,7 +47,7 @@ fn token(arguments: &JoinTokenArguments, now: SystemTime) -> anyhow::Result<Zero
         })?;
     let end = now + arguments.valid;
     let not_after = end.duration_since(SystemTime::UNIX_EPOCH).context("the clock is before 1970")?.as_secs();
-    Ok(JoinKey::of(&authority).issue(&Claims { agent, not_after })?)
+    Ok(JoinKey::of(&ca).issue(&Claims { agent, not_after })?)
 }
 
 #[cfg(test)]
@@ -67,8 +67,8 @@ mod tests {
             fleet: ("scalws".to_owned(), "default".to_owned()),
             valid: Duration::from_secs(60),
         };
-        let said = format!("{:#}", token(&arguments, now).unwrap_err());
-        assert!(said.contains("ca.crt") && said.contains("scalwsctl ca init"), "{said}");
+        let message = format!("{:#}", token(&arguments, now).unwrap_err());
+        assert!(message.contains("ca.crt") && message.contains("scalwsctl ca init"), "{message}");
         ca_dir::create(dir.path(), "test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
         let key = JoinKey::of(&ca_dir::read(dir.path()).unwrap());
         let agent = key.verify(&token(&arguments, now).unwrap(), 1_800_000_060).unwrap();
@@ -81,8 +81,11 @@ mod tests {
         assert_eq!(key.verify(&token(&arguments, now).unwrap(), 0).unwrap().uid, "7d1f");
         let key_file = dir.path().join("ca.key");
         std::fs::set_permissions(&key_file, std::fs::Permissions::from_mode(0o644)).unwrap();
-        let said = format!("{:#}", token(&arguments, now).unwrap_err());
-        assert!(said.contains("0644") && said.contains("chmod 600") && !said.contains("create one"), "{said}");
+        let message = format!("{:#}", token(&arguments, now).unwrap_err());
+        assert!(
+            message.contains("0644") && message.contains("chmod 600") && !message.contains("create one"),
+            "{message}"
+        );
         std::fs::set_permissions(&key_file, std::fs::Permissions::from_mode(0o600)).unwrap();
         arguments.pod = "No_Name".to_owned();
         assert!(format!("{:#}", token(&arguments, now).unwrap_err()).contains("No_Name"));

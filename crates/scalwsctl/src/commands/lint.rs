@@ -10,11 +10,10 @@ use serde::Serialize;
 use status::{Event, EventType, FileFindingStatus, FileStatus, ObjectStatus};
 use translate::{Change, Draft, Served, Settings, Severity, World, translate};
 
-use super::table;
-use super::verdict::{Judged as _, Verdict};
-use super::{DONE, FAILED};
 use crate::cli::LintArguments;
-use crate::output::{Paint, clean, say, show};
+use crate::exit_code::{FAILED, SUCCESS};
+use crate::output::health::{Health, StatusExt as _};
+use crate::output::{Paint, objects, print_error, sanitize, show};
 
 /// Listener ports, which do not affect the result.
 const PORTS: (u16, u16) = (80, 443);
@@ -31,12 +30,12 @@ struct Report {
 }
 
 /// Runs the command and returns its exit code.
-pub fn run(arguments: &LintArguments) -> u8 {
-    let folder = &arguments.manifests;
-    let mut read = match manifests::read(folder) {
+pub(super) fn run(arguments: &LintArguments) -> u8 {
+    let directory = &arguments.manifests;
+    let mut read = match manifests::read(directory) {
         Ok(read) => read,
         Err(error) => {
-            say(&format!("failed to read the manifest directory {}: {error}", folder.display()));
+            print_error(&format!("failed to read the manifest directory {}: {error}", directory.display()));
             return FAILED;
         }
     };
@@ -47,10 +46,10 @@ pub fn run(arguments: &LintArguments) -> u8 {
     };
     let report = examine(&mut read, settings);
     if let Err(error) = show(arguments.output, &report, |_, paint| render(&report, read.files(), paint)) {
-        say(&format!("failed to serialize the report: {error}"));
+        print_error(&format!("failed to serialize the report: {error}"));
         return FAILED;
     }
-    if report.is_good() { DONE } else { FAILED }
+    if report.is_good() { SUCCESS } else { FAILED }
 }
 
 impl Report {
@@ -58,32 +57,32 @@ impl Report {
         // An API server would reject a ProxyFleet with an invalid setting.
         let has_bad_setting =
             |o: &ObjectStatus| o.events.iter().any(|event| event.reason == translate::reasons::SETTING_INVALID);
-        self.files.is_empty() && !self.objects.iter().any(|o| o.verdict() == Verdict::Refused || has_bad_setting(o))
+        self.files.is_empty() && !self.objects.iter().any(|o| o.health() == Health::Refused || has_bad_setting(o))
     }
 }
 
 /// Builds the cluster state from a manifest directory.
-pub(super) fn world(folder: &Index, settings: Settings) -> World {
-    let mut world = World::new(settings);
-    for object in folder.objects() {
-        world.apply(&Change::Put(Arc::clone(object)));
+pub(super) fn cluster_state(directory: &Index, settings: Settings) -> World {
+    let mut cluster_state = World::new(settings);
+    for object in directory.objects() {
+        cluster_state.apply(&Change::Put(Arc::clone(object)));
     }
-    world
+    cluster_state
 }
 
-fn examine(folder: &mut Index, settings: Settings) -> Report {
-    let world = world(folder, settings);
-    let drafts = translate(&world).drafts;
+fn examine(directory: &mut Index, settings: Settings) -> Report {
+    let cluster_state = cluster_state(directory, settings);
+    let drafts = translate(&cluster_state).drafts;
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
-    let strangers = world.iter().map(|object| object.id());
-    let strangers = strangers.filter(|id| id.kind() == "Ingress" && !drafts.contains_key(id));
-    objects.extend(strangers.map(|id| ObjectStatus {
+    let foreign = cluster_state.iter().map(|object| object.id());
+    let foreign = foreign.filter(|id| id.kind() == "Ingress" && !drafts.contains_key(id));
+    objects.extend(foreign.map(|id| ObjectStatus {
         reference: id.to_string(),
         served: Some(status::Served::NotOurs),
         ..ObjectStatus::default()
     }));
-    let files = folder.take_findings().into_iter().filter(|(_, findings)| !findings.is_empty()).map(file_status);
-    Report { files: files.collect(), objects, unused: folder.ignored() }
+    let files = directory.take_findings().into_iter().filter(|(_, findings)| !findings.is_empty()).map(file_status);
+    Report { files: files.collect(), objects, unused: directory.ignored() }
 }
 
 fn file_status((path, findings): (PathBuf, Vec<FileFinding>)) -> FileStatus {
@@ -108,8 +107,8 @@ pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
             },
         })
         .collect();
-    let said = events.iter().any(|e| e.kind == EventType::Warning && e.reason == "Rejected");
-    if draft.served == Served::Refused && !said {
+    let has_event = events.iter().any(|e| e.kind == EventType::Warning && e.reason == "Rejected");
+    if draft.served == Served::Refused && !has_event {
         let message = "the object would not be served".to_owned();
         events.push(Event { kind: EventType::Warning, reason: "Rejected".to_owned(), message });
     }
@@ -120,7 +119,7 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
     let mut out = String::new();
     for file in &report.files {
         for finding in &file.findings {
-            let path = paint.bad(&clean(&file.path));
+            let path = paint.bad(&sanitize(&file.path));
             let place = match finding.document {
                 0 => String::new(),
                 document => format!(", document {document} at line {}", finding.line),
@@ -129,27 +128,27 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
             let object = finding.object.as_deref().filter(|object| !finding.message.starts_with(object));
             let object = object.map(|object| format!("{object}: ")).unwrap_or_default();
             let reason = paint.faint(&format!("({})", finding.reason));
-            out.push_str(&format!("{path}{place}: {}{} {reason}\n", clean(&object), clean(&finding.message)));
+            out.push_str(&format!("{path}{place}: {}{} {reason}\n", sanitize(&object), sanitize(&finding.message)));
         }
     }
     if !report.files.is_empty() {
         out.push('\n');
     }
-    out.push_str(&table::objects(&report.objects, true, paint));
+    out.push_str(&objects::render(&report.objects, true, paint));
     if !report.unused.is_empty() {
-        out.push_str(&format!("\n{}\n", paint.strong("KINDS THAT ARE NOT READ")));
+        out.push_str(&format!("\n{}\n", paint.strong("IGNORED KINDS")));
     }
     for (kind, files) in &report.unused {
-        let files: Vec<String> = files.iter().map(|file| clean(file)).collect();
-        out.push_str(&format!("  {}: {}\n", clean(kind), files.join(", ")));
+        let files: Vec<String> = files.iter().map(|file| sanitize(file)).collect();
+        out.push_str(&format!("  {}: {}\n", sanitize(kind), files.join(", ")));
     }
-    let count = |wanted: Verdict| report.objects.iter().filter(|o| o.verdict() == wanted && !o.is_not_ours()).count();
+    let count = |wanted: Health| report.objects.iter().filter(|o| o.health() == wanted && !o.is_not_ours()).count();
     out.push_str(&format!(
         "\nobjects in {files} files: {} accepted, {} not ours, {} degraded, {} refused; {} file errors\n",
-        count(Verdict::Accepted),
+        count(Health::Accepted),
         report.objects.iter().filter(|o| o.is_not_ours()).count(),
-        count(Verdict::Degraded),
-        count(Verdict::Refused),
+        count(Health::Degraded),
+        count(Health::Refused),
         report.files.iter().map(|file| file.findings.len()).sum::<usize>()
     ));
     out
@@ -168,9 +167,9 @@ mod tests {
     fn examine_texts(texts: &[&str]) -> Report {
         let content = |text: &str| Content::Documents(documents(text.as_bytes()));
         let files = texts.iter().enumerate().map(|(i, text)| (PathBuf::from(format!("{i}.yaml")), content(text)));
-        let mut folder = Index::default();
-        folder.replace_all(files.collect(), BTreeMap::new());
-        examine(&mut folder, Settings::local(PORTS.0, PORTS.1))
+        let mut directory = Index::default();
+        directory.replace_all(files.collect(), BTreeMap::new());
+        examine(&mut directory, Settings::local(PORTS.0, PORTS.1))
     }
 
     #[test]
@@ -204,8 +203,11 @@ mod tests {
             examine_texts(&[SERVICE, &other, "apiVersion: networking.k8s.io/v1\nkind: Ingres\nmetadata: {name: p}\n"]);
         let text = render(&report, 3, Paint::plain());
         assert!(report.is_good(), "{text}");
-        assert!(text.contains("Ingress/a/web  not ours  NotOurs: its class is none of ours"), "{text}");
-        assert!(text.contains("\nKINDS THAT ARE NOT READ\n  Ingres: 2.yaml\n"), "{text}");
+        assert!(
+            text.contains("Ingress/a/web  not ours  NotOurs: its class does not belong to this controller"),
+            "{text}"
+        );
+        assert!(text.contains("\nIGNORED KINDS\n  Ingres: 2.yaml\n"), "{text}");
         assert!(text.contains(" 0 accepted, 1 not ours, "), "{text}");
     }
 

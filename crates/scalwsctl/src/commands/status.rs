@@ -3,57 +3,58 @@
 use anyhow::Result;
 use status::{Document, Overview};
 
-use super::{DONE, agents, certificates, held, table};
+use super::{agents, paused_message};
 use crate::cli::{Format, StatusArguments};
-use crate::client::{Answer, ClientError, Controller, Target};
-use crate::output::{Paint, answer, clean, clean_json, say, show};
+use crate::client::{ClientError, Controller, Response, Target};
+use crate::exit_code::SUCCESS;
+use crate::output::{Paint, certificates, objects, print_error, print_out, sanitize, sanitize_json, show};
 
 pub(super) async fn run(target: &Target, arguments: &StatusArguments) -> Result<u8> {
     let reply = fetch(&mut Controller::announced(target.clone()), target).await?;
     let namespaces = &arguments.namespaces;
     if arguments.output == Format::Json && namespaces.namespace.is_none() {
         // Print the body unparsed to preserve fields from newer releases.
-        answer(&clean_json(reply.text().trim_end()));
-        return Ok(DONE);
+        print_out(&sanitize_json(reply.text().trim_end()));
+        return Ok(SUCCESS);
     }
     let mut document: Document = reply.read()?;
     document.objects.retain(|object| namespaces.covers(object.reference.split_once('/').map_or("", |(_, name)| name)));
     document.backends.retain(|backend| namespaces.covers(&backend.service));
     show(arguments.output, &document, |wide, paint| render(&document, target, wide, paint))?;
-    Ok(DONE)
+    Ok(SUCCESS)
 }
 
 /// Fetches the status document. In a cluster, accepts only the leader's.
-pub(super) async fn fetch(controller: &mut Controller, target: &Target) -> Result<Answer, ClientError> {
-    let question = async |controller: &mut Controller| {
+pub(super) async fn fetch(controller: &mut Controller, target: &Target) -> Result<Response, ClientError> {
+    let request = async |controller: &mut Controller| {
         let reply = controller.get("/v1/status").await?;
         // The document does not indicate whether it came from the leader.
         match target {
             Target::Cluster(_) => drop(controller.overview().await?),
             Target::Socket(_) if !controller.get("/v1/overview").await?.read::<Overview>()?.leading => {
-                say("this controller replica is not the leader, so liveness is unknown");
+                print_error("this controller replica is not the leader, so liveness is unknown");
             }
             _ => {}
         }
         Ok(reply)
     };
-    controller.patiently(question).await
+    controller.with_retries(request).await
 }
 
 fn render(document: &Document, target: &Target, wide: bool, paint: Paint) -> String {
     let mut out = String::new();
     if let Some(why) = &document.held {
-        out += &format!("{} {}\n\n", paint.bad("HELD"), held(why, target));
+        out += &format!("{} {}\n\n", paint.bad("PAUSED"), paused_message(why, target));
     }
     for fleet in &document.fleets {
         out += &format!("{}\n", agents::render(fleet, wide, wide, paint));
     }
-    out += &table::objects(&document.objects, wide, paint);
+    out += &objects::render(&document.objects, wide, paint);
     let mut empty = document.backends.iter().filter(|backend| backend.endpoints.is_empty()).peekable();
     if empty.peek().is_some() {
         out += &format!("\n{}\n", paint.strong("WITHOUT A READY ENDPOINT (requests get 503)"));
     }
-    out.extend(empty.map(|backend| format!("  {}\n", clean(&backend.service))));
+    out.extend(empty.map(|backend| format!("  {}\n", sanitize(&backend.service))));
     out + &certificates::render(&document.objects, wide, paint)
 }
 
@@ -87,11 +88,11 @@ replica-1  lagging  6               3.0s    slow
 replica-0  current  7        1.5ms
 replica-1 cannot use fragment/x of Ingress/a/x: bad regex (invalid)
 
-OBJECT           VERDICT   LIVE  REASON
+OBJECT           RESULT    LIVE  REASON
 Ingress/b/bad    refused         Rejected: spec.rules[0]: no\u{fffd}host
 Ingress/a/slow   accepted  1/2   Lagging: not live on replica-1
 Ingress/a/ok     accepted  2/2
-Ingress/a/alien  not ours        NotOurs: its class is none of ours, so another controller or nobody serves it
+Ingress/a/alien  not ours        NotOurs: its class does not belong to this controller
 
 WITHOUT A READY ENDPOINT (requests get 503)
   a/web:80
@@ -101,7 +102,9 @@ WITHOUT A READY ENDPOINT (requests get 503)
 
     #[test]
     fn paused_updates_come_first_with_the_confirm_command() {
-        let text = text(r#"{"held":"the folder is gone"}"#);
-        assert!(text.starts_with("HELD the folder is gone; to publish it as it is: scalwsctl confirm --state s\n"));
+        let text = text(r#"{"held":"the directory is missing"}"#);
+        assert!(
+            text.starts_with("PAUSED the directory is missing; to publish it as it is: scalwsctl confirm --state s\n")
+        );
     }
 }

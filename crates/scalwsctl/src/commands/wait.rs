@@ -6,35 +6,36 @@ use anyhow::{Context as _, Result};
 use status::{WaitAnswer, WaitRequest};
 use tokio::time::Instant;
 
-use super::{DONE, FAILED, HELD, columns, held, table};
+use super::paused_message;
 use crate::cli::{Format, WaitArguments};
 use crate::client::{ClientError, Controller, Target};
-use crate::output::{Paint, clean, count, say, show};
+use crate::exit_code::{FAILED, PAUSED, SUCCESS};
+use crate::output::{Paint, columns, count, objects, print_error, sanitize, show};
 
 /// The minimum time left for a retry. A shorter attempt would replace a useful response with "still reading".
-const LEAST: Duration = Duration::from_millis(250);
+const MIN_RETRY_TIME: Duration = Duration::from_millis(250);
 /// How far past the deadline a response may arrive.
 const GRACE: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8> {
-    let answer = last_answer(target, arguments).await?;
-    if answer.live || matches!(arguments.output, Format::Json | Format::Yaml) {
-        show(arguments.output, &answer, |wide, paint| arrived(&answer, wide, paint))?;
+    let response = final_response(target, arguments).await?;
+    if response.live || matches!(arguments.output, Format::Json | Format::Yaml) {
+        show(arguments.output, &response, |wide, paint| render_result(&response, wide, paint))?;
     }
-    if let Some(why) = &answer.held {
-        say(&format!("updates are paused: {}", held(&why.message, target)));
-        return Ok(HELD);
+    if let Some(why) = &response.held {
+        print_error(&format!("updates are paused: {}", paused_message(&why.message, target)));
+        return Ok(PAUSED);
     }
-    if !answer.live {
-        let who = who_lags(&answer, arguments.output == Format::Wide);
-        say(&format!("not live after {:?}:\n{}", arguments.timeout, who.trim_end()));
+    if !response.live {
+        let who = render_lagging(&response, arguments.output == Format::Wide);
+        print_error(&format!("not live after {:?}:\n{}", arguments.timeout, who.trim_end()));
         return Ok(FAILED);
     }
-    Ok(if arguments.strict && (answer.unserved > 0 || answer.objects == 0) { FAILED } else { DONE })
+    Ok(if arguments.strict && (response.unserved > 0 || response.objects == 0) { FAILED } else { SUCCESS })
 }
 
 /// Retries until a final response or the timeout. A retry waits for a newer state, which includes the original one.
-async fn last_answer(target: &Target, arguments: &WaitArguments) -> Result<WaitAnswer> {
+async fn final_response(target: &Target, arguments: &WaitArguments) -> Result<WaitAnswer> {
     let end = Instant::now() + arguments.timeout;
     let mut controller = Controller::announced(target.clone());
     let request = WaitRequest {
@@ -44,11 +45,11 @@ async fn last_answer(target: &Target, arguments: &WaitArguments) -> Result<WaitA
         ..WaitRequest::default()
     };
     loop {
-        let asked = tokio::time::timeout_at(end + GRACE, controller.wait(request.clone(), end)).await;
-        match asked.unwrap_or_else(|_| Err(ClientError::Passing("timed out waiting for a response".to_owned()))) {
-            Ok(answer) if answer.live || answer.held.is_some() => return Ok(answer),
-            Err(error @ (ClientError::Forbidden(_) | ClientError::Lasting(_))) => return Err(error.into()),
-            last if Instant::now() + controller.pause() + LEAST >= end => {
+        let result = tokio::time::timeout_at(end + GRACE, controller.wait(request.clone(), end)).await;
+        match result.unwrap_or_else(|_| Err(ClientError::Transient("timed out waiting for a response".to_owned()))) {
+            Ok(response) if response.live || response.held.is_some() => return Ok(response),
+            Err(error @ (ClientError::Forbidden(_) | ClientError::Permanent(_))) => return Err(error.into()),
+            last if Instant::now() + controller.pause() + MIN_RETRY_TIME >= end => {
                 // Use the full timeout even if the controller never appears.
                 tokio::time::sleep_until(end).await;
                 return last.with_context(|| format!("not known to be live after {:?}", arguments.timeout));
@@ -59,17 +60,17 @@ async fn last_answer(target: &Target, arguments: &WaitArguments) -> Result<WaitA
 }
 
 /// Renders the result of a completed wait.
-fn arrived(answer: &WaitAnswer, wide: bool, paint: Paint) -> String {
-    let objects = count(answer.objects, "object");
-    let mut left_out = answer.left_out.iter().map(|agent| format!("  {}\n", clean(agent))).collect();
-    let rest = columns::shorten(&mut left_out, wide, |_| false);
-    let verdict = match (answer.unserved, answer.objects) {
+fn render_result(response: &WaitAnswer, wide: bool, paint: Paint) -> String {
+    let objects = count(response.objects, "object");
+    let mut left_out = response.left_out.iter().map(|agent| format!("  {}\n", sanitize(agent))).collect();
+    let rest = columns::truncate(&mut left_out, wide, |_| false);
+    let summary = match (response.unserved, response.objects) {
         (0, 0) => "nothing to wait for: no matching object belongs to this controller".to_owned(),
         (0, _) => format!("{}: {objects}", paint.good("live")),
         (unserved, _) => {
             let head = paint.bad(&format!("NOT SERVED IN FULL: {unserved} of {objects}"));
-            let table = table::objects(&answer.troubles, wide, paint);
-            let rest = match unserved.saturating_sub(answer.troubles.len()) {
+            let table = objects::render(&response.troubles, wide, paint);
+            let rest = match unserved.saturating_sub(response.troubles.len()) {
                 0 => String::new(),
                 more => format!("`scalwsctl status -o wide` lists {more} more"),
             };
@@ -77,19 +78,19 @@ fn arrived(answer: &WaitAnswer, wide: bool, paint: Paint) -> String {
         }
     };
     if left_out.is_empty() {
-        return verdict;
+        return summary;
     }
-    let head = paint.fair("These proxies were skipped because they are neither connected nor known to be ready:");
-    format!("{}\n{head}\n{}{rest}", verdict.trim_end(), left_out.concat())
+    let head = paint.warn("These proxies were skipped because they are neither connected nor known to be ready:");
+    format!("{}\n{head}\n{}{rest}", summary.trim_end(), left_out.concat())
 }
 
-fn who_lags(answer: &WaitAnswer, wide: bool) -> String {
-    if answer.lagging.is_empty() {
+fn render_lagging(response: &WaitAnswer, wide: bool) -> String {
+    if response.lagging.is_empty() {
         return "  the controller reported no lagging agents".to_owned();
     }
     let mut lines =
-        answer.lagging.iter().map(|one| format!("  {}: {}\n", clean(&one.agent), clean(&one.why))).collect();
-    let rest = columns::shorten(&mut lines, wide, |_| false);
+        response.lagging.iter().map(|one| format!("  {}: {}\n", sanitize(&one.agent), sanitize(&one.why))).collect();
+    let rest = columns::truncate(&mut lines, wide, |_| false);
     lines.concat() + &rest
 }
 
@@ -108,19 +109,20 @@ mod tests {
 
     #[test]
     fn lagging_agents_are_listed() {
-        let answer: WaitAnswer =
+        let response: WaitAnswer =
             serde_json::from_str(r#"{"live":false,"lagging":[{"agent":"replica-1","why":"not connected"}]}"#).unwrap();
-        assert_eq!(who_lags(&answer, false), "  replica-1: not connected\n");
+        assert_eq!(render_lagging(&response, false), "  replica-1: not connected\n");
     }
 
     #[test]
     fn live_requires_at_least_one_object_and_all_objects_served() {
-        let said = |objects, unserved| {
-            arrived(&WaitAnswer { live: true, objects, unserved, ..WaitAnswer::default() }, false, Paint::plain())
+        let render = |objects, unserved| {
+            render_result(&WaitAnswer { live: true, objects, unserved, ..WaitAnswer::default() }, false, Paint::plain())
         };
-        assert_eq!(said(3, 0), "live: 3 objects");
-        assert!(!said(3, 1).contains("live") && !said(0, 0).contains("live"));
-        let answer = WaitAnswer { live: true, objects: 1, left_out: vec!["lost".to_owned()], ..WaitAnswer::default() };
-        assert!(arrived(&answer, false, Paint::plain()).ends_with(":\n  lost\n"));
+        assert_eq!(render(3, 0), "live: 3 objects");
+        assert!(!render(3, 1).contains("live") && !render(0, 0).contains("live"));
+        let response =
+            WaitAnswer { live: true, objects: 1, left_out: vec!["lost".to_owned()], ..WaitAnswer::default() };
+        assert!(render_result(&response, false, Paint::plain()).ends_with(":\n  lost\n"));
     }
 }

@@ -7,33 +7,33 @@ use http::{Method, StatusCode};
 use status::{AtAgent, BackendStatus, EventType, Failure, ObjectStatus, Served, Why};
 
 use super::agents::state_cell;
-use super::columns::{self, cell, toned};
-use super::verdict::Judged as _;
-use super::{DONE, FAILED, UNKNOWN, USAGE, certificates};
 use crate::cli::{WhyArguments, reference};
 use crate::client::{Controller, Target};
-use crate::output::{Paint, clean, say, show, span};
+use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
+use crate::output::columns::{self, cell, styled};
+use crate::output::health::StatusExt as _;
+use crate::output::{Paint, certificates, format_duration, print_error, sanitize, show};
 
 pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8> {
     let namespace = if let Target::Cluster(cluster) = target { cluster.namespace() } else { "default" };
     let path = match reference::object(&arguments.object.join("/"), arguments.namespace.as_deref(), namespace) {
         Ok(object) => format!("/v1/objects/{object}"),
         Err(error) => {
-            say(&error);
+            print_error(&error);
             return Ok(USAGE);
         }
     };
     let mut controller = Controller::announced(target.clone());
-    let reply = controller.patiently(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
+    let reply = controller.with_retries(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
     if let (StatusCode::NOT_FOUND, Ok(Failure { error })) = (reply.status, reply.read()) {
-        say(&clean(&error));
+        print_error(&sanitize(&error));
         return Ok(FAILED);
     }
     let why: Why = reply.success()?.read()?;
     show(arguments.output, &why, |wide, paint| render(&why, wide, paint))?;
     Ok(match (&why.doubt, why.live) {
         (Some(_), _) => UNKNOWN,
-        (None, true) => DONE,
+        (None, true) => SUCCESS,
         (None, false) => FAILED,
     })
 }
@@ -41,8 +41,8 @@ pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8>
 /// Renders the one-line summary.
 fn headline(why: &Why, paint: Paint) -> String {
     let (all, without) = (why.agents.len(), why.agents.iter().filter(|at| !at.live).count());
-    let verdict = match why.object.served {
-        _ if why.doubt.is_some() => paint.fair("IN DOUBT"),
+    let summary = match why.object.served {
+        _ if why.doubt.is_some() => paint.warn("UNCERTAIN"),
         _ if why.live => paint.good(&format!("live on {all} of {all} proxies")),
         Some(Served::NotOurs) => paint.bad("NOT LIVE: it does not belong to this controller"),
         Some(Served::Refused) => paint.bad("NOT LIVE: it is refused"),
@@ -52,27 +52,27 @@ fn headline(why: &Why, paint: Paint) -> String {
         _ => paint.bad("NOT LIVE"),
     };
     let generation = if why.generation > 0 { format!(" (generation {})", why.generation) } else { String::new() };
-    format!("{}{generation} is {verdict}\n", clean(&why.object.reference))
+    format!("{}{generation} is {summary}\n", sanitize(&why.object.reference))
 }
 
 fn render(why: &Why, wide: bool, paint: Paint) -> String {
     let mut head = headline(why, paint);
     if let Some(doubt) = &why.doubt {
-        head += &format!("  This may describe an earlier version: {}\n", clean(doubt));
+        head += &format!("  This may describe an earlier version: {}\n", sanitize(doubt));
     }
     // The table lists the lagging agents.
     for (reason, message) in (ObjectStatus { liveness: None, ..why.object.clone() }).reasons() {
-        head += &format!("  {}: {}\n", paint.fair(&clean(&reason)), clean(&message));
+        head += &format!("  {}: {}\n", paint.warn(&sanitize(&reason)), sanitize(&message));
     }
     for note in why.object.events.iter().filter(|event| event.kind == EventType::Normal) {
-        head += &format!("  {}: {}\n", paint.faint(&clean(&note.reason)), clean(&note.message));
+        head += &format!("  {}: {}\n", paint.faint(&sanitize(&note.reason)), sanitize(&note.message));
     }
     if !why.object.addresses.is_empty() {
-        head += &format!("  Address: {}\n", clean(&why.object.addresses.join(", ")));
+        head += &format!("  Address: {}\n", sanitize(&why.object.addresses.join(", ")));
     }
     let backend = |backend: &BackendStatus| {
         let endpoints = match backend.endpoints.len() {
-            0 => toned("none: requests get 503", Paint::bad),
+            0 => styled("none: requests get 503", Paint::bad),
             _ if wide => cell(&backend.endpoints.join(", ")),
             count => cell(&count.to_string()),
         };
@@ -87,15 +87,15 @@ fn render(why: &Why, wide: bool, paint: Paint) -> String {
 fn agents(why: &Why, wide: bool, paint: Paint) -> String {
     let with_fleets = wide || why.agents.windows(2).any(|pair| pair[0].fleet != pair[1].fleet);
     let mut agents: Vec<&AtAgent> = why.agents.iter().collect();
-    let rest = columns::shorten(&mut agents, wide, |at| at.live);
+    let rest = columns::truncate(&mut agents, wide, |at| at.live);
     let row = |at: &AtAgent| {
         // An up-to-date agent still does not serve the refused parts of an object.
         let live = match (at.live, why.object.served) {
-            (true, Some(Served::Full)) => toned("yes", Paint::good),
-            (true, Some(Served::Partly)) => toned("in part", Paint::fair),
-            _ => toned("no", Paint::bad),
+            (true, Some(Served::Full)) => styled("yes", Paint::good),
+            (true, Some(Served::Partly)) => styled("in part", Paint::warn),
+            _ => styled("no", Paint::bad),
         };
-        let since = at.for_ms.map(|time| span(Duration::from_millis(time))).unwrap_or_default();
+        let since = at.for_ms.map(|time| format_duration(Duration::from_millis(time))).unwrap_or_default();
         let fleet = if with_fleets { at.fleet.as_str() } else { "" };
         [cell(fleet), cell(&at.agent), cell(&at.node), state_cell(at.state), live, cell(&since), cell(&at.why)]
     };
@@ -119,7 +119,7 @@ mod tests {
             ] },
         });
         let text = render(&serde_json::from_value(why).unwrap(), true, Paint::plain());
-        assert_eq!(text.matches(&clean(x)).count(), 13, "{text:?}");
-        assert!(!text.contains('\x1b') && text.contains("is IN DOUBT\n"), "{text:?}");
+        assert_eq!(text.matches(&sanitize(x)).count(), 13, "{text:?}");
+        assert!(!text.contains('\x1b') && text.contains("is UNCERTAIN\n"), "{text:?}");
     }
 }

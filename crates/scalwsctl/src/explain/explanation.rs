@@ -56,7 +56,7 @@ pub enum Outcome {
         location: String,
     },
     /// The proxy generates the response.
-    Answer {
+    Response {
         /// The status code.
         status: u16,
         /// A human-readable reason.
@@ -70,8 +70,8 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    pub(super) fn answer(status: u16, why: impl ToString) -> Outcome {
-        Outcome::Answer { status, why: why.to_string() }
+    pub(super) fn response(status: u16, why: impl ToString) -> Outcome {
+        Outcome::Response { status, why: why.to_string() }
     }
 
     pub(super) fn closed(why: impl ToString) -> Outcome {
@@ -86,7 +86,7 @@ impl Outcome {
     pub fn is_error(&self) -> bool {
         matches!(
             self,
-            Outcome::Answer { status: 400.., .. }
+            Outcome::Response { status: 400.., .. }
                 | Outcome::Closed { .. }
                 | Outcome::Forward { instead_of: Some(_), .. }
         )

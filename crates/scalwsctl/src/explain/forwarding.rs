@@ -7,7 +7,7 @@ use config::{
 use http::header::CONTENT_LENGTH;
 use router::{CanaryDecision, CanaryRule, RequestInfo};
 
-use super::{Branch, Onward, Outcome, Resources, Stage, Walk};
+use super::{Branch, Explainer, Outcome, Resources, Stage, StepResult};
 use crate::output::count;
 
 /// A pool with its resolved endpoints.
@@ -33,7 +33,7 @@ impl Resources {
 
 impl Pool<'_> {
     /// Returns why the pool has no endpoints.
-    pub(super) fn lack(&self) -> String {
+    pub(super) fn unavailable_reason(&self) -> String {
         match self.body {
             Ok(_) => format!("{} has no ready endpoint", self.name),
             Err(why) => format!("{} is not live: {why}", self.name),
@@ -54,7 +54,7 @@ impl Pool<'_> {
         format!("{members}{}{tls}", if body.protocol == UpstreamProtocol::H2 { ", HTTP/2" } else { "" })
     }
 
-    fn gets(&self, host: &str, target: &str, instead_of: Option<Outcome>) -> Outcome {
+    fn forward_outcome(&self, host: &str, target: &str, instead_of: Option<Outcome>) -> Outcome {
         let (pool, endpoints) = (self.name.clone(), self.endpoints.clone());
         Outcome::Forward {
             pool,
@@ -66,76 +66,80 @@ impl Pool<'_> {
     }
 }
 
-impl<'a> Walk<'a> {
+impl<'a> Explainer<'a> {
     /// `covered` is the length of the matched path prefix in bytes.
-    pub(super) fn forward(&mut self, action: &ForwardAction, facts: &RequestInfo<'_>, covered: usize) -> Vec<Branch> {
-        let legs = self.legs(action, facts);
+    pub(super) fn forward(&mut self, action: &ForwardAction, info: &RequestInfo<'_>, covered: usize) -> Vec<Branch> {
+        let candidates = self.candidates(action, info);
         if let Some(mirror) = &action.options.mirror {
             self.pool(Stage::Mirror, &mirror.pool, "receives an asynchronous copy");
         }
-        let pages = action.options.error_pages.as_deref().map(|it| (it, self.pool(Stage::Errors, &it.pool, &duty(it))));
+        let pages = action
+            .options
+            .error_pages
+            .as_deref()
+            .map(|it| (it, self.pool(Stage::Errors, &it.pool, &describe_error_pages(it))));
         let pages = pages.filter(|(_, pool)| !pool.endpoints.is_empty());
-        let (host, target) = match upstream(action, facts, covered) {
+        let (host, target) = match upstream(action, info, covered) {
             Ok(sent) => sent,
             Err(own) => return own.always(),
         };
-        let outcome = |leg: Onward<Pool<'_>>| {
-            let body = body_fits(action, facts);
-            let is_empty = matches!(leg, Err(Outcome::Answer { status: 503, .. }));
+        let outcome = |candidate: StepResult<Pool<'_>>| {
+            let body = check_body_size(action, info);
+            let is_empty = matches!(candidate, Err(Outcome::Response { status: 503, .. }));
             if let Some((_, pool)) = pages.as_ref().filter(|(pages, _)| pages.when_empty && is_empty) {
-                return body.err().unwrap_or_else(|| pool.gets(&host, &target, leg.err()));
+                return body.err().unwrap_or_else(|| pool.forward_outcome(&host, &target, candidate.err()));
             }
-            match (body.and(leg), &pages) {
-                (Ok(pool), _) => pool.gets(&host, &target, None),
-                (Err(own @ Outcome::Answer { status, .. }), Some((pages, pool)))
+            match (body.and(candidate), &pages) {
+                (Ok(pool), _) => pool.forward_outcome(&host, &target, None),
+                (Err(own @ Outcome::Response { status, .. }), Some((pages, pool)))
                     if pages.statuses.contains(&status) =>
                 {
-                    pool.gets(facts.authority, "/", Some(own))
+                    pool.forward_outcome(info.authority, "/", Some(own))
                 }
                 (Err(own), _) => own,
             }
         };
-        legs.into_iter().map(|(share, leg)| Branch { share, outcome: outcome(leg) }).collect()
+        candidates.into_iter().map(|(share, candidate)| Branch { share, outcome: outcome(candidate) }).collect()
     }
 
     /// Returns each candidate pool, or the response that replaces it, with its share from 0 to 1.
-    fn legs(&mut self, action: &ForwardAction, facts: &RequestInfo<'_>) -> Vec<(f64, Onward<Pool<'a>>)> {
-        let mut legs = self.shares(action);
-        let Some(canary) = &action.options.canary else { return legs };
-        self.say(Stage::Canary, "rule", &self.canaries.clone(), rule(canary));
+    fn candidates(&mut self, action: &ForwardAction, info: &RequestInfo<'_>) -> Vec<(f64, StepResult<Pool<'a>>)> {
+        let mut candidates = self.shares(action);
+        let Some(canary) = &action.options.canary else { return candidates };
+        self.record(Stage::Canary, "rule", &self.canaries.clone(), rule(canary));
         let pool = self.pool(Stage::Canary, &canary.pool, &balancing(&canary.balancing));
         if pool.endpoints.is_empty() {
-            return legs;
+            return candidates;
         }
-        let drawn = match CanaryRule::new(&canary.rule).map(|rule| rule.decide(facts)) {
+        let canary_share = match CanaryRule::new(&canary.rule).map(|rule| rule.decide(info)) {
             Ok(CanaryDecision::Main) => 0.0,
             Ok(CanaryDecision::Canary) => 1.0,
             Ok(CanaryDecision::Weighted { weight, total }) => f64::from(weight) / f64::from(total),
-            Err(why) => return vec![(1.0, Err(Outcome::answer(503, why)))],
+            Err(why) => return vec![(1.0, Err(Outcome::response(503, why)))],
         };
-        legs.iter_mut().for_each(|(share, _)| *share *= 1.0 - drawn);
-        legs.push((drawn, Ok(pool)));
+        candidates.iter_mut().for_each(|(share, _)| *share *= 1.0 - canary_share);
+        candidates.push((canary_share, Ok(pool)));
         let in_session = [&action.options.balancing, &canary.balancing].into_iter().any(
-            |balancing| matches!(balancing, Balancing::Cookie(cookie) if facts.cookies(&cookie.name).next().is_some()),
+            |balancing| matches!(balancing, Balancing::Cookie(cookie) if info.cookies(&cookie.name).next().is_some()),
         );
         if in_session && !canary.rule.ignore_affinity {
-            self.say(Stage::Canary, "session", &[], "the affinity cookie overrides the weights");
+            self.record(Stage::Canary, "session", &[], "the affinity cookie overrides the weights");
         } else {
-            legs.retain(|(share, _)| *share > 0.0);
+            candidates.retain(|(share, _)| *share > 0.0);
         }
-        legs
+        candidates
     }
 
-    fn shares(&mut self, action: &ForwardAction) -> Vec<(f64, Onward<Pool<'a>>)> {
+    fn shares(&mut self, action: &ForwardAction) -> Vec<(f64, StepResult<Pool<'a>>)> {
         let weight = |(Share::Pool { weight, .. } | Share::Status { weight, .. }): &Share| f64::from(*weight);
         let total: f64 = action.shares.iter().map(weight).sum();
         if total <= 0.0 {
-            return vec![(1.0, Err(Outcome::answer(500, "all backends have weight 0")))];
+            return vec![(1.0, Err(Outcome::response(500, "all backends have weight 0")))];
         }
-        let mut leg = |share: &Share| match share {
-            Share::Status { status, .. } => Err(Outcome::answer(*status, "the route has no usable backend")),
+        let mut candidate = |share: &Share| match share {
+            Share::Status { status, .. } => Err(Outcome::response(*status, "the route has no usable backend")),
             Share::Pool { name, .. } => match self.pool(Stage::Pool, name, &balancing(&action.options.balancing)) {
-                pool if pool.endpoints.is_empty() => Err(Outcome::answer(503, pool.lack())),
+                pool if pool.endpoints.is_empty() => Err(Outcome::response(503, pool.unavailable_reason())),
                 pool => Ok(pool),
             },
         };
@@ -143,7 +147,7 @@ impl<'a> Walk<'a> {
             .shares
             .iter()
             .filter(|share| weight(share) > 0.0)
-            .map(|share| (weight(share) / total, leg(share)))
+            .map(|share| (weight(share) / total, candidate(share)))
             .collect()
     }
 
@@ -151,32 +155,32 @@ impl<'a> Walk<'a> {
     pub(super) fn pool(&mut self, stage: Stage, name: &PoolName, role: &str) -> Pool<'a> {
         let pool = self.resources.pool(name);
         let between = if role.is_empty() { "" } else { "; " };
-        self.say(stage, &pool.name, pool.origin, format!("{}{between}{role}", pool.detail()));
+        self.record(stage, &pool.name, pool.origin, format!("{}{between}{role}", pool.detail()));
         pool
     }
 }
 
-fn body_fits(action: &ForwardAction, facts: &RequestInfo<'_>) -> Onward {
-    let most = action.options.body_bytes.unwrap_or(BODY_BYTES_DEFAULT);
-    let length = facts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
-    if most > 0 && length > Some(most) {
-        return Err(Outcome::answer(413, format!("the body exceeds the route's limit of {most} bytes")));
+fn check_body_size(action: &ForwardAction, info: &RequestInfo<'_>) -> StepResult {
+    let limit = action.options.body_bytes.unwrap_or(BODY_BYTES_DEFAULT);
+    let length = info.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+    if limit > 0 && length > Some(limit) {
+        return Err(Outcome::response(413, format!("the body exceeds the route's limit of {limit} bytes")));
     }
     Ok(())
 }
 
 /// Returns the upstream Host header and request target.
-fn upstream(action: &ForwardAction, facts: &RequestInfo<'_>, covered: usize) -> Onward<(String, String)> {
+fn upstream(action: &ForwardAction, info: &RequestInfo<'_>, covered: usize) -> StepResult<(String, String)> {
     let options = &action.options;
-    let target = router::upstream_target(action.path.as_ref(), options.query.as_ref(), facts, covered)
-        .map_err(|why| Outcome::answer(400, format!("after the rewrite: {why}")))?;
-    let computed = options.computed_headers.iter().rfind(|(name, _)| name == "host").map(|(_, host)| facts.text(host));
+    let target = router::upstream_target(action.path.as_ref(), options.query.as_ref(), info, covered)
+        .map_err(|why| Outcome::response(400, format!("after the rewrite: {why}")))?;
+    let computed = options.computed_headers.iter().rfind(|(name, _)| name == "host").map(|(_, host)| info.text(host));
     let computed = computed.filter(|host| !host.is_empty());
     if let Some(Err(why)) = computed.as_deref().map(router::authority) {
-        return Err(Outcome::answer(400, format!("invalid upstream Host: {why}")));
+        return Err(Outcome::response(400, format!("invalid upstream Host: {why}")));
     }
     let host = computed.or_else(|| action.host.clone());
-    Ok((host.unwrap_or_else(|| facts.authority.to_owned()), target.unwrap_or_else(|| facts.target.to_owned())))
+    Ok((host.unwrap_or_else(|| info.authority.to_owned()), target.unwrap_or_else(|| info.target.to_owned())))
 }
 
 fn balancing(balancing: &Balancing) -> String {
@@ -198,7 +202,7 @@ fn rule(Canary { rule, .. }: &Canary) -> String {
     format!("{first}weight {} of {}", rule.weight, rule.total)
 }
 
-fn duty(pages: &ErrorPages) -> String {
+fn describe_error_pages(pages: &ErrorPages) -> String {
     let own = if pages.only_own { " from the proxy" } else { "" };
     let statuses = pages.statuses.iter().map(|status| format!("{status}{own}"));
     let all: Vec<_> = statuses.chain(pages.when_empty.then(|| "a pool without endpoints".to_owned())).collect();

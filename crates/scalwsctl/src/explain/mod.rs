@@ -38,27 +38,28 @@ pub struct Request {
 
 impl Request {
     /// Returns the normalized path.
-    fn path(&self) -> Onward<Cow<'_, str>> {
+    fn path(&self) -> StepResult<Cow<'_, str>> {
         if self.method == "CONNECT" {
-            return Err(Outcome::answer(405, "CONNECT is not supported"));
+            return Err(Outcome::response(405, "CONNECT is not supported"));
         }
         let written = self.target.split_once('?').map_or(self.target.as_str(), |(path, _)| path);
-        router::normalize(written).map_err(|why| Outcome::answer(400, why))
+        router::normalize(written).map_err(|why| Outcome::response(400, why))
     }
 }
 
 /// Explains how a proxy configured with `resources` handles `request`.
 pub fn explain(resources: &Resources, request: &Request) -> Explanation {
-    let mut walk = Walk { resources, request, steps: Vec::new(), conditions: Vec::new(), canaries: Vec::new() };
-    let outcomes = walk.all().unwrap_or_else(Outcome::always);
-    Explanation { outcomes, conditions: walk.conditions, steps: walk.steps }
+    let mut explainer =
+        Explainer { resources, request, steps: Vec::new(), conditions: Vec::new(), canaries: Vec::new() };
+    let outcomes = explainer.all().unwrap_or_else(Outcome::always);
+    Explanation { outcomes, conditions: explainer.conditions, steps: explainer.steps }
 }
 
 /// `Ok` continues with the next step; `Err` is the final outcome.
-type Onward<T = ()> = Result<T, Outcome>;
+type StepResult<T = ()> = Result<T, Outcome>;
 
 /// The explanation being built for one request.
-struct Walk<'a> {
+struct Explainer<'a> {
     resources: &'a Resources,
     request: &'a Request,
     steps: Vec<Step>,
@@ -67,10 +68,10 @@ struct Walk<'a> {
     canaries: Vec<ObjectRef>,
 }
 
-impl Walk<'_> {
-    fn all(&mut self) -> Onward<Vec<Branch>> {
+impl Explainer<'_> {
+    fn all(&mut self) -> StepResult<Vec<Branch>> {
         let Request { method, authority, target, headers, .. } = self.request;
-        let (host, port) = router::authority(authority).map_err(|why| Outcome::answer(400, why))?;
+        let (host, port) = router::authority(authority).map_err(|why| Outcome::response(400, why))?;
         let (listener, body) = self.listener(port)?;
         let client = self.client(listener, body);
         let router = self.resources.router(&host);
@@ -79,10 +80,10 @@ impl Walk<'_> {
         // An invalid path is rejected regardless of the client certificate.
         let path = self.request.path().inspect_err(|_| self.conditions.clear())?;
         let table =
-            table.ok_or_else(|| Outcome::answer(404, format!("no object of this fleet has the host {host}")))?;
+            table.ok_or_else(|| Outcome::response(404, format!("no object of this fleet has the host {host}")))?;
         let (found, route) = self.route(table, &path)?;
         let (https, captures) = (client.https, found.captures.as_ref());
-        let facts = RequestInfo {
+        let info = RequestInfo {
             client: client.address,
             https,
             method,
@@ -93,17 +94,17 @@ impl Walk<'_> {
             headers,
             captures,
         };
-        self.admit(route, &facts)?;
+        self.admit(route, &info)?;
         Ok(match &route.action {
-            Action::Forward(forward) => self.forward(forward, &facts, found.covered),
+            Action::Forward(forward) => self.forward(forward, &info, found.covered),
             Action::Redirect(to) => {
-                let location = redirect::location(to, &facts, found.covered, client.port);
+                let location = redirect::location(to, &info, found.covered, client.port);
                 Outcome::Redirect { status: to.status, location }.always()
             }
             Action::RedirectTo { status, url } => {
-                Outcome::Redirect { status: *status, location: facts.url(url) }.always()
+                Outcome::Redirect { status: *status, location: info.url(url) }.always()
             }
-            Action::Respond(status) => Outcome::answer(*status, "the route has no usable backend").always(),
+            Action::Respond(status) => Outcome::response(*status, "the route has no usable backend").always(),
         })
     }
 
@@ -114,7 +115,7 @@ impl Walk<'_> {
         let client = TrustedProxies::new(body.options.forwarded.as_ref()).client(peer, &self.request.headers);
         if client != peer {
             let scheme = if client.https { "https" } else { "http" };
-            self.say(
+            self.record(
                 Stage::Client,
                 client.address,
                 &[],
@@ -124,20 +125,20 @@ impl Walk<'_> {
         client
     }
 
-    fn admit(&mut self, route: &RouteAction, facts: &RequestInfo<'_>) -> Onward {
-        if let Some(to) = route.to_https.as_ref().filter(|_| !facts.https) {
+    fn admit(&mut self, route: &RouteAction, info: &RequestInfo<'_>) -> StepResult {
+        if let Some(to) = route.to_https.as_ref().filter(|_| !info.https) {
             return Err(Outcome::Redirect {
                 status: to.status,
-                location: redirect::to_https(facts, to.port, to.trim_slash),
+                location: redirect::to_https(info, to.port, to.trim_slash),
             });
         }
         if route.tls_only && !self.request.tls {
-            return Err(Outcome::answer(403, "the route is served only over TLS"));
+            return Err(Outcome::response(403, "the route is served only over TLS"));
         }
-        self.policies(&route.policies, facts)
+        self.policies(&route.policies, info)
     }
 
-    fn say(&mut self, stage: Stage, name: impl ToString, origin: &[ObjectRef], detail: impl Into<String>) {
+    fn record(&mut self, stage: Stage, name: impl ToString, origin: &[ObjectRef], detail: impl Into<String>) {
         let from = origin.iter().map(ToString::to_string).collect();
         self.steps.push(Step { stage, name: name.to_string(), detail: detail.into(), from });
     }

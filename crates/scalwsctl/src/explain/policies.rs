@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use config::{Body, ExternalAuth, Kind, Network, ObjectRef, PolicyBody, PolicyName, Satisfy};
 use router::{Networks, RequestInfo, cors};
 
-use super::{Condition, Need, Onward, Outcome, Stage, Walk};
+use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
 use crate::output::count;
 
 /// A live policy.
@@ -15,26 +15,28 @@ struct Policy<'a> {
     body: &'a PolicyBody,
 }
 
-impl<'a> Walk<'a> {
-    pub(super) fn policies(&mut self, names: &[PolicyName], facts: &RequestInfo<'_>) -> Onward {
-        let policies = self.live(names).map_err(|why| Outcome::answer(503, why))?;
-        if policies.iter().any(|policy| self.denies(*policy, facts.client)) {
-            return Err(Outcome::answer(403, format!("{} is on a deny list", facts.client)));
+impl<'a> Explainer<'a> {
+    pub(super) fn policies(&mut self, names: &[PolicyName], info: &RequestInfo<'_>) -> StepResult {
+        let policies = self.live(names).map_err(|why| Outcome::response(503, why))?;
+        if policies.iter().any(|policy| self.denies(*policy, info.client)) {
+            return Err(Outcome::response(403, format!("{} is on a deny list", info.client)));
         }
-        policies.iter().for_each(|policy| self.limits(*policy, facts.client));
-        self.cors(&policies, facts)?;
-        policies.iter().try_for_each(|policy| self.access(*policy, facts))
+        policies.iter().for_each(|policy| self.limits(*policy, info.client));
+        self.cors(&policies, info)?;
+        policies.iter().try_for_each(|policy| self.access(*policy, info))
     }
 
     /// Applies policies to a passthrough connection, where only the peer address is known.
-    pub(super) fn connection_policies(&mut self, names: &[PolicyName]) -> Onward {
+    pub(super) fn connection_policies(&mut self, names: &[PolicyName]) -> StepResult {
         let peer = self.request.peer;
         for policy in self.live(names).map_err(Outcome::closed)? {
             if self.denies(policy, peer) || self.allows(policy, peer) == Some(false) {
                 return Err(Outcome::closed(format!("{peer} is denied")));
             }
             if policy.body.basic.is_some() || policy.body.external.is_some() {
-                return Err(Outcome::closed("a policy requires credentials, which the proxy cannot see with TLS passthrough"));
+                return Err(Outcome::closed(
+                    "a policy requires credentials, which the proxy cannot see with TLS passthrough",
+                ));
             }
         }
         Ok(())
@@ -64,57 +66,60 @@ impl<'a> Walk<'a> {
             (None, [only]) => format!("{client} is not in {only}"),
             (None, _) => format!("{client} is in none of {}", count(networks.len(), "network")),
         };
-        self.say(Stage::Policy, list, origin, detail);
+        self.record(Stage::Policy, list, origin, detail);
         found.is_some()
     }
 
     fn limits(&mut self, Policy { origin, body }: Policy<'_>, client: IpAddr) {
         let Some(limits) = &body.limits else { return };
         if Networks::new(&limits.exempt).contains(client) {
-            return self.say(Stage::Policy, "limits", origin, format!("{client} is exempt"));
+            return self.record(Stage::Policy, "limits", origin, format!("{client} is exempt"));
         }
         let rates =
             limits.rates.iter().map(|rate| format!("{} in {} s (burst {})", rate.requests, rate.seconds, rate.burst));
-        let all: Vec<_> = rates.chain(limits.concurrent.map(|most| format!("{most} concurrent"))).collect();
-        self.say(Stage::Policy, "limits", origin, format!("{}, per client address and proxy", all.join(", ")));
-        let otherwise = Outcome::answer(limits.status, "limit exceeded");
+        let all: Vec<_> = rates.chain(limits.concurrent.map(|limit| format!("{limit} concurrent"))).collect();
+        self.record(Stage::Policy, "limits", origin, format!("{}, per client address and proxy", all.join(", ")));
+        let otherwise = Outcome::response(limits.status, "limit exceeded");
         self.conditions.push(Condition { any_of: vec![Need::WithinLimits], otherwise });
     }
 
     /// Applies the first policy that configures CORS.
-    fn cors(&mut self, policies: &[Policy<'_>], facts: &RequestInfo<'_>) -> Onward {
+    fn cors(&mut self, policies: &[Policy<'_>], info: &RequestInfo<'_>) -> StepResult {
         let Some((origin, rule)) = policies.iter().find_map(|it| Some((it.origin, it.body.cors.as_ref()?))) else {
             return Ok(());
         };
-        let detail = match cors::allowed_origin(&rule.origins, facts.headers) {
+        let detail = match cors::allowed_origin(&rule.origins, info.headers) {
             Some(allowed) => format!("the response allows origin {}", allowed.to_str().unwrap_or_default()),
             None => format!("no CORS headers, because Origin is not one of {}", rule.origins.join(", ")),
         };
-        self.say(Stage::Policy, "CORS", origin, detail);
-        if cors::is_preflight(&rule.origins, facts.method, facts.headers) {
-            return Err(Outcome::answer(204, "a CORS preflight, which needs no credentials"));
+        self.record(Stage::Policy, "CORS", origin, detail);
+        if cors::is_preflight(&rule.origins, info.method, info.headers) {
+            return Err(Outcome::response(204, "a CORS preflight, which needs no credentials"));
         }
         Ok(())
     }
 
-    fn access(&mut self, policy: Policy<'_>, facts: &RequestInfo<'_>) -> Onward {
+    fn access(&mut self, policy: Policy<'_>, info: &RequestInfo<'_>) -> StepResult {
         let Policy { origin, body } = policy;
         let has_choice = body.satisfy == Satisfy::Any && (body.basic.is_some() || body.external.is_some());
-        match (self.allows(policy, facts.client), has_choice) {
+        match (self.allows(policy, info.client), has_choice) {
             (Some(false), false) => {
-                return Err(Outcome::answer(403, format!("{} is not on an allow list", facts.client)));
+                return Err(Outcome::response(403, format!("{} is not on an allow list", info.client)));
             }
             (Some(true), true) => {
-                self.say(Stage::Policy, "satisfy any", origin, "no credentials are required");
+                self.record(Stage::Policy, "satisfy any", origin, "no credentials are required");
                 return Ok(());
             }
             _ => {}
         }
         let password = body.basic.as_ref().map(|basic| {
-            self.say(Stage::Policy, "basic auth", origin, format!("realm {:?}", basic.realm));
-            Condition { any_of: vec![Need::Password], otherwise: Outcome::answer(401, "missing or invalid credentials") }
+            self.record(Stage::Policy, "basic auth", origin, format!("realm {:?}", basic.realm));
+            Condition {
+                any_of: vec![Need::Password],
+                otherwise: Outcome::response(401, "missing or invalid credentials"),
+            }
         });
-        let approval = body.external.as_ref().map(|external| self.external(external, origin, facts));
+        let approval = body.external.as_ref().map(|external| self.external(external, origin, info));
         match (password, approval) {
             (Some(_), Some(Ok(approval))) if has_choice => {
                 self.conditions.push(Condition { any_of: vec![Need::Password, Need::Approval], ..approval });
@@ -134,22 +139,22 @@ impl<'a> Walk<'a> {
         &mut self,
         external: &ExternalAuth,
         origin: &[ObjectRef],
-        facts: &RequestInfo<'_>,
-    ) -> Onward<Condition> {
+        info: &RequestInfo<'_>,
+    ) -> StepResult<Condition> {
         let pool = external.pool.as_ref().map(|pool| self.resources.pool(pool));
-        let asked = pool.as_ref().map_or("a route of this host", |pool| &pool.name);
-        self.say(
+        let service = pool.as_ref().map_or("a route of this host", |pool| &pool.name);
+        self.record(
             Stage::Policy,
             "external auth",
             origin,
-            format!("calls {asked}; a 403 is forwarded and a failure returns 500"),
+            format!("calls {service}; a 403 is forwarded and a failure returns 500"),
         );
         if let Some(pool) = pool.filter(|pool| pool.endpoints.is_empty()) {
-            return Err(Outcome::answer(500, format!("the authentication service {}", pool.lack())));
+            return Err(Outcome::response(500, format!("the authentication service {}", pool.unavailable_reason())));
         }
         let otherwise = match &external.signin {
-            Some(url) => Outcome::Redirect { status: 302, location: facts.url(url) },
-            None => Outcome::answer(401, "denied by the authentication service"),
+            Some(url) => Outcome::Redirect { status: 302, location: info.url(url) },
+            None => Outcome::response(401, "denied by the authentication service"),
         };
         Ok(Condition { any_of: vec![Need::Approval], otherwise })
     }

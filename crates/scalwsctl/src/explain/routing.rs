@@ -3,33 +3,33 @@
 use config::{Body, Claims, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName};
 use router::{Ambiguous, Change, Found, Fragment, HostTable, Router};
 
-use super::{Onward, Outcome, Stage, Walk};
+use super::{Explainer, Outcome, Stage, StepResult};
 
 /// How many of a host's paths are listed when none matches.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
-impl<'a> Walk<'a> {
+impl<'a> Explainer<'a> {
     /// `path` must be normalized.
     pub(super) fn route<'t>(
         &mut self,
         table: &'t HostTable<&'a Claims, ()>,
         path: &str,
-    ) -> Onward<(Found<'t, &'a Claims>, &'a RouteAction)> {
+    ) -> StepResult<(Found<'t, &'a Claims>, &'a RouteAction)> {
         let host = table.name();
         let matches = self.matches(host);
-        let found = self.find(table, path).map_err(|why| Outcome::answer(400, why))?;
-        let found = found.ok_or_else(|| Outcome::answer(404, none_fits(host, path, &matches)))?;
+        let found = self.find(table, path).map_err(|why| Outcome::response(400, why))?;
+        let found = found.ok_or_else(|| Outcome::response(404, no_match_message(host, path, &matches)))?;
         let winner = found.fragment.payload().matches.get(found.claim);
         for (fragment, one) in matches {
             let TypedName::Fragment(name) = &fragment.name else { continue };
             let source = std::slice::from_ref(&name.source);
             if winner.is_some_and(|winner| std::ptr::eq(winner, one)) {
-                self.say(Stage::Route, written(one), source, "");
+                self.record(Stage::Route, describe(one), source, "");
                 self.canaries = fragment.origin.iter().filter(|object| **object != name.source).cloned().collect();
-            } else if self.fits(host, fragment, one, path) {
+            } else if self.matches_alone(host, fragment, one, path) {
                 let is_equal = winner.is_some_and(|winner| winner.key.rank == one.key.rank);
                 let why = if is_equal { "newer, or later by name" } else { "less specific" };
-                self.say(Stage::Outranked, written(one), source, why);
+                self.record(Stage::Outranked, describe(one), source, why);
             }
         }
         let (_, body) = self.resources.get(Kind::Fragment, found.fragment.name().clone());
@@ -38,8 +38,8 @@ impl<'a> Walk<'a> {
                 let route = &body.actions[found.claim];
                 Ok((found, route))
             }
-            Ok(_) => Err(Outcome::answer(503, "the route's matcher failed to compile")),
-            Err(why) => Err(Outcome::answer(503, format!("the route is refused but still claims its path: {why}"))),
+            Ok(_) => Err(Outcome::response(503, "the route's matcher failed to compile")),
+            Err(why) => Err(Outcome::response(503, format!("the route is refused but still claims its path: {why}"))),
         }
     }
 
@@ -61,24 +61,24 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns whether `one` matches the request when considered alone.
-    fn fits(&self, host: &HostName, fragment: &Loaded, one: &Match, path: &str) -> bool {
+    fn matches_alone(&self, host: &HostName, fragment: &Loaded, one: &Match, path: &str) -> bool {
         let claims = Claims { listeners: vec![host.listener], host: host.domain.clone(), matches: vec![one.clone()] };
         let alone = Router::default().update([Change::Fragment(Fragment::new(fragment.id.name.clone(), claims, ()))]);
         alone.host(host).is_some_and(|table| matches!(self.find(table, path), Ok(Some(_))))
     }
 }
 
-fn none_fits(host: &HostName, path: &str, matches: &[(&Loaded, &Match)]) -> String {
-    let named = matches.iter().take(NAMED).map(|(_, one)| written(one)).collect::<Vec<_>>().join(", ");
+fn no_match_message(host: &HostName, path: &str, matches: &[(&Loaded, &Match)]) -> String {
+    let named = matches.iter().take(MAX_LISTED).map(|(_, one)| describe(one)).collect::<Vec<_>>().join(", ");
     let has = match matches.len() {
         0 => "none".to_owned(),
-        1..=NAMED => named,
-        all => format!("{named} and {} more", all - NAMED),
+        1..=MAX_LISTED => named,
+        all => format!("{named} and {} more", all - MAX_LISTED),
     };
     format!("no route of {} matches {path}; it has {has}", host.domain)
 }
 
-fn written(one: &Match) -> String {
+fn describe(one: &Match) -> String {
     let mut text = match &one.path {
         PathMatch::Exact(path) => format!("exact {path}"),
         PathMatch::Prefix(path) => format!("prefix {path}"),

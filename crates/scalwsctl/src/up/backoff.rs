@@ -5,16 +5,16 @@ use std::time::Duration;
 use rand::Rng as _;
 
 /// The maximum delay after the second consecutive exit.
-const FIRST: Duration = Duration::from_millis(100);
+const BASE_DELAY: Duration = Duration::from_millis(100);
 /// The maximum delay.
-const LAST: Duration = Duration::from_secs(2);
+const MAX_DELAY: Duration = Duration::from_secs(2);
 /// The uptime that resets the backoff.
 const HEALTHY: Duration = Duration::from_secs(10);
 
 /// Counts the consecutive exits of one child.
 #[derive(Debug, Default)]
 pub struct Backoff {
-    deaths: u32,
+    exits: u32,
 }
 
 impl Backoff {
@@ -26,13 +26,13 @@ impl Backoff {
 
     fn limit(&mut self, ran: Duration) -> Duration {
         if ran >= HEALTHY {
-            self.deaths = 0;
+            self.exits = 0;
         }
-        let before = self.deaths;
-        self.deaths = self.deaths.saturating_add(1);
+        let before = self.exits;
+        self.exits = self.exits.saturating_add(1);
         match before {
             0 => Duration::ZERO,
-            n => FIRST.saturating_mul(1 << (n - 1).min(10)).min(LAST),
+            n => BASE_DELAY.saturating_mul(1 << (n - 1).min(10)).min(MAX_DELAY),
         }
     }
 }
@@ -47,7 +47,7 @@ mod tests {
         let limits: Vec<u128> = (0..7).map(|_| backoff.limit(Duration::ZERO).as_millis()).collect();
         assert_eq!(limits, [0, 100, 200, 400, 800, 1600, 2000]);
         assert_eq!(backoff.limit(HEALTHY), Duration::ZERO);
-        assert_eq!(backoff.limit(Duration::ZERO), FIRST);
-        assert!(backoff.after(Duration::ZERO) <= LAST);
+        assert_eq!(backoff.limit(Duration::ZERO), BASE_DELAY);
+        assert!(backoff.after(Duration::ZERO) <= MAX_DELAY);
     }
 }

@@ -2,11 +2,15 @@
 
 use std::path::Path;
 
+use status::{Document, Excerpts};
 use translate::Object;
 use translate::objects::{Backend, Ingress};
 
 use super::plan::Plan;
-use crate::output::clean;
+use crate::client::Controller;
+use crate::explain::{Request, Resources, Stage, explain};
+use crate::output::health::{Health, StatusExt as _};
+use crate::output::sanitize;
 
 /// The maximum number of paths listed.
 const MAX_ROWS: usize = 20;
@@ -23,29 +27,62 @@ struct Row {
     host: String,
     path: String,
     backend: String,
+    /// Whether a request for this path is known to succeed.
+    works: bool,
 }
 
-/// Writes it to stdout. `unwell` tells in words how much is not served as it stands in the folder.
-pub async fn print(plan: &Plan, unwell: Option<&str>) {
-    let folder = plan.manifests.clone();
-    let rows = tokio::task::spawn_blocking(move || rows(&folder)).await.ok().flatten();
-    plan.log.answer(banner(plan, rows.as_deref(), unwell));
+/// Prints the banner to stdout.
+pub async fn print(plan: &Plan, controller: &mut Controller) {
+    let directory = plan.manifests.clone();
+    let mut rows = tokio::task::spawn_blocking(move || rows(&directory)).await.ok().flatten();
+    let status = controller.get("/v1/status").await.and_then(|response| response.read::<Document>());
+    let objects = status.map(|document| document.objects).unwrap_or_default();
+    let with = |health| objects.iter().filter(move |object| object.health() == health);
+    for row in rows.iter_mut().flatten().take(MAX_ROWS) {
+        let reference = format!("Ingress/{}", row.ingress);
+        if with(Health::Refused).any(|object| object.reference == reference) {
+            row.backend = "refused".to_owned();
+        } else {
+            row.works = works(row, &reference, controller).await.unwrap_or(false);
+        }
+    }
+    let (refused, degraded) = (with(Health::Refused).count(), with(Health::Degraded).count());
+    let problems = (refused + degraded > 0).then(|| format!("{refused} refused, {degraded} degraded"));
+    plan.log.print(banner(plan, rows.as_deref(), problems.as_deref()));
+}
+
+/// Returns whether the row's example request matches a route of `ingress` and is not rejected.
+async fn works(row: &Row, ingress: &str, controller: &mut Controller) -> anyhow::Result<bool> {
+    let host = example_host(row);
+    let excerpts: Excerpts = controller.get(&format!("/v1/hosts/{host}")).await?.read()?;
+    let Some(fleet) = excerpts.fleets.iter().find(|fleet| !fleet.agents.is_empty()) else { return Ok(false) };
+    let request = Request {
+        peer: [127, 0, 0, 1].into(),
+        tls: row.tls,
+        method: "GET".to_owned(),
+        authority: host,
+        target: row.path.clone(),
+        headers: http::HeaderMap::new(),
+    };
+    let explanation = explain(&Resources::of_excerpt(fleet)?, &request);
+    Ok(explanation.steps.iter().any(|step| step.stage == Stage::Route && step.from == [ingress])
+        && !explanation.outcomes.iter().any(|branch| branch.outcome.is_error()))
 }
 
 /// Returns the paths of every Ingress, or `None` if there are too many files.
-fn rows(folder: &Path) -> Option<Vec<Row>> {
-    if manifests::count_files(folder) > MAX_FILES {
+fn rows(directory: &Path) -> Option<Vec<Row>> {
+    if manifests::count_files(directory) > MAX_FILES {
         return None;
     }
-    let folder = manifests::read(folder).unwrap_or_default();
-    let ingresses = folder.objects().filter_map(|object| match &**object {
+    let directory = manifests::read(directory).unwrap_or_default();
+    let ingresses = directory.objects().filter_map(|object| match &**object {
         Object::Ingress(ingress) => Some(ingress),
         _ => None,
     });
     Some(ingresses.flat_map(rows_of).collect())
 }
 
-fn banner(plan: &Plan, rows: Option<&[Row]>, unwell: Option<&str>) -> String {
+fn banner(plan: &Plan, rows: Option<&[Row]>, problems: Option<&str>) -> String {
     let mut out = format!(
         "\nLive: {} served by {} on port {} (HTTP) and {} (HTTPS), all addresses.\n",
         plan.manifests.display(),
@@ -56,14 +93,12 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, unwell: Option<&str>) -> String {
     if let Some(port) = plan.status_page {
         out.push_str(&format!("Status page: http://127.0.0.1:{port}/\n"));
     }
-    if let Some(unwell) = unwell {
-        out.push_str(&format!("\nWarning: {unwell}; see `scalwsctl status`.\n"));
+    if let Some(problems) = problems {
+        out.push_str(&format!("\nWarning: {problems}; see `scalwsctl status`.\n"));
     }
     match rows {
         None => out.push_str("\n(Too many files to list.)\n"),
-        Some([]) => {
-            out.push_str("\nThe directory contains no Ingress yet.\n")
-        }
+        Some([]) => out.push_str("\nThe directory contains no Ingress yet.\n"),
         Some(rows) => {
             out.push('\n');
             out.push_str(&table(plan, rows));
@@ -78,7 +113,7 @@ fn banner(plan: &Plan, rows: Option<&[Row]>, unwell: Option<&str>) -> String {
     }
     out.push_str(&format!(
         "\nStatus:  scalwsctl status --state {}\nChanges to the directory apply immediately. Stop with Ctrl-C.\n",
-        shell(&plan.state.display().to_string())
+        shell_quote(&plan.state.display().to_string())
     ));
     out
 }
@@ -110,12 +145,12 @@ fn origin(plan: &Plan, row: &Row, host: &str) -> String {
 /// Returns curl commands for working paths, preferring different Ingresses.
 fn requests(plan: &Plan, rows: &[Row]) -> Vec<String> {
     let mut chosen: Vec<&Row> = Vec::new();
-    for row in rows {
+    for row in rows.iter().filter(|row| row.works) {
         if chosen.len() < REQUESTS && !chosen.iter().any(|c| c.ingress == row.ingress) {
             chosen.push(row);
         }
     }
-    for row in rows {
+    for row in rows.iter().filter(|row| row.works) {
         if chosen.len() < REQUESTS && !chosen.contains(&row) {
             chosen.push(row);
         }
@@ -123,23 +158,27 @@ fn requests(plan: &Plan, rows: &[Row]) -> Vec<String> {
     chosen.into_iter().map(|row| request(plan, row)).collect()
 }
 
-fn request(plan: &Plan, row: &Row) -> String {
-    let host = match row.host.strip_prefix("*.") {
+fn example_host(row: &Row) -> String {
+    match row.host.strip_prefix("*.") {
         Some(rest) => format!("any.{rest}"),
         None if row.host.is_empty() => "localhost".to_owned(),
         None => row.host.clone(),
-    };
+    }
+}
+
+fn request(plan: &Plan, row: &Row) -> String {
+    let host = example_host(row);
     let port = if row.tls { plan.https } else { plan.http };
-    let url = shell(&format!("{}{}", origin(plan, row, &host), row.path));
+    let url = shell_quote(&format!("{}{}", origin(plan, row, &host), row.path));
     let insecure = if row.tls { "-k " } else { "" };
     if host == "localhost" {
         return format!("curl {insecure}{url}");
     }
-    format!("curl {insecure}--resolve {} {url}", shell(&format!("{host}:{port}:127.0.0.1")))
+    format!("curl {insecure}--resolve {} {url}", shell_quote(&format!("{host}:{port}:127.0.0.1")))
 }
 
 /// Quotes `word` for a POSIX shell.
-fn shell(word: &str) -> String {
+fn shell_quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._/:=@%+,".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
         word.to_owned()
@@ -152,11 +191,12 @@ fn rows_of(ingress: &Ingress) -> Vec<Row> {
     let name = ingress.metadata.key.to_string();
     let secured: Vec<&str> = ingress.spec.tls.iter().flat_map(|tls| &tls.hosts).map(String::as_str).collect();
     let row = |host: &str, path: &str, backend: &Backend| Row {
-        ingress: clean(&name),
+        ingress: sanitize(&name),
         tls: secured.iter().any(|s| covers(s, host)),
-        host: clean(host),
-        path: clean(path),
-        backend: clean(&backend_of(ingress, backend)),
+        host: sanitize(host),
+        path: sanitize(path),
+        backend: sanitize(&backend_of(ingress, backend)),
+        works: false,
     };
     let mut out = Vec::new();
     for rule in &ingress.spec.rules {
@@ -192,7 +232,7 @@ mod tests {
 
     fn plan() -> Plan {
         Plan {
-            programs: "/bin".into(),
+            binaries: "/bin".into(),
             manifests: "/m".into(),
             state: "/s p".into(),
             runtime: "/r".into(),
@@ -203,6 +243,7 @@ mod tests {
             allow_empty: false,
             cross_namespace_paths: false,
             status_page: None,
+            verbose: false,
             log: Log::new(LogFormat::Text),
         }
     }
@@ -230,7 +271,9 @@ mod tests {
 
     #[test]
     fn paths_and_example_requests_are_listed() {
-        let rows = rows_of(&ingress("/x"));
+        let mut rows = rows_of(&ingress("/x"));
+        assert!(!banner(&plan(), Some(&rows), None).contains("curl"), "only working paths are suggested");
+        rows.iter_mut().for_each(|row| row.works = true);
         let text = banner(&plan(), Some(&rows), None);
         for wanted in [
             "https://a.example.com:8443/x  ->  shop/web:80  (shop/web)",
@@ -253,7 +296,7 @@ mod tests {
     #[test]
     fn an_empty_directory_and_problems_are_reported() {
         assert!(banner(&plan(), Some(&[]), None).contains("no Ingress"));
-        let unwell = banner(&plan(), Some(&[]), Some("1 refused, 0 degraded"));
-        assert!(unwell.contains("Warning: 1 refused, 0 degraded;"), "{unwell}");
+        let problems = banner(&plan(), Some(&[]), Some("1 refused, 0 degraded"));
+        assert!(problems.contains("Warning: 1 refused, 0 degraded;"), "{problems}");
     }
 }

@@ -12,59 +12,19 @@ use tokio::process::{ChildStderr, ChildStdin, Command};
 use tokio::sync::mpsc;
 
 use super::log::Log;
+use super::role::Role;
 
 /// The longest log line that is read from a child, in bytes.
 const LINE_LIMIT: usize = 64 * 1024;
 /// How long to wait for the last log lines of an exited child.
-const LAST_WORDS: Duration = Duration::from_millis(200);
-
-/// The role of a child process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Role {
-    /// The controller.
-    Controller,
-    /// The `scalwsd` of the proxy with this index.
-    Proxy(u16),
-    /// The agent of the proxy with this index.
-    Agent(u16),
-}
-
-impl Role {
-    /// Returns the file name of the binary.
-    pub fn program(self) -> &'static str {
-        match self {
-            Role::Controller => "scalws-controller",
-            Role::Proxy(_) => "scalwsd",
-            Role::Agent(_) => "scalws-agent",
-        }
-    }
-
-    /// Returns the log line prefix.
-    pub fn prefix(self) -> String {
-        match self {
-            Role::Controller => "controller".to_owned(),
-            Role::Proxy(i) => format!("replica-{i}/scalwsd"),
-            Role::Agent(i) => format!("replica-{i}/agent"),
-        }
-    }
-}
-
-impl std::fmt::Display for Role {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Role::Controller => f.write_str("controller"),
-            Role::Proxy(i) => write!(f, "scalwsd of replica-{i}"),
-            Role::Agent(i) => write!(f, "agent of replica-{i}"),
-        }
-    }
-}
+const LOG_DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Reports that a child has exited and was reaped.
 pub struct Exited {
     /// The child's role.
     pub role: Role,
     /// The exit code or signal, as text.
-    pub how: String,
+    pub cause: String,
 }
 
 /// A running child process.
@@ -97,14 +57,14 @@ impl Child {
             return Err(io::Error::other("the child has no pipes"));
         };
         let process = rustix::process::pidfd_open(pid, PidfdFlags::empty())?;
-        let errors = tokio::spawn(pass_log(role, stderr, log));
+        let errors = tokio::spawn(forward_log(role, stderr, log));
         tokio::spawn(async move {
-            let how = match child.wait().await {
-                Ok(status) => in_words(status),
+            let cause = match child.wait().await {
+                Ok(status) => describe_exit(status),
                 Err(error) => format!("wait failed: {error}"),
             };
-            let _ = tokio::time::timeout(LAST_WORDS, errors).await;
-            let _ = events.send(Exited { role, how }).await;
+            let _ = tokio::time::timeout(LOG_DRAIN_TIMEOUT, errors).await;
+            let _ = events.send(Exited { role, cause }).await;
         });
         Ok(Child { pid: pid.as_raw_nonzero().get(), since: Instant::now(), process, _stdin: stdin })
     }
@@ -115,10 +75,10 @@ impl Child {
     }
 }
 
-async fn pass_log(role: Role, stderr: ChildStderr, log: Log) {
+async fn forward_log(role: Role, stderr: ChildStderr, log: Log) {
     let mut reader = BufReader::new(stderr);
     while let Ok(Some(line)) = next_line(&mut reader).await {
-        log.pass(role, &line);
+        log.forward(role, &line);
     }
 }
 
@@ -138,11 +98,11 @@ async fn next_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Optio
     }))
 }
 
-fn in_words(status: ExitStatus) -> String {
+fn describe_exit(status: ExitStatus) -> String {
     match (status.signal(), status.code()) {
         (Some(signal), _) => format!("killed by signal {signal}"),
         (None, Some(code)) => format!("exited with code {code}"),
-        (None, None) => "ended".to_owned(),
+        (None, None) => "exited".to_owned(),
     }
 }
 
@@ -162,7 +122,7 @@ mod tests {
         command.args(["-c", "read wait"]);
         let child = Child::spawn(Role::Agent(1), command, send, Log::new(LogFormat::Text)).unwrap();
         child.signal(Signal::KILL);
-        assert_eq!(next(&mut events).await.how, "killed by signal 9");
+        assert_eq!(next(&mut events).await.cause, "killed by signal 9");
     }
 
     #[tokio::test]

@@ -17,7 +17,7 @@ pub enum LockError {
         "another `scalwsctl up`{} uses the state directory {state}; stop it, or pass a different --state",
         holder.map(|pid| format!(" (process {pid})")).unwrap_or_default()
     )]
-    Taken {
+    Locked {
         /// The state directory.
         state: String,
         /// Its process id, if it could be read.
@@ -60,7 +60,7 @@ impl StateLock {
             Err(rustix::io::Errno::WOULDBLOCK) => {
                 let mut text = String::new();
                 let holder = file.read_to_string(&mut text).ok().and_then(|_| text.trim().parse().ok());
-                return Err(LockError::Taken { state: state.display().to_string(), holder });
+                return Err(LockError::Locked { state: state.display().to_string(), holder });
             }
             Err(error) => return Err(unusable(error.into())),
         }
@@ -77,8 +77,8 @@ mod tests {
 
     #[test]
     fn a_second_lock_attempt_reports_the_holder() {
-        let place = tempfile::tempdir().unwrap();
-        let state = place.path().join("deep/state");
+        let parent = tempfile::tempdir().unwrap();
+        let state = parent.path().join("deep/state");
         let first = StateLock::take(&state).unwrap();
         let error = StateLock::take(&state).unwrap_err().to_string();
         assert!(error.contains(&format!("process {}", std::process::id())), "{error}");
@@ -88,8 +88,8 @@ mod tests {
 
     #[test]
     fn a_file_in_place_of_the_directory_is_an_error() {
-        let place = tempfile::tempdir().unwrap();
-        let state = place.path().join("file");
+        let parent = tempfile::tempdir().unwrap();
+        let state = parent.path().join("file");
         std::fs::write(&state, "").unwrap();
         assert!(matches!(StateLock::take(&state), Err(LockError::Unusable { .. })));
     }

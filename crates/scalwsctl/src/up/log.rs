@@ -10,26 +10,26 @@ use std::time::Duration;
 use crate::cli::LogFormat;
 use crate::output;
 
-use super::children::Role;
+use super::role::Role;
 
 /// The queue capacity in lines. Further lines are counted and dropped.
-const WAITING: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 /// How long `up` waits on exit for the queue to drain.
-const LAST_LINES: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A message to the writer thread.
 enum Line {
-    Log(String),
-    Answer(String),
+    Stderr(String),
+    Stdout(String),
     /// Signals that all earlier lines are written.
-    Written(SyncSender<()>),
+    Flush(SyncSender<()>),
 }
 
 /// The number of lines dropped since the last write.
-static LEFT_OUT: AtomicU64 = AtomicU64::new(0);
+static DROPPED: AtomicU64 = AtomicU64::new(0);
 
 static LINES: LazyLock<SyncSender<Line>> = LazyLock::new(|| {
-    let (lines, waiting) = mpsc::sync_channel(WAITING);
+    let (lines, waiting) = mpsc::sync_channel(QUEUE_CAPACITY);
     // If spawning fails, the receiver is dropped and callers write directly.
     let _thread = std::thread::Builder::new().name("log".to_owned()).spawn(move || write(&waiting));
     lines
@@ -38,9 +38,9 @@ static LINES: LazyLock<SyncSender<Line>> = LazyLock::new(|| {
 fn write(lines: &Receiver<Line>) {
     for line in lines {
         line.write();
-        let left_out = LEFT_OUT.swap(0, Ordering::Relaxed);
-        if left_out > 0 {
-            output::say(&format!("dropped {left_out} log lines because stderr was blocked"));
+        let dropped = DROPPED.swap(0, Ordering::Relaxed);
+        if dropped > 0 {
+            output::print_error(&format!("dropped {dropped} log lines because stderr was blocked"));
         }
     }
 }
@@ -48,20 +48,20 @@ fn write(lines: &Receiver<Line>) {
 impl Line {
     fn write(self) {
         match self {
-            Line::Log(text) => output::note(&text),
-            Line::Answer(text) => output::answer(&text),
-            Line::Written(done) => {
+            Line::Stderr(text) => output::print_note(&text),
+            Line::Stdout(text) => output::print_out(&text),
+            Line::Flush(done) => {
                 let _ = done.try_send(());
             }
         }
     }
 
     /// Queues the line, or drops it if the queue is full.
-    fn hand_over(self) {
+    fn enqueue(self) {
         match LINES.try_send(self) {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => {
-                LEFT_OUT.fetch_add(1, Ordering::Relaxed);
+                DROPPED.fetch_add(1, Ordering::Relaxed);
             }
             Err(TrySendError::Disconnected(line)) => line.write(),
         }
@@ -86,33 +86,33 @@ impl Log {
     }
 
     /// Logs a message from `up` itself.
-    pub fn say(self, text: &str) {
+    pub fn message(self, text: &str) {
         match self.format {
-            LogFormat::Text => Line::Log(format!("scalwsctl: {}", output::clean(text))),
-            LogFormat::Json => Line::Log(json_line("scalwsctl", text)),
+            LogFormat::Text => Line::Stderr(format!("scalwsctl: {}", output::sanitize(text))),
+            LogFormat::Json => Line::Stderr(json_line("scalwsctl", text)),
         }
-        .hand_over();
+        .enqueue();
     }
 
     /// Writes text to stdout, in order with the log.
-    pub fn answer(self, text: String) {
-        Line::Answer(text).hand_over();
+    pub fn print(self, text: String) {
+        Line::Stdout(text).enqueue();
     }
 
     /// Waits up to one second for the queued lines to be written.
     pub fn finish(self) {
         let (written, done) = mpsc::sync_channel(1);
-        Line::Written(written).hand_over();
-        let _ = done.recv_timeout(LAST_LINES);
+        Line::Flush(written).enqueue();
+        let _ = done.recv_timeout(FLUSH_TIMEOUT);
     }
 
     /// Forwards a child's log line.
-    pub fn pass(self, role: Role, line: &str) {
+    pub fn forward(self, role: Role, line: &str) {
         match self.format {
-            LogFormat::Text => Line::Log(format!("{}: {}", role.prefix(), output::clean(line))),
-            LogFormat::Json => Line::Log(with_process(&role.prefix(), line)),
+            LogFormat::Text => Line::Stderr(format!("{}: {}", role.prefix(), output::sanitize(line))),
+            LogFormat::Json => Line::Stderr(with_process(&role.prefix(), line)),
         }
-        .hand_over();
+        .enqueue();
     }
 }
 

@@ -5,11 +5,12 @@ pub mod banner;
 pub mod children;
 pub mod echo;
 pub mod enrollment;
-pub mod live;
 pub mod lock;
 pub mod log;
 pub mod orphans;
 pub mod plan;
+pub mod readiness;
+pub mod role;
 pub mod runtime_dir;
 pub mod supervisor;
 
@@ -20,7 +21,7 @@ use process::sockets::Keeper;
 use process::sockets::{KeeperError, Transport};
 
 use crate::cli::UpArguments;
-use crate::commands::{DONE, FAILED};
+use crate::exit_code::{FAILED, SUCCESS};
 use crate::state::UpFile;
 
 use lock::StateLock;
@@ -33,9 +34,9 @@ use supervisor::Supervisor;
 pub fn run(arguments: &UpArguments) -> u8 {
     let log = Log::new(arguments.log);
     let code = match serve(arguments, log) {
-        Ok(()) => DONE,
+        Ok(()) => SUCCESS,
         Err(error) => {
-            log.say(&format!("{error:#}"));
+            log.message(&format!("{error:#}"));
             FAILED
         }
     };
@@ -46,14 +47,14 @@ pub fn run(arguments: &UpArguments) -> u8 {
 fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
     process::hardening::disable_core_dumps().context("failed to disable core dumps")?;
     orphans::adopt().context("failed to become a child subreaper")?;
-    let manifests = folder(&arguments.manifests)?;
-    let programs = plan::find_programs()?;
+    let manifests = manifest_dir(&arguments.manifests)?;
+    let binaries = plan::find_binaries()?;
     let _lock = StateLock::take(&arguments.state)?;
     // A file left by a killed `up` would point clients to stale sockets.
     UpFile::remove(&arguments.state);
     let state = std::fs::canonicalize(&arguments.state)
         .with_context(|| format!("failed to open the state directory {}", arguments.state.display()))?;
-    apart(&manifests, &state)?;
+    check_not_nested(&manifests, &state)?;
 
     let keeper = Keeper::new();
     let http = pin(&keeper, arguments.http)?;
@@ -69,7 +70,7 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
 
     let directory = RuntimeDir::create()?;
     let plan = Plan {
-        programs,
+        binaries,
         manifests,
         state: state.clone(),
         runtime: directory.path().to_owned(),
@@ -80,11 +81,12 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
         allow_empty: arguments.allow_empty,
         cross_namespace_paths: arguments.cross_namespace_paths,
         status_page: arguments.status_page,
+        verbose: arguments.verbose,
         log,
     };
     let result = run_plan(&plan, &directory, keeper);
     UpFile::remove(&state);
-    orphans::end_all();
+    orphans::kill_all();
     directory.remove().context("failed to remove the runtime directory")?;
     result
 }
@@ -93,23 +95,22 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
 /// spawned them exits (prctl(2), PR_SET_PDEATHSIG).
 fn run_plan(plan: &Plan, directory: &RuntimeDir, keeper: Keeper) -> Result<()> {
     plan.check_sockets()?;
-    for replica in 0..plan.replicas {
-        directory.volume(replica).context("failed to create a proxy volume")?;
+    for proxy in 0..plan.replicas {
+        directory.volume(proxy).context("failed to create a proxy volume")?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(Supervisor::new(plan, keeper)?.run())
 }
 
-fn folder(path: &std::path::Path) -> Result<PathBuf> {
+fn manifest_dir(path: &std::path::Path) -> Result<PathBuf> {
     let found = std::fs::canonicalize(path)
         .with_context(|| format!("failed to read the manifest directory {}", path.display()))?;
-    std::fs::read_dir(&found)
-        .with_context(|| format!("failed to list the manifest directory {}", path.display()))?;
+    std::fs::read_dir(&found).with_context(|| format!("failed to list the manifest directory {}", path.display()))?;
     Ok(found)
 }
 
 /// The controller writes JSON files into the state directory; they must not be read as manifests.
-fn apart(manifests: &std::path::Path, state: &std::path::Path) -> Result<()> {
+fn check_not_nested(manifests: &std::path::Path, state: &std::path::Path) -> Result<()> {
     let Ok(inside) = state.strip_prefix(manifests) else { return Ok(()) };
     let hidden = inside.components().any(|part| part.as_os_str().as_encoded_bytes().starts_with(b"."));
     if !hidden {
@@ -133,16 +134,16 @@ mod tests {
 
     #[test]
     fn a_nested_state_directory_must_be_hidden() {
-        assert!(apart(Path::new("/m"), Path::new("/s")).is_ok());
-        assert!(apart(Path::new("/m"), Path::new("/m/.scalws")).is_ok());
-        assert!(apart(Path::new("/m"), Path::new("/m/state")).is_err());
-        assert!(apart(Path::new("/m"), Path::new("/m")).is_err());
-        assert!(apart(Path::new("/m"), Path::new("/mm")).is_ok());
+        assert!(check_not_nested(Path::new("/m"), Path::new("/s")).is_ok());
+        assert!(check_not_nested(Path::new("/m"), Path::new("/m/.scalws")).is_ok());
+        assert!(check_not_nested(Path::new("/m"), Path::new("/m/state")).is_err());
+        assert!(check_not_nested(Path::new("/m"), Path::new("/m")).is_err());
+        assert!(check_not_nested(Path::new("/m"), Path::new("/mm")).is_ok());
     }
 
     #[test]
     fn a_missing_directory_is_named() {
-        let error = format!("{:#}", folder(Path::new("/nonexistent/shop")).unwrap_err());
+        let error = format!("{:#}", manifest_dir(Path::new("/nonexistent/shop")).unwrap_err());
         assert!(error.contains("/nonexistent/shop") && error.contains("No such file"), "{error}");
     }
 }

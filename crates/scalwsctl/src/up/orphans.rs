@@ -24,7 +24,7 @@ pub fn reap(known: &BTreeSet<i32>) {
 }
 
 /// Kills and reaps all children. Call only at shutdown, when nothing else waits for them.
-pub fn end_all() {
+pub fn kill_all() {
     let end = Instant::now() + LIMIT;
     loop {
         let left = children();

@@ -8,9 +8,9 @@ use tokio::process::Command;
 use crate::cli::LogFormat;
 use crate::state::UpFile;
 
-use super::children::Role;
 use super::enrollment::Enrollment;
 use super::log::Log;
+use super::role::Role;
 
 /// The longest path of a unix socket, without the final zero byte (unix(7)).
 const SOCKET_PATH_LIMIT: usize = 107;
@@ -21,7 +21,7 @@ const DRAIN: &str = "5s";
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The directory of the binaries.
-    pub programs: PathBuf,
+    pub binaries: PathBuf,
     /// The manifest directory.
     pub manifests: PathBuf,
     /// The state directory.
@@ -42,6 +42,8 @@ pub struct Plan {
     pub cross_namespace_paths: bool,
     /// The port of the status page, if there is one.
     pub status_page: Option<u16>,
+    /// Whether children log at their default level instead of `warn`.
+    pub verbose: bool,
     /// Where log lines go.
     pub log: Log,
 }
@@ -50,16 +52,16 @@ impl Plan {
     /// Returns all roles in start order.
     pub fn roles(&self) -> Vec<Role> {
         let mut roles = vec![Role::Controller];
-        for replica in 0..self.replicas {
-            roles.push(Role::Proxy(replica));
-            roles.push(Role::Agent(replica));
+        for proxy in 0..self.replicas {
+            roles.push(Role::Proxy(proxy));
+            roles.push(Role::Agent(proxy));
         }
         roles
     }
 
     /// Returns the agent name of a proxy.
-    pub fn agent_name(replica: u16) -> String {
-        format!("replica-{replica}")
+    pub fn agent_name(proxy: u16) -> String {
+        format!("replica-{proxy}")
     }
 
     /// Returns the path of the keeper's socket.
@@ -72,12 +74,12 @@ impl Plan {
         self.runtime.join("controller.sock")
     }
 
-    fn volume(&self, replica: u16) -> PathBuf {
-        self.runtime.join(format!("r{replica}"))
+    fn volume(&self, proxy: u16) -> PathBuf {
+        self.runtime.join(format!("r{proxy}"))
     }
 
-    fn admin_socket(&self, replica: u16) -> PathBuf {
-        self.volume(replica).join("admin.sock")
+    fn admin_socket(&self, proxy: u16) -> PathBuf {
+        self.volume(proxy).join("admin.sock")
     }
 
     /// Checks the lengths of the socket paths.
@@ -98,9 +100,12 @@ impl Plan {
 
     /// Returns the command that starts `role`.
     pub fn command(&self, role: Role, enrollment: &Enrollment) -> Command {
-        let mut command = Command::new(self.programs.join(role.program()));
+        let mut command = Command::new(self.binaries.join(role.binary()));
         // The child's stderr is a pipe (<https://no-color.org>).
         command.env("NO_COLOR", "1");
+        if !self.verbose && std::env::var_os("SCALWS_LOG").is_none() {
+            command.env("SCALWS_LOG", "warn");
+        }
         match role {
             Role::Controller => {
                 command.arg("--supervised").arg("--manifests").arg(&self.manifests);
@@ -113,8 +118,8 @@ impl Plan {
                 if let Some(port) = self.status_page {
                     command.arg("--status-page").arg(format!("--status-listen=127.0.0.1:{port}"));
                 }
-                for replica in 0..self.replicas {
-                    command.arg("--expect-agent").arg(Plan::agent_name(replica));
+                for proxy in 0..self.replicas {
+                    command.arg("--expect-agent").arg(Plan::agent_name(proxy));
                 }
                 if self.cross_namespace_paths {
                     command.arg("--cross-namespace-paths");
@@ -123,15 +128,15 @@ impl Plan {
                     command.arg("--allow-empty");
                 }
             }
-            Role::Proxy(replica) => {
-                command.arg("run").arg("--supervised").arg("--volume").arg(self.volume(replica));
-                command.arg("--admin").arg(self.admin_socket(replica)).arg("--keeper").arg(self.keeper_socket());
+            Role::Proxy(proxy) => {
+                command.arg("run").arg("--supervised").arg("--volume").arg(self.volume(proxy));
+                command.arg("--admin").arg(self.admin_socket(proxy)).arg("--keeper").arg(self.keeper_socket());
                 command.arg("--drain-timeout").arg(DRAIN);
             }
-            Role::Agent(replica) => {
-                command.arg("--supervised").arg("--volume").arg(self.volume(replica));
-                command.arg("--admin").arg(self.admin_socket(replica)).arg("--name").arg(Plan::agent_name(replica));
-                command.args(enrollment.agent_args(&Plan::agent_name(replica)));
+            Role::Agent(proxy) => {
+                command.arg("--supervised").arg("--volume").arg(self.volume(proxy));
+                command.arg("--admin").arg(self.admin_socket(proxy)).arg("--name").arg(Plan::agent_name(proxy));
+                command.args(enrollment.agent_args(&Plan::agent_name(proxy)));
             }
         }
         if self.log.format() == LogFormat::Json {
@@ -158,16 +163,16 @@ impl Plan {
 ///
 /// # Errors
 /// Fails if it lacks one of the other binaries.
-pub fn find_programs() -> Result<PathBuf> {
+pub fn find_binaries() -> Result<PathBuf> {
     let this = std::env::current_exe().context("failed to locate the scalwsctl binary")?;
-    let folder = this.parent().context("the scalwsctl binary has no parent directory")?.to_owned();
+    let directory = this.parent().context("the scalwsctl binary has no parent directory")?.to_owned();
     for role in [Role::Controller, Role::Proxy(0), Role::Agent(0)] {
-        check_program(&folder.join(role.program()))?;
+        check_binary(&directory.join(role.binary()))?;
     }
-    Ok(folder)
+    Ok(directory)
 }
 
-fn check_program(path: &Path) -> Result<()> {
+fn check_binary(path: &Path) -> Result<()> {
     if !path.is_file() {
         anyhow::bail!(
             "{} is missing; scalwsctl, scalws-controller, scalws-agent and scalwsd must be in one directory \

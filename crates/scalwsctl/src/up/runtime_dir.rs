@@ -14,9 +14,9 @@ use rustix::fs::FlockOperation;
 /// The directory name prefix.
 const PREFIX: &str = "scalws-";
 /// The lock file of the running supervisor. An unlocked directory is stale.
-const ALIVE: &str = "alive";
+const LOCK_FILE: &str = "alive";
 /// The age at which a directory without a lock file is stale. A newer one may still be initializing.
-const YOUNG: Duration = Duration::from_secs(60);
+const STALE_AGE: Duration = Duration::from_secs(60);
 /// tmpfs, from linux/magic.h.
 const TMPFS_MAGIC: i64 = 0x0102_1994;
 /// ramfs, from linux/magic.h.
@@ -35,16 +35,16 @@ impl RuntimeDir {
     /// # Errors
     /// Fails if neither is memory-backed and writable.
     pub fn create() -> io::Result<RuntimeDir> {
-        let mut places = vec![PathBuf::from("/dev/shm")];
-        places.extend(std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|p| p.is_absolute()));
+        let mut parents = vec![PathBuf::from("/dev/shm")];
+        parents.extend(std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|p| p.is_absolute()));
         let mut reasons = Vec::new();
-        for place in places {
-            match RuntimeDir::create_in(&place) {
+        for parent in parents {
+            match RuntimeDir::create_in(&parent) {
                 Ok(made) => {
-                    remove_stale(&place);
+                    remove_stale(&parent);
                     return Ok(made);
                 }
-                Err(error) => reasons.push(format!("{}: {error}", place.display())),
+                Err(error) => reasons.push(format!("{}: {error}", parent.display())),
             }
         }
         Err(io::Error::other(format!(
@@ -54,13 +54,13 @@ impl RuntimeDir {
         )))
     }
 
-    fn create_in(place: &Path) -> io::Result<RuntimeDir> {
-        if !is_memory_backed(place)? {
+    fn create_in(parent: &Path) -> io::Result<RuntimeDir> {
+        if !is_memory_backed(parent)? {
             return Err(io::Error::other("not a tmpfs"));
         }
         let mut random = rand::rng();
         for _ in 0..16 {
-            let path = place.join(format!("{PREFIX}{:08x}", random.random::<u32>()));
+            let path = parent.join(format!("{PREFIX}{:08x}", random.random::<u32>()));
             match DirBuilder::new().mode(0o700).create(&path) {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
@@ -70,7 +70,7 @@ impl RuntimeDir {
             let part = path.join("alive.part");
             let alive = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
             rustix::fs::flock(&alive, FlockOperation::NonBlockingLockExclusive)?;
-            fs::rename(part, path.join(ALIVE))?;
+            fs::rename(part, path.join(LOCK_FILE))?;
             return Ok(RuntimeDir { path, _alive: alive });
         }
         Err(io::Error::other("no free name"))
@@ -85,8 +85,8 @@ impl RuntimeDir {
     ///
     /// # Errors
     /// Returns the OS error.
-    pub fn volume(&self, replica: u16) -> io::Result<PathBuf> {
-        let path = self.path.join(format!("r{replica}"));
+    pub fn volume(&self, proxy: u16) -> io::Result<PathBuf> {
+        let path = self.path.join(format!("r{proxy}"));
         DirBuilder::new().mode(0o700).create(&path)?;
         Ok(path)
     }
@@ -100,16 +100,16 @@ impl RuntimeDir {
     }
 }
 
-fn is_memory_backed(place: &Path) -> io::Result<bool> {
+fn is_memory_backed(parent: &Path) -> io::Result<bool> {
     // The type of the field differs between architectures.
     #[allow(clippy::useless_conversion, clippy::unnecessary_cast)]
-    let kind = rustix::fs::statfs(place)?.f_type as i64;
+    let kind = rustix::fs::statfs(parent)?.f_type as i64;
     Ok(kind == TMPFS_MAGIC || kind == RAMFS_MAGIC)
 }
 
 /// Removes this user's stale runtime directories, ignoring failures.
-fn remove_stale(place: &Path) {
-    let Ok(entries) = fs::read_dir(place) else { return };
+fn remove_stale(parent: &Path) {
+    let Ok(entries) = fs::read_dir(parent) else { return };
     for entry in entries.flatten() {
         let name = entry.file_name();
         let ours = name.to_str().and_then(|n| n.strip_prefix(PREFIX)).is_some_and(|rest| {
@@ -119,9 +119,9 @@ fn remove_stale(place: &Path) {
         if !ours || !data.is_dir() || data.uid() != rustix::process::geteuid().as_raw() {
             continue;
         }
-        let stale = match File::open(entry.path().join(ALIVE)) {
+        let stale = match File::open(entry.path().join(LOCK_FILE)) {
             Ok(file) => rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok(),
-            Err(_) => data.modified().ok().and_then(|m| m.elapsed().ok()).is_some_and(|age| age > YOUNG),
+            Err(_) => data.modified().ok().and_then(|m| m.elapsed().ok()).is_some_and(|age| age > STALE_AGE),
         };
         if stale {
             let _ = fs::remove_dir_all(entry.path());

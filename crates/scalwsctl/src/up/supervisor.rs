@@ -12,16 +12,17 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::backoff::Backoff;
-use super::children::{Child, Exited, Role};
+use super::children::{Child, Exited};
 use super::echo::Echo;
 use super::enrollment::Enrollment;
 use super::plan::Plan;
-use super::{live, orphans};
+use super::role::Role;
+use super::{orphans, readiness};
 
 /// The capacity of the exit event channel.
-const WAITING_EVENTS: usize = 256;
+const EVENT_CAPACITY: usize = 256;
 /// The time between SIGTERM and SIGKILL. A proxy drains for 5 s, and shutdown must finish within 10 s.
-const PATIENCE: Duration = Duration::from_secs(8);
+const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long the first start of the agents waits for the controller to listen.
 const CONTROLLER_START: Duration = Duration::from_secs(2);
 
@@ -31,7 +32,7 @@ pub struct Supervisor<'a> {
     keeper: Keeper,
     enrollment: Enrollment,
     children: BTreeMap<Role, Child>,
-    deaths: BTreeMap<Role, Backoff>,
+    exits: BTreeMap<Role, Backoff>,
     /// Pending restarts, with their time and the cause of the exit.
     due: BTreeMap<Role, (Instant, String)>,
     sender: mpsc::Sender<Exited>,
@@ -44,17 +45,17 @@ impl<'a> Supervisor<'a> {
     /// # Errors
     /// Fails if the CA or a join token cannot be written.
     pub fn new(plan: &'a Plan, keeper: Keeper) -> Result<Supervisor<'a>> {
-        let (sender, events) = mpsc::channel(WAITING_EVENTS);
+        let (sender, events) = mpsc::channel(EVENT_CAPACITY);
         let enrollment = Enrollment::create(&plan.runtime.join("ca")).context("failed to set up agent enrollment")?;
-        for replica in 0..plan.replicas {
-            enrollment.write_token(&Plan::agent_name(replica)).context("failed to write a join token")?;
+        for proxy in 0..plan.replicas {
+            enrollment.write_token(&Plan::agent_name(proxy)).context("failed to write a join token")?;
         }
         Ok(Supervisor {
             plan,
             keeper,
             enrollment,
             children: BTreeMap::new(),
-            deaths: BTreeMap::new(),
+            exits: BTreeMap::new(),
             due: BTreeMap::new(),
             sender,
             events,
@@ -78,14 +79,14 @@ impl<'a> Supervisor<'a> {
         let started = self.start_all().await;
         if started.is_ok() {
             self.plan.up_file().write(&self.plan.state).context("failed to write up.json")?;
-            let announcing = tokio::spawn(live::announce(self.plan.clone()));
+            let announcing = tokio::spawn(readiness::announce(self.plan.clone()));
             loop {
                 let next = self.due.values().map(|(at, _)| *at).min();
                 tokio::select! {
                     _ = interrupt.recv() => break,
                     _ = terminate.recv() => break,
                     () = received(&mut hangup) => break,
-                    Some(Exited { role, how }) = self.events.recv() => self.on_end(role, how),
+                    Some(Exited { role, cause }) = self.events.recv() => self.on_exit(role, cause),
                     () = sleep_until(next) => self.restart_due(),
                 }
             }
@@ -115,15 +116,15 @@ impl<'a> Supervisor<'a> {
         Ok(())
     }
 
-    fn on_end(&mut self, role: Role, how: String) {
+    fn on_exit(&mut self, role: Role, cause: String) {
         let Some(child) = self.children.remove(&role) else { return };
         orphans::reap(&self.children.values().map(|c| c.pid).collect());
-        self.plan_restart(role, child.since.elapsed(), how);
+        self.plan_restart(role, child.since.elapsed(), cause);
     }
 
-    fn plan_restart(&mut self, role: Role, ran: Duration, how: String) {
-        let pause = self.deaths.entry(role).or_default().after(ran);
-        self.due.insert(role, (Instant::now() + pause, how));
+    fn plan_restart(&mut self, role: Role, ran: Duration, cause: String) {
+        let pause = self.exits.entry(role).or_default().after(ran);
+        self.due.insert(role, (Instant::now() + pause, cause));
         if pause.is_zero() {
             self.restart_due();
         }
@@ -133,12 +134,12 @@ impl<'a> Supervisor<'a> {
         let now = Instant::now();
         let due: Vec<Role> = self.due.iter().filter(|(_, (at, _))| *at <= now).map(|(role, _)| *role).collect();
         for role in due {
-            let Some((_, how)) = self.due.remove(&role) else { continue };
+            let Some((_, cause)) = self.due.remove(&role) else { continue };
             match self.start(role) {
-                Ok(()) => self.plan.log.say(&format!("restarted {role} ({how})")),
+                Ok(()) => self.plan.log.message(&format!("restarted {role} ({cause})")),
                 Err(error) => {
-                    self.plan.log.say(&format!("failed to restart the {role} ({how}): {error}"));
-                    self.plan_restart(role, Duration::ZERO, how);
+                    self.plan.log.message(&format!("failed to restart the {role} ({cause}): {error}"));
+                    self.plan_restart(role, Duration::ZERO, cause);
                 }
             }
         }
@@ -147,8 +148,8 @@ impl<'a> Supervisor<'a> {
     /// Sends SIGTERM to every child, then SIGKILL after a timeout or a second signal.
     async fn stop(&mut self, interrupt: &mut tokio::signal::unix::Signal, terminate: &mut tokio::signal::unix::Signal) {
         self.due.clear();
-        self.plan.log.say("stopping");
-        let end = Instant::now() + PATIENCE;
+        self.plan.log.message("stopping");
+        let end = Instant::now() + STOP_TIMEOUT;
         let mut killed = false;
         self.signal_all(Signal::TERM);
         while !self.children.is_empty() {
@@ -159,7 +160,7 @@ impl<'a> Supervisor<'a> {
                 () = tokio::time::sleep_until(end), if !killed => {
                     killed = true;
                     for role in self.children.keys() {
-                        self.plan.log.say(&format!("the {role} did not exit within {} s; killing it", PATIENCE.as_secs()));
+                        self.plan.log.message(&format!("the {role} did not exit within {} s; killing it", STOP_TIMEOUT.as_secs()));
                     }
                     self.signal_all(Signal::KILL);
                 }

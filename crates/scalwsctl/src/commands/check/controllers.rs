@@ -5,25 +5,28 @@ use std::time::{Duration, SystemTime};
 
 use status::{AgentState, FleetStatus, Overview};
 
-use super::survey::{Replica, Seen, Survey};
+use super::snapshot::{Fetched, Replica, Snapshot};
 use super::{Check, Finding};
 use crate::client::Target;
-use crate::commands::agents::counted;
+use crate::commands::agents::state_counts;
 use crate::commands::suggestion;
-use crate::output::{count, span};
+use crate::output::{count, format_duration};
 
 const EXPIRY: &str = "scalws_controller_certificate_expiration_timestamp_seconds ";
 
-pub(super) fn judge(survey: &Survey, target: &Target, now: SystemTime) -> Vec<Finding> {
-    let mut findings: Vec<Finding> = survey.replicas.iter().flat_map(|(name, seen)| replica(name, seen)).collect();
-    findings.extend(certificates(&survey.replicas, now));
+pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) -> Vec<Finding> {
+    let mut findings: Vec<Finding> =
+        snapshot.replicas.iter().flat_map(|(name, fetched)| replica(name, fetched)).collect();
+    findings.extend(certificates(&snapshot.replicas, now));
     let check = Check("leader");
-    match &survey.overview {
+    match &snapshot.overview {
         None => {}
-        Some(Err(error)) => findings.push(check.missed(
+        Some(Err(error)) => findings.push(check.lookup_failed(
             error,
             match target {
-                Target::Cluster(_) => "proxies keep their current configuration; a ready controller replica takes over within seconds",
+                Target::Cluster(_) => {
+                    "proxies keep their current configuration; a ready controller replica takes over within seconds"
+                }
                 Target::Up(_) => "start it with `scalwsctl up DIR`, or read its log",
                 Target::Socket(_) => "pass the socket of the leader",
             },
@@ -48,36 +51,38 @@ pub(super) fn judge(survey: &Survey, target: &Target, now: SystemTime) -> Vec<Fi
     findings
 }
 
-fn replica(name: &str, seen: &Seen<Replica>) -> Vec<Finding> {
+fn replica(name: &str, fetched: &Fetched<Replica>) -> Vec<Finding> {
     let check = Check("connectivity");
-    let ready = match seen {
+    let ready = match fetched {
         Ok(replica) => &replica.ready,
         Err(error) => {
-            let missed =
-                check.missed(error, "check that it is running and, in a cluster, that `kubectl port-forward` reaches it");
-            return vec![Finding { message: format!("{name}: {}", missed.message), ..missed }];
+            let lookup_failed = check.lookup_failed(
+                error,
+                "check that it is running and, in a cluster, that `kubectl port-forward` reaches it",
+            );
+            return vec![Finding { message: format!("{name}: {}", lookup_failed.message), ..lookup_failed }];
         }
     };
     let text = ready.text();
     // `/readyz` lists one problem per line after the readiness line.
-    let troubles = text.lines().skip(usize::from(ready.status.is_success())).filter(|line| !line.starts_with("held: "));
-    let way_out = "check its RBAC permissions and its connection to the API server; it retries automatically";
-    let findings = troubles.map(|trouble| check.failed(format!("{name}: {trouble}"), way_out));
-    check.unless(findings.collect(), format!("{name} is reachable and its watches are healthy"))
+    let problems = text.lines().skip(usize::from(ready.status.is_success())).filter(|line| !line.starts_with("held: "));
+    let fix = "check its RBAC permissions and its connection to the API server; it retries automatically";
+    let findings = problems.map(|problem| check.failed(format!("{name}: {problem}"), fix));
+    check.or_ok(findings.collect(), format!("{name} is reachable and its watches are healthy"))
 }
 
 /// Checks the controller server certificate that expires first.
-fn certificates(replicas: &[(String, Seen<Replica>)], now: SystemTime) -> Option<Finding> {
-    let ends = replicas.iter().filter_map(|(name, seen)| {
-        let seconds = seen.as_ref().ok()?.metrics.lines().find_map(|line| line.strip_prefix(EXPIRY))?;
+fn certificates(replicas: &[(String, Fetched<Replica>)], now: SystemTime) -> Option<Finding> {
+    let ends = replicas.iter().filter_map(|(name, fetched)| {
+        let seconds = fetched.as_ref().ok()?.metrics.lines().find_map(|line| line.strip_prefix(EXPIRY))?;
         let end = Duration::try_from_secs_f64(seconds.parse().ok()?).ok().filter(|end| !end.is_zero())?;
         Some((SystemTime::UNIX_EPOCH.checked_add(end)?, name))
     });
     let (check, (end, name)) = (Check("certificates"), ends.min()?);
     Some(match end.duration_since(now) {
-        Ok(left) => check.ok(format!("the controller certificates are valid for at least {}", span(left))),
+        Ok(left) => check.ok(format!("the controller certificates are valid for at least {}", format_duration(left))),
         Err(past) => check.failed(
-            format!("the certificate of {name} expired {} ago, so agents reject it", span(past.duration())),
+            format!("the certificate of {name} expired {} ago, so agents reject it", format_duration(past.duration())),
             "check its log for renewal errors, and check for clock skew",
         ),
     })
@@ -86,8 +91,8 @@ fn certificates(replicas: &[(String, Seen<Replica>)], now: SystemTime) -> Option
 fn agents(fleet: &FleetStatus, target: &Target) -> Vec<Finding> {
     let check = Check("agents");
     if fleet.agents.is_empty() {
-        let way_out = "check that its workload has pods, and check the agent logs for connection errors";
-        return vec![check.failed(format!("fleet {} has no agent", fleet.name), way_out)];
+        let fix = "check that its workload has pods, and check the agent logs for connection errors";
+        return vec![check.failed(format!("fleet {} has no agent", fleet.name), fix)];
     }
     let namespace = fleet.name.split('/').next().unwrap_or_default();
     let findings = fleet.agents.iter().filter_map(|agent| {
@@ -100,14 +105,16 @@ fn agents(fleet: &FleetStatus, target: &Target) -> Vec<Finding> {
         Some(match agent.state {
             AgentState::Current => return None,
             AgentState::Outdated => check.failed(message, "run the same release on proxies and controllers"),
-            AgentState::Absent => check.failed(message, format!("check that it is running and can reach the controller: {log}")),
+            AgentState::Absent => {
+                check.failed(message, format!("check that it is running and can reach the controller: {log}"))
+            }
             AgentState::Refused => check.failed(message, log),
             AgentState::Lagging if agent.behind_us > Some(push::limits::PUSH_MS * 1_000) => check.failed(message, log),
             AgentState::Lagging => check.warning(message, format!("if this persists: {log}")),
             AgentState::NotLive => check.failed(message, suggestion("agents", target)),
         })
     });
-    check.unless(findings.collect(), format!("fleet {}: {}", fleet.name, counted(fleet)))
+    check.or_ok(findings.collect(), format!("fleet {}: {}", fleet.name, state_counts(fleet)))
 }
 
 fn versions(overview: &Overview) -> Finding {
@@ -119,7 +126,9 @@ fn versions(overview: &Overview) -> Finding {
     let message = format!("controller {}, proxies {proxies}, scalwsctl {own}", overview.version);
     match are_equal {
         true => check.ok(message),
-        false => check.warning(message, "adjacent releases are compatible; finish this upgrade before starting another"),
+        false => {
+            check.warning(message, "adjacent releases are compatible; finish this upgrade before starting another")
+        }
     }
 }
 
@@ -127,18 +136,18 @@ fn versions(overview: &Overview) -> Finding {
 mod tests {
     use super::super::Outcome;
     use super::*;
-    use crate::client::Answer;
+    use crate::client::Response;
 
     #[test]
     fn a_ready_controller_can_fail_the_watch_certificate_and_version_checks() {
-        let ready = Answer { status: http::StatusCode::OK, body: "ready\nSecret is not watched: 403\n".into() };
-        let survey = Survey {
+        let ready = Response { status: http::StatusCode::OK, body: "ready\nSecret is not watched: 403\n".into() };
+        let snapshot = Snapshot {
             replicas: vec![("c".to_owned(), Ok(Replica { ready, metrics: format!("{EXPIRY}100\n") }))],
             overview: Some(Ok(Overview { version: "99.0.0".to_owned(), ..Overview::default() })),
-            ..Survey::default()
+            ..Snapshot::default()
         };
-        let findings = judge(&survey, &Target::Up("s".into()), SystemTime::UNIX_EPOCH + Duration::from_secs(101));
-        let unwell: Vec<_> = findings.iter().filter(|one| one.outcome != Outcome::Ok).map(|one| one.check).collect();
-        assert_eq!(unwell, ["connectivity", "certificates", "versions"]);
+        let findings = evaluate(&snapshot, &Target::Up("s".into()), SystemTime::UNIX_EPOCH + Duration::from_secs(101));
+        let unhealthy: Vec<_> = findings.iter().filter(|one| one.outcome != Outcome::Ok).map(|one| one.check).collect();
+        assert_eq!(unhealthy, ["connectivity", "certificates", "versions"]);
     }
 }

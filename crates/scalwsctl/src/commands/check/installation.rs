@@ -5,20 +5,20 @@ use std::time::SystemTime;
 use pki::{bundle_from_pem, validity_of};
 use serde_json::Value;
 
-use super::survey::{Installed, Namespace, Seen, is_over};
+use super::snapshot::{Fetched, Installed, Namespace, is_terminated};
 use super::{Check, Finding};
 use crate::client::ClientError;
 use crate::client::cluster::{Installation, list, named, text};
-use crate::output::{count, span};
+use crate::output::{count, format_duration};
 
 /// The oldest supported Kubernetes minor version; matches the chart's `kubeVersion`.
 const OLDEST_MINOR: u32 = 31;
 
-pub(super) fn server(version: &Seen<Value>) -> Finding {
+pub(super) fn server(version: &Fetched<Value>) -> Finding {
     let check = Check("api-server");
     let version = match version {
         Ok(version) => text(&version["gitVersion"]),
-        Err(error) => return check.missed(error, "check that `kubectl version` works with the same context"),
+        Err(error) => return check.lookup_failed(error, "check that `kubectl version` works with the same context"),
     };
     match version.split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok()) {
         Some(..OLDEST_MINOR) => {
@@ -28,36 +28,34 @@ pub(super) fn server(version: &Seen<Value>) -> Finding {
     }
 }
 
-pub(super) fn definition(seen: &Seen<Value>) -> Finding {
+pub(super) fn crd(fetched: &Fetched<Value>) -> Finding {
     let check = Check("crds");
-    let way_out = "install or upgrade the chart scalws-crds, or: scalwsctl crds | kubectl apply --server-side -f -";
-    let there = match seen {
-        Ok(there) => there,
-        Err(ClientError::Absent(_)) => return check.failed("the ProxyFleet CRD is not installed", way_out),
+    let fix = "install or upgrade the chart scalws-crds, or: scalwsctl crds | kubectl apply --server-side -f -";
+    let installed = match fetched {
+        Ok(installed) => installed,
+        Err(ClientError::NotFound(_)) => return check.failed("the ProxyFleet CRD is not installed", fix),
         Err(error) => return check.unknown(error),
     };
     let ours = &translate::objects::fleet_definition()["spec"]["versions"][0];
     let name = text(&ours["name"]);
-    let served = list(&there["spec"]["versions"]).iter().find(|one| one["name"] == name && one["served"] == true);
-    let Some(served) = served.filter(|_| holds(there, "Established")) else {
-        return check.failed(format!("ProxyFleet {name} is not served"), way_out);
+    let served = list(&installed["spec"]["versions"]).iter().find(|one| one["name"] == name && one["served"] == true);
+    let Some(served) = served.filter(|_| is_true(installed, "Established")) else {
+        return check.failed(format!("ProxyFleet {name} is not served"), fix);
     };
     match missing_field(&ours["schema"]["openAPIV3Schema"], &served["schema"]["openAPIV3Schema"]) {
-        Some(field) => {
-            check.warning(format!("the ProxyFleet CRD is outdated: the API server drops {field}"), way_out)
-        }
+        Some(field) => check.warning(format!("the ProxyFleet CRD is outdated: the API server drops {field}"), fix),
         None => check.ok(format!("ProxyFleet {name} has every field of this release")),
     }
 }
 
 /// Returns the first field of the expected schema that the installed schema lacks.
-fn missing_field(ours: &Value, there: &Value) -> Option<String> {
+fn missing_field(ours: &Value, installed: &Value) -> Option<String> {
     if let Some(items) = ours.get("items") {
-        return missing_field(items, &there["items"]);
+        return missing_field(items, &installed["items"]);
     }
-    ours["properties"].as_object()?.iter().find_map(|(name, ours)| match there["properties"].get(name) {
+    ours["properties"].as_object()?.iter().find_map(|(name, ours)| match installed["properties"].get(name) {
         None => Some(name.clone()),
-        Some(there) => missing_field(ours, there).map(|below| format!("{name}.{below}")),
+        Some(installed) => missing_field(ours, installed).map(|below| format!("{name}.{below}")),
     })
 }
 
@@ -65,27 +63,29 @@ fn conditions(object: &Value) -> impl Iterator<Item = &Value> {
     list(&object["status"]["conditions"]).iter()
 }
 
-fn holds(object: &Value, kind: &str) -> bool {
+fn is_true(object: &Value, kind: &str) -> bool {
     conditions(object).any(|condition| condition["type"] == kind && condition["status"] == "True")
 }
 
-pub(super) fn judge(installed: &Installed, now: SystemTime) -> Vec<Finding> {
-    let mut findings = rights(&installed.denied);
+pub(super) fn evaluate(installed: &Installed, now: SystemTime) -> Vec<Finding> {
+    let mut findings = rbac(&installed.denied);
     findings.push(deployment(&installed.installation));
     findings.extend(installed.namespaces.iter().flat_map(pods));
-    findings.extend(installed.namespaces.iter().map(|namespace| trust(namespace, now)));
+    findings.extend(installed.namespaces.iter().map(|namespace| ca_bundle(namespace, now)));
     findings.extend(fleets(&installed.fleets));
     findings
 }
 
-fn rights(denied: &Seen<Vec<String>>) -> Vec<Finding> {
+fn rbac(denied: &Fetched<Vec<String>>) -> Vec<Finding> {
     let check = Check("rbac");
-    let way_out = "run `helm upgrade` to restore the chart's roles and bindings";
+    let fix = "run `helm upgrade` to restore the chart's roles and bindings";
     let findings = match denied {
-        Ok(all) => all.iter().map(|what| check.failed(format!("the controller is not allowed to {what}"), way_out)).collect(),
+        Ok(all) => {
+            all.iter().map(|what| check.failed(format!("the controller is not allowed to {what}"), fix)).collect()
+        }
         Err(error) => vec![check.unknown(error)],
     };
-    check.unless(findings, "the controller has all required permissions")
+    check.or_ok(findings, "the controller has all required permissions")
 }
 
 fn deployment(Installation { namespace, name, deployment }: &Installation) -> Finding {
@@ -108,15 +108,18 @@ fn deployment(Installation { namespace, name, deployment }: &Installation) -> Fi
 fn pods(Namespace { name: namespace, pods, .. }: &Namespace) -> Vec<Finding> {
     let check = Check("pods");
     let pods: Vec<&Value> = match pods {
-        Ok(pods) => pods.iter().filter(|pod| !is_over(pod)).collect(),
+        Ok(pods) => pods.iter().filter(|pod| !is_terminated(pod)).collect(),
         Err(error) => return vec![check.unknown(error)],
     };
-    let findings = pods.iter().filter(|pod| !holds(pod, "Ready")).map(|pod| {
-        let (why, look) = unready(pod);
+    let findings = pods.iter().filter(|pod| !is_true(pod, "Ready")).map(|pod| {
+        let (why, command) = unready(pod);
         let node = pod["spec"]["nodeName"].as_str().unwrap_or("no node");
-        check.failed(format!("{} on {node} is not ready: {why}", named(pod)), format!("kubectl -n {namespace} {look}"))
+        check.failed(
+            format!("{} on {node} is not ready: {why}", named(pod)),
+            format!("kubectl -n {namespace} {command}"),
+        )
     });
-    check.unless(findings.collect(), format!("{} ready in {namespace}", count(pods.len(), "pod")))
+    check.or_ok(findings.collect(), format!("{} ready in {namespace}", count(pods.len(), "pod")))
 }
 
 /// Returns why a pod is not ready, and a kubectl command that shows details.
@@ -124,8 +127,8 @@ fn unready(pod: &Value) -> (String, String) {
     let name = text(&pod["metadata"]["name"]);
     let describe = format!("describe pod {name}");
     let Some(status) = list(&pod["status"]["containerStatuses"]).iter().find(|status| status["ready"] != true) else {
-        let said = conditions(pod).find_map(|condition| condition["message"].as_str());
-        return (said.unwrap_or("its node reports no status").to_owned(), describe);
+        let message = conditions(pod).find_map(|condition| condition["message"].as_str());
+        return (message.unwrap_or("its node reports no status").to_owned(), describe);
     };
     let container = text(&status["name"]);
     let (waiting, ended) = (&status["state"]["waiting"], &status["lastState"]["terminated"]);
@@ -134,44 +137,48 @@ fn unready(pod: &Value) -> (String, String) {
         "" if status["state"]["running"].is_null() => (format!("container {container} has exited"), logs),
         "" => (format!("container {container} is failing its readiness probe"), logs),
         "CrashLoopBackOff" => (
-            format!("container {container} is in CrashLoopBackOff ({}, exit code {})", text(&ended["reason"]), ended["exitCode"]),
+            format!(
+                "container {container} is in CrashLoopBackOff ({}, exit code {})",
+                text(&ended["reason"]),
+                ended["exitCode"]
+            ),
             format!("{logs} --previous"),
         ),
         reason => (format!("container {container} is waiting: {reason} {}", text(&waiting["message"])), describe),
     }
 }
 
-fn trust(Namespace { name, trust, .. }: &Namespace, now: SystemTime) -> Finding {
-    let check = Check("authority");
-    let way_out = "the leader rotates and publishes the CA bundle; check that there is a leader, and read its log";
-    let map = match trust {
+fn ca_bundle(Namespace { name, ca_bundle, .. }: &Namespace, now: SystemTime) -> Finding {
+    let check = Check("ca");
+    let fix = "the leader rotates and publishes the CA bundle; check that there is a leader, and read its log";
+    let map = match ca_bundle {
         Ok(map) => map,
-        Err(ClientError::Absent(why)) => {
-            return check.failed(format!("proxies in {name} cannot start: {why}"), way_out);
+        Err(ClientError::NotFound(why)) => {
+            return check.failed(format!("proxies in {name} cannot start: {why}"), fix);
         }
         Err(error) => return check.unknown(error),
     };
     let bundle = bundle_from_pem(text(&map["data"]["ca.crt"])).unwrap_or_default();
     let Some(newest) = bundle.iter().filter_map(|one| validity_of(one).ok()).max_by_key(|one| one.not_after) else {
-        return check.failed(format!("ca.crt of ConfigMap {} has no certificate", named(map)), way_out);
+        return check.failed(format!("ca.crt of ConfigMap {} has no certificate", named(map)), fix);
     };
     let life = newest.not_after.duration_since(newest.signed_at).unwrap_or_default();
     let what = format!("the CA certificate in namespace {name}");
     match newest.not_after.duration_since(now) {
-        Err(past) => check.failed(format!("{what} expired {} ago", span(past.duration())), way_out),
+        Err(past) => check.failed(format!("{what} expired {} ago", format_duration(past.duration())), fix),
         // Rotation is due at half the lifetime.
         Ok(left) if left < life / 4 => {
-            check.warning(format!("{what} expires in {} and has not been rotated", span(left)), way_out)
+            check.warning(format!("{what} expires in {} and has not been rotated", format_duration(left)), fix)
         }
-        Ok(left) => check.ok(format!("{what} is valid for {}", span(left))),
+        Ok(left) => check.ok(format!("{what} is valid for {}", format_duration(left))),
     }
 }
 
-fn fleets(fleets: &Seen<Vec<Value>>) -> Vec<Finding> {
+fn fleets(fleets: &Fetched<Vec<Value>>) -> Vec<Finding> {
     let check = Check("fleets");
     let fleets = match fleets {
         Ok(fleets) if !fleets.is_empty() => fleets,
-        Ok(_) | Err(ClientError::Absent(_)) => {
+        Ok(_) | Err(ClientError::NotFound(_)) => {
             return vec![
                 check.failed("there is no ProxyFleet, so no proxy can enroll", "run `helm upgrade` to recreate it"),
             ];
@@ -181,22 +188,21 @@ fn fleets(fleets: &Seen<Vec<Value>>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for fleet in fleets {
         if conditions(fleet).next().is_none() {
-            let way_out = "check that there is a leader and that controller.watchNamespaces includes the namespace";
-            findings.push(check.warning(format!("ProxyFleet {} has no status", named(fleet)), way_out));
+            let fix = "check that there is a leader and that controller.watchNamespaces includes the namespace";
+            findings.push(check.warning(format!("ProxyFleet {} has no status", named(fleet)), fix));
         }
         for condition in conditions(fleet).filter(|condition| condition["status"] == "False") {
-            let way_out = match text(&condition["type"]) {
+            let fix = match text(&condition["type"]) {
                 "Accepted" => "fix its spec",
                 "Consented" => "reference it in spec.parameters of an IngressClass",
                 "TrustPublished" => "grant the controller a Role for that ConfigMap, as the chart does",
                 // The `agents` check covers agent health.
                 _ => continue,
             };
-            findings
-                .push(check.failed(format!("ProxyFleet {}: {}", named(fleet), text(&condition["message"])), way_out));
+            findings.push(check.failed(format!("ProxyFleet {}: {}", named(fleet), text(&condition["message"])), fix));
         }
     }
-    check.unless(findings, format!("{}, accepted and referenced by a class", count(fleets.len(), "ProxyFleet")))
+    check.or_ok(findings, format!("{}, accepted and referenced by a class", count(fleets.len(), "ProxyFleet")))
 }
 
 #[cfg(test)]
@@ -207,13 +213,13 @@ mod tests {
 
     #[test]
     fn an_outdated_crd_is_reported_with_its_missing_field() {
-        let mut there = translate::objects::fleet_definition();
-        assert_eq!(definition(&Ok(there.clone())).outcome, Outcome::Failed, "not established");
-        there["status"] = json!({ "conditions": [{ "type": "Established", "status": "True" }] });
-        assert_eq!(definition(&Ok(there.clone())).outcome, Outcome::Ok);
+        let mut installed = translate::objects::fleet_definition();
+        assert_eq!(crd(&Ok(installed.clone())).outcome, Outcome::Failed, "not established");
+        installed["status"] = json!({ "conditions": [{ "type": "Established", "status": "True" }] });
+        assert_eq!(crd(&Ok(installed.clone())).outcome, Outcome::Ok);
         let listener = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/listeners/items/properties";
-        there.pointer_mut(listener).unwrap().as_object_mut().unwrap().remove("port");
-        assert!(definition(&Ok(there)).message.ends_with("drops spec.listeners.port"));
+        installed.pointer_mut(listener).unwrap().as_object_mut().unwrap().remove("port");
+        assert!(crd(&Ok(installed)).message.ends_with("drops spec.listeners.port"));
     }
 
     #[test]
@@ -224,7 +230,8 @@ mod tests {
         let pem = parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
         let outcome = |pem: &str, at| {
             let map = Ok(json!({ "data": { "ca.crt": pem } }));
-            trust(&Namespace { name: "a".to_owned(), pods: Ok(Vec::new()), trust: map }, year(at).into()).outcome
+            ca_bundle(&Namespace { name: "a".to_owned(), pods: Ok(Vec::new()), ca_bundle: map }, year(at).into())
+                .outcome
         };
         assert_eq!([2026, 2029, 2031].map(|at| outcome(&pem, at)), [Outcome::Ok, Outcome::Warning, Outcome::Failed]);
         assert_eq!(outcome("nonsense", 2026), Outcome::Failed);
@@ -236,9 +243,9 @@ mod tests {
             "name": "agent", "state": { "waiting": { "reason": "CrashLoopBackOff" } },
             "lastState": { "terminated": { "reason": "OOMKilled", "exitCode": 137 } },
         }] } });
-        let (why, look) = unready(&pod);
+        let (why, command) = unready(&pod);
         assert_eq!(
-            [why, look],
+            [why, command],
             ["container agent is in CrashLoopBackOff (OOMKilled, exit code 137)", "logs p -c agent --previous"]
         );
     }

@@ -10,8 +10,8 @@ use flate2::write::GzEncoder;
 use serde_json::Value;
 
 use super::redact::redact;
-use crate::commands::check::survey::Seen;
-use crate::output::{clean, clean_json};
+use crate::commands::check::snapshot::Fetched;
+use crate::output::{sanitize, sanitize_json};
 
 pub(super) struct Bundle {
     archive: tar::Builder<GzEncoder<File>>,
@@ -29,12 +29,12 @@ impl Bundle {
     }
 
     /// Adds a text file, or records why it is missing.
-    pub(super) fn text(&mut self, name: &str, text: Seen<String>) -> io::Result<()> {
+    pub(super) fn text(&mut self, name: &str, text: Fetched<String>) -> io::Result<()> {
         let text = match text {
             // The recipient may print the file. JSON escapes are harmless in the other files too.
-            Ok(text) => clean_json(&text),
+            Ok(text) => sanitize_json(&text),
             Err(error) => {
-                self.miss(name, &error.to_string());
+                self.record_missing(name, &error.to_string());
                 return Ok(());
             }
         };
@@ -48,7 +48,7 @@ impl Bundle {
     }
 
     /// Adds redacted Kubernetes objects.
-    pub(super) fn objects(&mut self, name: &str, objects: Seen<impl Into<Value>>) -> io::Result<()> {
+    pub(super) fn objects(&mut self, name: &str, objects: Fetched<impl Into<Value>>) -> io::Result<()> {
         let text = objects.map(Into::into).map(|mut objects| {
             redact(&mut objects);
             format!("{objects:#}\n")
@@ -56,8 +56,8 @@ impl Bundle {
         self.text(&format!("{name}.json"), text)
     }
 
-    pub(super) fn miss(&mut self, what: &str, why: &str) {
-        self.missing.push(clean(&format!("{what}: {why}")) + "\n");
+    pub(super) fn record_missing(&mut self, what: &str, why: &str) {
+        self.missing.push(sanitize(&format!("{what}: {why}")) + "\n");
     }
 
     /// Finishes the archive and returns the number of missing parts.

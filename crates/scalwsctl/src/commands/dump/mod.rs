@@ -13,12 +13,13 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 use status::AgentState;
 
-use super::check::survey::{Installed, Survey, is_controller};
-use super::{DONE, check};
+use super::check;
+use super::check::snapshot::{Installed, Snapshot, is_controller};
 use crate::cli::DumpArguments;
-use crate::client::cluster::{Cluster, OF_THE_CHART, list, named, text};
+use crate::client::cluster::{CHART_SELECTOR, Cluster, list, named, text};
 use crate::client::{Controller, Target};
-use crate::output::{Paint, answer, clean, count, note};
+use crate::exit_code::SUCCESS;
+use crate::output::{Paint, count, print_note, print_out, sanitize};
 use bundle::Bundle;
 
 /// The maximum number of pods whose logs are collected.
@@ -26,10 +27,10 @@ const PODS: usize = 30;
 /// The query that limits the size of each log.
 const LOG: &str = "tailLines=5000&limitBytes=8388608";
 /// Concurrent log requests. Each request to a failed node takes the full timeout.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 pub(super) async fn run(target: &Target, arguments: &DumpArguments) -> Result<u8> {
-    note(&clean(&format!("# {target}")));
+    print_note(&sanitize(&format!("# {target}")));
     let now = Timestamp::try_from(SystemTime::now())?;
     let usual = || format!("scalws-dump-{}.tar.gz", now.strftime("%Y%m%dT%H%M%SZ")).into();
     let path = arguments.file.clone().unwrap_or_else(usual);
@@ -41,35 +42,35 @@ pub(super) async fn run(target: &Target, arguments: &DumpArguments) -> Result<u8
     };
     let missing = written.await.with_context(|| format!("failed to write {}", path.display()))?;
     if missing > 0 {
-        note(&format!("{} could not be collected; see missing.txt in the bundle.", count(missing, "part")));
+        print_note(&format!("{} could not be collected; see missing.txt in the bundle.", count(missing, "part")));
     }
-    note("No Secret was read. The bundle contains names, hosts, paths and addresses; review it before sharing.");
-    answer(&path.display().to_string());
-    Ok(DONE)
+    print_note("No Secret was read. The bundle contains names, hosts, paths and addresses; review it before sharing.");
+    print_out(&path.display().to_string());
+    Ok(SUCCESS)
 }
 
 async fn fill(bundle: &mut Bundle, target: &Target) -> io::Result<()> {
-    let survey = Survey::take(target).await;
-    let findings = check::judge(&survey, target, SystemTime::now());
+    let snapshot = Snapshot::take(target).await;
+    let findings = check::evaluate(&snapshot, target, SystemTime::now());
     bundle.text("check.txt", Ok(check::render(&findings, true, Paint::plain())))?;
-    match &survey.overview {
+    match &snapshot.overview {
         Some(Ok(_)) => {
             let reply = super::status::fetch(&mut Controller::at(target.clone()), target).await;
             bundle.text("status.json", reply.map(|reply| reply.text()))?;
         }
-        Some(Err(error)) => bundle.miss("status.json", &error.to_string()),
-        None => bundle.miss("the installation", "not found; see check.txt"),
+        Some(Err(error)) => bundle.record_missing("status.json", &error.to_string()),
+        None => bundle.record_missing("the installation", "not found; see check.txt"),
     }
-    for (name, replica) in &survey.replicas {
+    for (name, replica) in &snapshot.replicas {
         let metrics = replica.as_ref().map(|replica| replica.metrics.clone()).map_err(Clone::clone);
         bundle.text(&format!("metrics/{name}.txt"), metrics)?;
     }
-    if let Some(definition) = &survey.definition {
-        bundle.objects("objects/crd", definition.clone())?;
+    if let Some(crd) = &snapshot.crd {
+        bundle.objects("objects/crd", crd.clone())?;
     }
-    if let (Target::Cluster(cluster), Some(Ok(installed))) = (target, &survey.installed) {
+    if let (Target::Cluster(cluster), Some(Ok(installed))) = (target, &snapshot.installed) {
         objects(bundle, cluster, installed).await?;
-        let agents = survey.overview.iter().flatten().flat_map(|all| &all.fleets).flat_map(|fleet| &fleet.agents);
+        let agents = snapshot.overview.iter().flatten().flat_map(|all| &all.fleets).flat_map(|fleet| &fleet.agents);
         let current = agents.filter(|agent| agent.state == AgentState::Current).map(|agent| agent.name.as_str());
         logs(bundle, cluster, installed, &current.collect()).await?;
     }
@@ -85,7 +86,7 @@ async fn objects(bundle: &mut Bundle, cluster: &Cluster, installed: &Installed) 
         bundle.objects(&format!("objects/{name}/pods"), namespace.pods.clone())?;
         let mut ours: BTreeSet<String> = namespace.pods.iter().chain(&installed.fleets).flatten().map(named).collect();
         for (api, kind) in [("apis/apps/v1", "deployments"), ("apis/apps/v1", "daemonsets"), ("api/v1", "services")] {
-            let objects = cluster.items(&format!("/{api}/namespaces/{name}/{kind}?{OF_THE_CHART}")).await;
+            let objects = cluster.items(&format!("/{api}/namespaces/{name}/{kind}?{CHART_SELECTOR}")).await;
             ours.extend(objects.iter().flatten().map(named));
             bundle.objects(&format!("objects/{name}/{kind}"), objects)?;
         }
@@ -108,7 +109,7 @@ async fn logs(
     let mut pods: Vec<&Value> = installed.namespaces.iter().flat_map(|namespace| &namespace.pods).flatten().collect();
     pods.sort_by_key(|pod| (!is_controller(pod), current.contains(text(&pod["metadata"]["name"]))));
     if pods.len() > PODS {
-        bundle.miss(
+        bundle.record_missing(
             &format!("logs of {}", count(pods.len() - PODS, "pod")),
             &format!("limited to {PODS} pods, unhealthy ones first"),
         );
@@ -127,9 +128,9 @@ async fn logs(
         }
     }
     let mut logs =
-        stream::iter(wanted).map(async |(file, path)| (file, cluster.read(&path).await)).buffer_unordered(AT_ONCE);
+        stream::iter(wanted).map(async |(file, path)| (file, cluster.read(&path).await)).buffer_unordered(CONCURRENCY);
     while let Some((file, log)) = logs.next().await {
-        bundle.text(&file, log.map(|log| redact::without_requests(&log)))?;
+        bundle.text(&file, log.map(|log| redact::strip_access_log(&log)))?;
     }
     Ok(())
 }

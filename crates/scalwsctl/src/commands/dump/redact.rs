@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// The chart's containers. The settings and logs of other containers may contain secrets.
 pub(super) const CONTAINERS: [&str; 3] = ["controller", "agent", "scalwsd"];
-const LEFT_OUT: &str = "(redacted)";
+const REDACTED: &str = "(redacted)";
 
 /// Redacts an object, or a list of them.
 pub(super) fn redact(value: &mut Value) {
@@ -20,11 +20,11 @@ pub(super) fn redact(value: &mut Value) {
             for (key, field) in fields {
                 match key.as_str() {
                     // `value` covers environment variables and probe headers; the last two are volume settings.
-                    "annotations" | "value" | "exec" | "volumeAttributes" | "options" => *field = LEFT_OUT.into(),
+                    "annotations" | "value" | "exec" | "volumeAttributes" | "options" => *field = REDACTED.into(),
                     // No ScalWS flag takes a secret, but a URL may contain one.
                     "args" | "command" => (field.as_array_mut().into_iter().flatten())
                         .filter(|argument| argument.as_str().is_some_and(|text| text.contains("://")))
-                        .for_each(|argument| *argument = LEFT_OUT.into()),
+                        .for_each(|argument| *argument = REDACTED.into()),
                     _ => redact(field),
                 }
             }
@@ -34,7 +34,7 @@ pub(super) fn redact(value: &mut Value) {
 }
 
 /// Removes access log lines of either format, because query strings may contain tokens.
-pub(super) fn without_requests(log: &str) -> String {
+pub(super) fn strip_access_log(log: &str) -> String {
     let begins_with_address =
         |line: &str| line.split(' ').next().is_some_and(|word| word.parse::<std::net::IpAddr>().is_ok());
     log.split_inclusive('\n').filter(|line| !line.contains(r#"{"time":"#) && !begins_with_address(line)).collect()
@@ -48,7 +48,7 @@ mod tests {
     fn access_log_lines_are_removed_and_other_lines_kept() {
         let kept = "{\"timestamp\":\"t\"}\nthread 'main' panicked\n";
         let log = format!("{{\"time\":\"t\",\"target\":\"/?CANARY\"}}\n{kept}::1 - - [t] \"GET /?CANARY");
-        assert_eq!(without_requests(&log), kept);
+        assert_eq!(strip_access_log(&log), kept);
     }
 
     #[test]

@@ -11,11 +11,12 @@ use serde::Serialize;
 use status::{AtAgent, EventType, Excerpts, ObjectStatus, Why};
 use translate::Settings;
 
-use super::{DONE, FAILED, UNKNOWN, USAGE, ask, lint};
+use super::{lint, run_with_target};
 use crate::cli::ExplainArguments;
 use crate::client::{Controller, Target};
+use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::explain::{Explanation, Request, Resources, Stage, explain};
-use crate::output::{clean, say, show};
+use crate::output::{print_error, sanitize, show};
 
 /// The command's output.
 #[derive(Debug, Serialize)]
@@ -42,47 +43,47 @@ struct Warning {
 
 pub(super) fn run(arguments: &ExplainArguments) -> u8 {
     match &arguments.dir {
-        None => ask(&arguments.at, UNKNOWN, async |at| of_controller(at, arguments).await),
-        Some(folder) => of_folder(folder, arguments).unwrap_or_else(|error| {
-            say(&clean(&format!("{error:#}")));
+        None => run_with_target(&arguments.target, UNKNOWN, async |at| from_controller(at, arguments).await),
+        Some(directory) => from_directory(directory, arguments).unwrap_or_else(|error| {
+            print_error(&sanitize(&format!("{error:#}")));
             UNKNOWN
         }),
     }
 }
 
-fn of_folder(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
-    let mut folder =
+fn from_directory(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
+    let mut directory =
         manifests::read(path).with_context(|| format!("failed to read the manifest directory {}", path.display()))?;
     let settings = Settings {
         allow_loopback_endpoints: arguments.echo,
         cross_namespace_paths: arguments.cross_namespace_paths,
         ..Settings::local(80, 443)
     };
-    let translation = translate::translate(&lint::world(&folder, settings));
+    let translation = translate::translate(&lint::cluster_state(&directory, settings));
     let fleets = translation.fleets.iter().map(|(name, fleet)| Ok((name.to_string(), Resources::of_fleet(fleet)?)));
     let Some(mut report) = Report::new(fleets.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
     let concerned = report.concerned();
     for (object, draft) in translation.drafts.iter().filter(|(object, _)| concerned.contains(&object.to_string())) {
         report.warn_of(lint::status_of(&object.reference(), draft));
     }
-    let unread = folder.take_findings().into_iter().find(|(_, findings)| !findings.is_empty());
+    let unread = directory.take_findings().into_iter().find(|(_, findings)| !findings.is_empty());
     report.doubt =
         unread.map(|(file, _)| format!("{} has errors; run `scalwsctl lint` for details", display_path(&file)));
     report.show(arguments)
 }
 
-async fn of_controller(target: &Target, arguments: &ExplainArguments) -> Result<u8> {
+async fn from_controller(target: &Target, arguments: &ExplainArguments) -> Result<u8> {
     let mut controller = Controller::announced(target.clone());
     // Send only the host, because the path and headers may contain credentials.
     let path = format!("/v1/hosts/{}", host(arguments)?);
-    let Excerpts { fleets, doubt } = controller.patiently(async |at| at.get(&path).await).await?.read()?;
+    let Excerpts { fleets, doubt } = controller.with_retries(async |at| at.get(&path).await).await?.read()?;
     let loaded = fleets.iter().map(|excerpt| Ok((excerpt.fleet.clone(), Resources::of_excerpt(excerpt)?)));
     let Some(mut report) = Report::new(loaded.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
     report.agents = fleets.into_iter().find(|excerpt| excerpt.fleet == report.fleet).map(|excerpt| excerpt.agents);
     report.doubt = doubt;
     for object in report.concerned() {
         let path = format!("/v1/objects/{object}");
-        let reply = controller.patiently(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
+        let reply = controller.with_retries(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
         // The object may have been deleted in the meantime.
         if reply.status != StatusCode::NOT_FOUND {
             report.warn_of(reply.success()?.read::<Why>()?.object);
@@ -119,7 +120,7 @@ impl Report {
             format!("{} the host {host}", if fleets.is_empty() { "no fleet has" } else { "several fleets have" })
         };
         let Ok([(fleet, resources)]) = <[_; 1]>::try_from(fleets) else {
-            say(&clean(&format!("{unclear}; pass --fleet with one of: {all}")));
+            print_error(&sanitize(&format!("{unclear}; pass --fleet with one of: {all}")));
             return Ok(None);
         };
         let explanation = explain(&resources, &request(arguments)?);
@@ -151,7 +152,7 @@ impl Report {
         } else if self.explanation.outcomes.iter().any(|branch| branch.outcome.is_error()) {
             FAILED
         } else {
-            DONE
+            SUCCESS
         })
     }
 }

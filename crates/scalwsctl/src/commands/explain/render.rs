@@ -3,28 +3,28 @@
 use status::AtAgent;
 
 use super::Report;
-use crate::commands::columns::{self, cell};
 use crate::explain::{Branch, Condition, Need, Outcome, Stage, Step};
-use crate::output::{Paint, clean};
+use crate::output::columns::{self, cell};
+use crate::output::{Paint, sanitize};
 
 /// The maximum list length without `-o wide`.
 const FEW: usize = 4;
 
 pub(super) fn render(report: &Report, asked: &str, wide: bool, paint: Paint) -> String {
     let explanation = &report.explanation;
-    let mut out = clean(&format!("{asked}, at fleet {}", report.fleet)) + "\n";
+    let mut out = sanitize(&format!("{asked}, at fleet {}", report.fleet)) + "\n";
     for Branch { share, outcome } in &explanation.outcomes {
         let often =
             if explanation.outcomes.len() > 1 { format!("{}%: ", (share * 1e5).round() / 1e3) } else { String::new() };
-        let tone = if outcome.is_error() { Paint::bad } else { Paint::good };
-        out += &format!("  {often}{}\n", tone(paint, &clean(&sentence(outcome, wide))));
+        let style = if outcome.is_error() { Paint::bad } else { Paint::good };
+        out += &format!("  {often}{}\n", style(paint, &sanitize(&sentence(outcome, wide))));
     }
-    out.extend(explanation.conditions.iter().map(|it| format!("  {}\n", paint.fair(&clean(&condition(it))))));
+    out.extend(explanation.conditions.iter().map(|it| format!("  {}\n", paint.warn(&sanitize(&condition(it))))));
     out += &format!("\n{}\n", steps(&explanation.steps, wide, paint));
     let warnings = report.warnings.iter().map(|it| format!("{} of {}: {}", it.reason, it.object, it.message));
-    out.extend(few(warnings, wide).iter().map(|line| paint.fair(&clean(line)) + "\n"));
+    out.extend(few(warnings, wide).iter().map(|line| paint.warn(&sanitize(line)) + "\n"));
     out.extend(report.agents.as_ref().map(|agents| liveness(agents, wide, paint)));
-    out.extend(report.doubt.as_ref().map(|doubt| format!("{}: {}\n", paint.fair("IN DOUBT"), clean(doubt))));
+    out.extend(report.doubt.as_ref().map(|doubt| format!("{}: {}\n", paint.warn("UNCERTAIN"), sanitize(doubt))));
     out
 }
 
@@ -41,13 +41,15 @@ fn sentence(outcome: &Outcome, wide: bool) -> String {
     let listed = |endpoints: &[String]| few(endpoints.iter().cloned(), wide).join(", ");
     match outcome {
         Outcome::Forward { pool, endpoints, host, target, instead_of } => {
-            let error =
-                instead_of.as_ref().map(|own| format!("{}; for the error page it ", sentence(own, wide))).unwrap_or_default();
+            let error = instead_of
+                .as_ref()
+                .map(|own| format!("{}; for the error page it ", sentence(own, wide)))
+                .unwrap_or_default();
             format!("{error}goes to {pool} ({}) as {target} with Host {host}", listed(endpoints))
         }
         Outcome::Stream { pool, endpoints } => format!("is passed through to {pool} ({})", listed(endpoints)),
         Outcome::Redirect { status, location } => format!("gets {status} to {location}"),
-        Outcome::Answer { status, why } => format!("gets {status}: {why}"),
+        Outcome::Response { status, why } => format!("gets {status}: {why}"),
         Outcome::Closed { why } => format!("gets no response: {why}"),
     }
 }
@@ -62,7 +64,7 @@ fn condition(Condition { any_of, otherwise }: &Condition) -> String {
         Need::Approval => "the authentication service allows it",
     });
     let otherwise = match otherwise {
-        Outcome::Answer { status, .. } => format!("gets {status}"),
+        Outcome::Response { status, .. } => format!("gets {status}"),
         other => sentence(other, false),
     };
     format!("if {}; else it {otherwise}", needs.collect::<Vec<_>>().join(" or "))
@@ -83,18 +85,18 @@ fn steps(steps: &[Step], wide: bool, paint: Paint) -> String {
             rows.push([&stage, &format!("{} more", alike.len() - shown), "", "(-o wide)"].map(cell));
         }
     }
-    columns::render(["STEP", "WHICH", "FROM", "DETAIL"], &rows, paint)
+    columns::render(["STEP", "NAME", "FROM", "DETAIL"], &rows, paint)
 }
 
 fn liveness(agents: &[AtAgent], wide: bool, paint: Paint) -> String {
     let others = agents.iter().filter(|agent| !agent.live);
-    let verdict = match (others.clone().count(), agents.len()) {
+    let summary = match (others.clone().count(), agents.len()) {
         (_, 0) => paint.bad("NOT LIVE: the fleet has no proxy"),
         (0, all) => paint.good(&format!("live on {all} of {all} proxies")),
         (without, all) => paint.bad(&format!("NOT LIVE on {without} of {all} proxies, which may respond differently")),
     };
     let lines = few(others.map(|agent| format!("{}: {}", agent.agent, agent.why)), wide);
-    lines.iter().fold(format!("This is {verdict}\n"), |out, line| out + "  " + &clean(line) + "\n")
+    lines.iter().fold(format!("This is {summary}\n"), |out, line| out + "  " + &sanitize(line) + "\n")
 }
 
 #[cfg(test)]
@@ -125,7 +127,7 @@ mod tests {
             false,
             Paint::plain(),
         );
-        assert_eq!(text.matches(&clean(&x())).count(), 16, "{text:?}");
+        assert_eq!(text.matches(&sanitize(&x())).count(), 16, "{text:?}");
         assert!(!text.contains('\x1b') && text.contains("NOT LIVE on 1 of 1 proxies"), "{text:?}");
     }
 }

@@ -11,11 +11,11 @@ use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-use super::DONE;
-use crate::client::{Controller, Target, within};
+use crate::client::{Controller, Target, with_timeout};
+use crate::exit_code::SUCCESS;
 use screen::Screen;
 
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many rows Page Up and Page Down move.
 const PAGE: isize = 10;
 
@@ -24,21 +24,21 @@ pub(super) async fn run(target: &Target) -> Result<u8> {
     let mut controller = Controller::at(target.clone());
     let mut screen = Screen::default();
     // Connect before entering the alternate screen, so that errors stay visible.
-    let first = controller.patiently(Controller::overview).await?;
+    let first = controller.with_retries(Controller::overview).await?;
     screen.take(controller.source(), Ok(first));
     let mut terminal = ratatui::try_init().context("failed to initialize the terminal")?;
-    let ended = follow(controller, screen, &mut terminal).await;
+    let result = event_loop(controller, screen, &mut terminal).await;
     ratatui::restore();
-    ended.map(|()| DONE)
+    result.map(|()| SUCCESS)
 }
 
-async fn follow(mut controller: Controller, mut screen: Screen, terminal: &mut DefaultTerminal) -> Result<()> {
-    let (answered, mut answers) = mpsc::channel(1);
+async fn event_loop(mut controller: Controller, mut screen: Screen, terminal: &mut DefaultTerminal) -> Result<()> {
+    let (sender, mut responses) = mpsc::channel(1);
     tokio::spawn(async move {
         loop {
-            tokio::time::sleep(EVERY).await;
-            let answer = within("the controller", controller.overview()).await;
-            if answered.send((controller.source(), answer)).await.is_err() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let response = with_timeout("the controller", controller.overview()).await;
+            if sender.send((controller.source(), response)).await.is_err() {
                 return;
             }
         }
@@ -46,15 +46,15 @@ async fn follow(mut controller: Controller, mut screen: Screen, terminal: &mut D
     let (typed, mut events) = mpsc::channel(16);
     std::thread::spawn(move || while event::read().is_ok_and(|event| typed.blocking_send(event).is_ok()) {});
     let mut terminated = signal(SignalKind::terminate())?;
-    let mut heard = Instant::now();
+    let mut last_update = Instant::now();
     loop {
-        terminal.draw(|frame| screen.draw(frame, heard.elapsed()))?;
+        terminal.draw(|frame| screen.draw(frame, last_update.elapsed()))?;
         tokio::select! {
-            Some((source, answer)) = answers.recv() => {
-                if answer.is_ok() {
-                    heard = Instant::now();
+            Some((source, response)) = responses.recv() => {
+                if response.is_ok() {
+                    last_update = Instant::now();
                 }
-                screen.take(source, answer);
+                screen.take(source, response);
             }
             event = events.recv() => match event {
                 Some(Event::Key(key)) => match key.code {
@@ -71,7 +71,7 @@ async fn follow(mut controller: Controller, mut screen: Screen, terminal: &mut D
             },
             _ = terminated.recv() => return Ok(()),
             // Keep updating the displayed age while the controller is unresponsive.
-            () = tokio::time::sleep(EVERY) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
     }
 }

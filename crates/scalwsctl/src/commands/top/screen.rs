@@ -13,9 +13,9 @@ use ratatui::widgets::{Block, Borders, Paragraph, RenderDirection, Row, Sparklin
 use status::{AgentState, AgentStatus, Overview};
 
 use crate::client::ClientError;
-use crate::commands::agents::{counted, is_well, micros};
-use crate::commands::verdict::Judged as _;
-use crate::output::{clean, span};
+use crate::commands::agents::{is_healthy, micros, state_counts};
+use crate::output::health::StatusExt as _;
+use crate::output::{format_duration, sanitize};
 
 /// The number of samples kept for the graph; more than a terminal has columns.
 const HISTORY: usize = 512;
@@ -38,16 +38,16 @@ pub(super) struct Screen {
 }
 
 impl Screen {
-    pub(super) fn take(&mut self, source: String, answer: Result<Overview, ClientError>) {
-        match answer {
+    pub(super) fn take(&mut self, source: String, response: Result<Overview, ClientError>) {
+        match response {
             Ok(mut overview) => {
                 let agents = overview.fleets.iter().flat_map(|fleet| &fleet.agents);
                 self.behind.push_front(agents.filter_map(|agent| agent.behind_us).max().unwrap_or(0));
                 self.behind.truncate(HISTORY);
-                overview.fleets.sort_by_key(is_well);
+                overview.fleets.sort_by_key(is_healthy);
                 (self.source, self.overview, self.error) = (source, overview, None);
             }
-            Err(error) => self.error = Some(clean(&error.to_string())),
+            Err(error) => self.error = Some(sanitize(&error.to_string())),
         }
     }
 
@@ -62,10 +62,12 @@ impl Screen {
         let mut head = vec![Line::from(self.source.clone()).bold()];
         if is_stale {
             let why = self.error.as_deref().unwrap_or("no response");
-            head.push(Line::from(format!("STALE for {}: {why}", span(age))).red().reversed());
+            head.push(Line::from(format!("STALE for {}: {why}", format_duration(age))).red().reversed());
         }
-        head.extend(self.overview.doubt.iter().map(|why| Line::from(format!("IN DOUBT: {}", clean(why))).red()));
-        head.extend(self.overview.held.iter().map(|why| Line::from(format!("HELD: {}", clean(why))).red().reversed()));
+        head.extend(self.overview.doubt.iter().map(|why| Line::from(format!("UNCERTAIN: {}", sanitize(why))).red()));
+        head.extend(
+            self.overview.held.iter().map(|why| Line::from(format!("PAUSED: {}", sanitize(why))).red().reversed()),
+        );
         let (fleets, objects) = (self.fleets(), self.objects());
         let [top, body, keys] = Layout::vertical([Length(cells(head.len())), Fill(1), Length(1)]).areas(frame.area());
         let heights = [Length(cells(fleets.len() + 1)), Length(3), Fill(1), Length(cells(objects.len() + 1))];
@@ -85,8 +87,11 @@ impl Screen {
 
     fn fleets(&self) -> Vec<Line<'static>> {
         let lines = self.overview.fleets.iter().take(LINES).map(|fleet| {
-            let name = format!("{}, generation {}: ", clean(&fleet.name), fleet.generation);
-            Line::from(vec![name.into(), counted(fleet).fg(if is_well(fleet) { Color::Green } else { Color::Red })])
+            let name = format!("{}, generation {}: ", sanitize(&fleet.name), fleet.generation);
+            Line::from(vec![
+                name.into(),
+                state_counts(fleet).fg(if is_healthy(fleet) { Color::Green } else { Color::Red }),
+            ])
         });
         lines.collect()
     }
@@ -94,7 +99,7 @@ impl Screen {
     fn objects(&self) -> Vec<Line<'static>> {
         let lines = self.overview.troubles.iter().take(LINES).map(|object| {
             let (reason, message) = object.reasons().into_iter().next().unwrap_or_default();
-            Line::from(vec![clean(&object.reference).yellow(), clean(&format!("  {reason}: {message}")).into()])
+            Line::from(vec![sanitize(&object.reference).yellow(), sanitize(&format!("  {reason}: {message}")).into()])
         });
         lines.collect()
     }
@@ -102,11 +107,11 @@ impl Screen {
     fn graph(&self, frame: &mut Frame<'_>, area: Rect) {
         let shown: Vec<u64> = self.behind.iter().copied().take(area.width.into()).collect();
         let (now, peak) = (shown.first().copied().unwrap_or(0), shown.iter().copied().max().unwrap_or(0));
-        let [said_now, said_peak] = [now, peak].map(|age| if age == 0 { "none".to_owned() } else { micros(Some(age)) });
-        let title = format!("Oldest unacknowledged change: {said_now} (peak: {said_peak})");
+        let [now_text, peak_text] = [now, peak].map(|age| if age == 0 { "none".to_owned() } else { micros(Some(age)) });
+        let title = format!("Oldest unacknowledged change: {now_text} (peak: {peak_text})");
         let graph = Sparkline::default().data(shown).max(peak.max(SCALE)).direction(RenderDirection::RightToLeft);
-        let colour = if now > SCALE { Color::Yellow } else { Color::Reset };
-        frame.render_widget(graph.fg(colour).block(section(&title)), area);
+        let color = if now > SCALE { Color::Yellow } else { Color::Reset };
+        frame.render_widget(graph.fg(color).block(section(&title)), area);
     }
 
     fn agents(&mut self, frame: &mut Frame<'_>, area: Rect) {
@@ -125,7 +130,8 @@ impl Screen {
         let (name, node) = (widest(TITLES[0], |agent| &agent.name), widest(TITLES[1], |agent| &agent.node));
         let rows = agents.iter().map(|(_, agent)| {
             let (lag, behind) = (micros(agent.lag_us), micros(agent.behind_us));
-            let row = Row::new([&agent.name, &agent.node, agent.state.as_str(), &lag, &behind, &agent.why].map(clean));
+            let row =
+                Row::new([&agent.name, &agent.node, agent.state.as_str(), &lag, &behind, &agent.why].map(sanitize));
             match agent.state {
                 AgentState::Current => row,
                 AgentState::Lagging | AgentState::NotLive => row.yellow(),
@@ -141,8 +147,8 @@ impl Screen {
         if let Some((fleet, agent)) = self.table.selected().and_then(|row| agents.get(row)) {
             let text =
                 format!("applied {} of {} in fleet {}. {}", agent.applied, fleet.generation, fleet.name, agent.why);
-            let text = Paragraph::new(clean(&text)).wrap(Wrap { trim: true });
-            frame.render_widget(text.block(section(&clean(&agent.name))), detail);
+            let text = Paragraph::new(sanitize(&text)).wrap(Wrap { trim: true });
+            frame.render_widget(text.block(section(&sanitize(&agent.name))), detail);
         }
     }
 }

@@ -22,19 +22,19 @@ impl fmt::Display for Endpoint {
 }
 
 /// Returns all loopback TCP endpoints, ready or not. The first slice that lists an address wins.
-pub fn of<'a>(slices: impl IntoIterator<Item = &'a EndpointSlice>) -> BTreeMap<SocketAddr, Endpoint> {
+pub fn loopback<'a>(slices: impl IntoIterator<Item = &'a EndpointSlice>) -> BTreeMap<SocketAddr, Endpoint> {
     let mut out = BTreeMap::new();
     for slice in slices {
         let service = slice.service().map(|service| service.to_string());
         let service = service.unwrap_or_else(|| format!("{}/", slice.metadata.namespace()));
-        for (place, endpoint) in slice.endpoints.iter().enumerate() {
+        for (index, endpoint) in slice.endpoints.iter().enumerate() {
             let pod = endpoint.target_ref.as_ref().map(|target| target.name.clone()).filter(|name| !name.is_empty());
-            let pod = pod.unwrap_or_else(|| format!("{}-{place}", slice.metadata.name()));
+            let pod = pod.unwrap_or_else(|| format!("{}-{index}", slice.metadata.name()));
             let addresses = endpoint.addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
             for ip in addresses.filter(IpAddr::is_loopback) {
                 for port in slice.ports.iter().filter(|port| port.is_tcp()).filter_map(|port| port.port) {
-                    let who = Endpoint { service: service.clone(), pod: pod.clone() };
-                    out.entry(SocketAddr::new(ip, port)).or_insert(who);
+                    let endpoint = Endpoint { service: service.clone(), pod: pod.clone() };
+                    out.entry(SocketAddr::new(ip, port)).or_insert(endpoint);
                 }
             }
         }
@@ -70,7 +70,7 @@ mod tests {
         let again = json!([{"addresses": ["127.0.1.1"], "targetRef": {"name": "second"}}]);
         let slices =
             [slice("a", "IPv4", four), slice("b", "IPv6", json!([{"addresses": ["::1"]}])), slice("c", "IPv4", again)];
-        let shown: Vec<String> = of(&slices).iter().map(|(a, e)| format!("{a} {e}")).collect();
+        let shown: Vec<String> = loopback(&slices).iter().map(|(a, e)| format!("{a} {e}")).collect();
         let wanted =
             ["127.0.1.1:9000 web-a of shop/web", "127.0.1.2:9000 a-2 of shop/web", "[::1]:9000 b-0 of shop/web"];
         assert_eq!(shown, wanted);

@@ -2,7 +2,7 @@
 
 pub mod endpoints;
 pub mod server;
-pub mod websocket;
+mod websocket;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -33,8 +33,8 @@ impl Echo {
     ///
     /// # Errors
     /// Fails if the directory is missing or the thread cannot start. Bind failures are only logged.
-    pub fn start(folder: PathBuf, log: Log) -> Result<Echo> {
-        let watch = Watch::new(Directory::open(&folder)?);
+    pub fn start(directory: PathBuf, log: Log) -> Result<Echo> {
+        let watch = Watch::new(Directory::open(&directory)?);
         let stop = Arc::new(Notify::new());
         let stopped = stop.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -66,11 +66,11 @@ async fn serve(mut watch: Watch, log: Log, ready: std::sync::mpsc::SyncSender<()
     while let Ok((endpoints, returned)) = tokio::task::spawn_blocking(move || (watch.poll(), watch)).await {
         watch = returned;
         if let Some(endpoints) = endpoints {
-            servers.arrange(endpoints, log).await;
+            servers.reconcile(endpoints, log).await;
         }
         let _ = ready.try_send(());
     }
-    log.say("the manifest watch of the echo servers panicked; keeping the current servers");
+    log.message("the manifest watch of the echo servers panicked; keeping the current servers");
     std::future::pending().await
 }
 
@@ -96,7 +96,7 @@ impl Watch {
             self.directory.step(now)
         };
         let index = self.directory.index().filter(|_| update.listed.is_some() || !update.observed.is_empty())?;
-        Some(endpoints::of(index.objects().filter_map(|object| match &**object {
+        Some(endpoints::loopback(index.objects().filter_map(|object| match &**object {
             Object::EndpointSlice(slice) => Some(slice),
             _ => None,
         })))
@@ -123,7 +123,7 @@ impl Drop for Server {
 
 impl Servers {
     /// Starts and stops servers to match `wanted`. An address that moves to another pod keeps its connections.
-    async fn arrange(&mut self, wanted: BTreeMap<SocketAddr, Endpoint>, log: Log) {
+    async fn reconcile(&mut self, wanted: BTreeMap<SocketAddr, Endpoint>, log: Log) {
         let unwanted: Vec<SocketAddr> = self.0.keys().filter(|a| !wanted.contains_key(a)).copied().collect();
         for address in unwanted {
             if let Some(task) = self.0.remove(&address).and_then(|mut server| server.task.take()) {
@@ -146,7 +146,7 @@ impl Servers {
                 Err(error) => {
                     // Log only the first failure.
                     if known.is_none() {
-                        log.say(&format!("failed to start an echo server on {address} ({endpoint}): {error}"));
+                        log.message(&format!("failed to start an echo server on {address} ({endpoint}): {error}"));
                     }
                     None
                 }
@@ -174,7 +174,7 @@ mod tests {
     }
 
     /// Sends a request and returns the response.
-    async fn answer(stream: &mut TcpStream) -> String {
+    async fn get(stream: &mut TcpStream) -> String {
         stream.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
         let mut text = Vec::new();
         while !text.ends_with(b"}\n") {
@@ -210,13 +210,13 @@ mod tests {
     #[tokio::test]
     async fn a_reassigned_address_keeps_connections_and_reports_the_new_pod() {
         let (address, mut servers) = (free(), Servers::default());
-        servers.arrange(BTreeMap::from([(address, endpoint("first"))]), Log::new(crate::cli::LogFormat::Text)).await;
+        servers.reconcile(BTreeMap::from([(address, endpoint("first"))]), Log::new(crate::cli::LogFormat::Text)).await;
         let mut kept = TcpStream::connect(address).await.unwrap();
-        assert!(answer(&mut kept).await.contains(r#""pod": "first""#));
-        servers.arrange(BTreeMap::from([(address, endpoint("second"))]), Log::new(crate::cli::LogFormat::Text)).await;
-        assert!(answer(&mut kept).await.contains(r#""pod": "second""#), "a kept connection names the old owner");
+        assert!(get(&mut kept).await.contains(r#""pod": "first""#));
+        servers.reconcile(BTreeMap::from([(address, endpoint("second"))]), Log::new(crate::cli::LogFormat::Text)).await;
+        assert!(get(&mut kept).await.contains(r#""pod": "second""#), "a kept connection names the old owner");
         let mut new = TcpStream::connect(address).await.expect("the address is closed");
-        assert!(answer(&mut new).await.contains(r#""pod": "second""#));
+        assert!(get(&mut new).await.contains(r#""pod": "second""#));
     }
 
     #[tokio::test]
@@ -224,27 +224,27 @@ mod tests {
         let (gone, taken, mut servers) = (free(), free(), Servers::default());
         let other = std::net::TcpListener::bind(taken).unwrap();
         servers
-            .arrange(
+            .reconcile(
                 BTreeMap::from([(gone, endpoint("a")), (taken, endpoint("b"))]),
                 Log::new(crate::cli::LogFormat::Text),
             )
             .await;
         let mut kept = TcpStream::connect(gone).await.unwrap();
         drop(other);
-        servers.arrange(BTreeMap::from([(taken, endpoint("c"))]), Log::new(crate::cli::LogFormat::Text)).await;
+        servers.reconcile(BTreeMap::from([(taken, endpoint("c"))]), Log::new(crate::cli::LogFormat::Text)).await;
         assert_eq!(kept.read(&mut [0]).await.unwrap_or(0), 0, "a connection of a closed server stays open");
         assert!(TcpStream::connect(gone).await.is_err(), "it still listens");
         let mut opened = TcpStream::connect(taken).await.expect("it was not tried again");
-        assert!(answer(&mut opened).await.contains(r#""pod": "c""#));
+        assert!(get(&mut opened).await.contains(r#""pod": "c""#));
     }
 
     #[tokio::test]
     async fn a_released_address_can_be_rebound_immediately() {
         let (address, mut servers) = (free(), Servers::default());
         let wanted = BTreeMap::from([(address, endpoint("a"))]);
-        servers.arrange(wanted.clone(), Log::new(crate::cli::LogFormat::Text)).await;
-        servers.arrange(BTreeMap::new(), Log::new(crate::cli::LogFormat::Text)).await;
-        servers.arrange(wanted, Log::new(crate::cli::LogFormat::Text)).await;
+        servers.reconcile(wanted.clone(), Log::new(crate::cli::LogFormat::Text)).await;
+        servers.reconcile(BTreeMap::new(), Log::new(crate::cli::LogFormat::Text)).await;
+        servers.reconcile(wanted, Log::new(crate::cli::LogFormat::Text)).await;
         assert!(TcpStream::connect(address).await.is_ok(), "the address was not rebound");
     }
 }

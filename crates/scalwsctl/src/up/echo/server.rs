@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::header::{CONNECTION, CONTENT_TYPE, HOST, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
@@ -13,15 +13,17 @@ use hyper::body::{Bytes, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
+use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
 use super::endpoints::Endpoint;
 use super::websocket;
 
 /// The delay after a failed `accept`, usually caused by the file descriptor limit.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The endpoint that a server represents, replaceable while it runs.
 #[derive(Clone, Debug)]
@@ -35,11 +37,11 @@ impl Owner {
 
     /// Replaces the endpoint for subsequent requests.
     pub fn set(&self, endpoint: Endpoint) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(endpoint);
+        *self.0.lock() = Arc::new(endpoint);
     }
 
     fn now(&self) -> Arc<Endpoint> {
-        Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.lock())
     }
 }
 
@@ -56,26 +58,26 @@ pub async fn open(address: SocketAddr, owner: Owner) -> io::Result<JoinHandle<()
             while connections.try_join_next().is_some() {}
             match listener.accept().await {
                 Ok((stream, _)) => {
-                    connections.spawn(converse(stream, owner.clone()));
+                    connections.spawn(serve_connection(stream, owner.clone()));
                 }
-                Err(_) => tokio::time::sleep(PAUSE).await,
+                Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
             }
         }
     }))
 }
 
-async fn converse(stream: TcpStream, owner: Owner) {
+async fn serve_connection(stream: TcpStream, owner: Owner) {
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request| {
         let endpoint = owner.now();
-        async move { Ok::<_, Infallible>(answer(request, &endpoint).await) }
+        async move { Ok::<_, Infallible>(respond(request, &endpoint).await) }
     });
     // Client disconnects are expected.
     let _ =
         auto::Builder::new(TokioExecutor::new()).serve_connection_with_upgrades(TokioIo::new(stream), service).await;
 }
 
-async fn answer(mut request: Request<Incoming>, endpoint: &Endpoint) -> Response<Full<Bytes>> {
+async fn respond(mut request: Request<Incoming>, endpoint: &Endpoint) -> Response<Full<Bytes>> {
     if let Some(accept) = websocket_accept(&request) {
         let upgrade = hyper::upgrade::on(&mut request);
         tokio::spawn(async move {
@@ -136,5 +138,5 @@ fn websocket_accept(request: &Request<Incoming>) -> Option<HeaderValue> {
         return None;
     }
     let key = request.headers().get(SEC_WEBSOCKET_KEY)?;
-    HeaderValue::from_str(&websocket::accept(key.as_bytes())).ok()
+    HeaderValue::from_str(&derive_accept_key(key.as_bytes())).ok()
 }

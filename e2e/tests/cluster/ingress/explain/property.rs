@@ -163,7 +163,7 @@ fn is(fixture: &IngressFixture, outcome: &Outcome, reply: Option<&Reply>) -> boo
     };
     match (outcome, reply, &backends[..]) {
         (Outcome::Closed { .. }, None, []) => true,
-        (Outcome::Answer { status, .. }, Some(reply), []) => reply.status == *status,
+        (Outcome::Response { status, .. }, Some(reply), []) => reply.status == *status,
         (Outcome::Redirect { status, location }, Some(reply), []) => {
             reply.status == *status && reply.fields.get("location").as_ref() == Some(location)
         }
@@ -179,7 +179,7 @@ fn is(fixture: &IngressFixture, outcome: &Outcome, reply: Option<&Reply>) -> boo
 
 fn kinds(outcome: &Outcome, request: &Request, explanation: &Explanation) -> Vec<String> {
     match outcome {
-        Outcome::Answer { status, .. } | Outcome::Redirect { status, .. } => vec![status.to_string()],
+        Outcome::Response { status, .. } | Outcome::Redirect { status, .. } => vec![status.to_string()],
         Outcome::Closed { .. } => vec!["closed".to_owned()],
         Outcome::Stream { .. } => vec!["passed through".to_owned()],
         Outcome::Forward { pool, host, target, .. } => {

@@ -68,7 +68,7 @@ pub struct StatusArguments {
     pub output: Format,
     /// The controller to query.
     #[command(flatten)]
-    pub at: TargetArguments,
+    pub target: TargetArguments,
 }
 
 /// Arguments of `scalwsctl wait`.
@@ -94,7 +94,7 @@ pub struct WaitArguments {
     pub output: Format,
     /// The controller to query.
     #[command(flatten)]
-    pub at: TargetArguments,
+    pub target: TargetArguments,
 }
 
 /// Arguments of `scalwsctl agents`.
@@ -114,7 +114,7 @@ pub struct AgentsArguments {
     pub output: Format,
     /// The controller to query.
     #[command(flatten)]
-    pub at: TargetArguments,
+    pub target: TargetArguments,
 }
 
 /// Arguments of `scalwsctl why`.
@@ -131,7 +131,7 @@ pub struct WhyArguments {
     pub output: Format,
     /// The controller to query.
     #[command(flatten)]
-    pub at: TargetArguments,
+    pub target: TargetArguments,
 }
 
 /// Arguments of `scalwsctl check`.
@@ -142,7 +142,7 @@ pub struct CheckArguments {
     pub output: Format,
     /// The controller to query.
     #[command(flatten)]
-    pub at: TargetArguments,
+    pub target: TargetArguments,
 }
 
 /// Arguments of `scalwsctl dump`.
@@ -153,5 +153,5 @@ pub struct DumpArguments {
     pub file: Option<PathBuf>,
     /// The controller to query.
     #[command(flatten)]
-    pub at: TargetArguments,
+    pub target: TargetArguments,
 }

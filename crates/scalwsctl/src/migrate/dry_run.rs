@@ -9,18 +9,18 @@ use translate::{
     BUILTIN_CLASS, Change, Finding, NamespacedName, Object, ObjectId, Settings, Severity, World, reasons, translate,
 };
 
-use super::differences::{self, Neighbours};
+use super::differences::{self, IngressIndex};
 use super::ingress::NginxIngress;
 use super::inventory::Inventory;
 use super::nginx::{Ingresses, Nginx};
-use super::report::{Judged, Remark, Report, Verdict};
-use super::stand_ins::{Need, referents, stand_in};
+use super::placeholders::{Need, placeholder, references};
+use super::report::{Compatibility, IngressReport, Remark, Report};
 use super::{backend_tls, settings};
 
 /// The fleet of [`Settings::local`].
 const FLEET: (&str, &str) = ("scalws", "default");
 /// Warnings that mean traffic served by ingress-nginx is no longer served.
-const LOST: &[&str] = &[
+const NOT_SERVED: &[&str] = &[
     reasons::REJECTED,
     reasons::HOST_CONFLICT,
     reasons::HOST_INVALID,
@@ -37,92 +37,94 @@ const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_F
 pub(super) fn run(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -> Result<Report> {
     let (written, mut of_settings) = fleet_settings(inventory, nginx, chosen);
     let settings: IngressSettings = serde_json::from_value(written.clone())?;
-    let Ingresses { taken, invalid, left_out } = nginx.ingresses(inventory);
-    let (mut world, assumed) = world(inventory, &taken, &settings)?;
+    let Ingresses { selected, invalid, left_out } = nginx.ingresses(inventory);
+    let (mut cluster_state, assumed) = cluster_state(inventory, &selected, &settings)?;
     let fleet = Object::from_value(json!({
         "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "namespace": FLEET.0, "name": FLEET.1 },
         "spec": { "workload": { "kind": "Deployment", "name": "proxies" }, "ingress": written },
     }))?;
     let fleet_id = fleet.id();
-    world.apply(&Change::Put(fleet.into()));
-    let translation = translate(&world);
+    cluster_state.apply(&Change::Put(fleet.into()));
+    let translation = translate(&cluster_state);
     let of_fleet = translation.drafts.get(&fleet_id).into_iter().flat_map(|draft| &draft.findings);
     let unusable = of_fleet.filter(|finding| finding.reason == reasons::SETTING_INVALID);
-    of_settings.extend(unusable.map(|finding| Remark::new(Verdict::Refused, &finding.field, &finding.message)));
+    of_settings.extend(unusable.map(|finding| Remark::new(Compatibility::Refused, &finding.field, &finding.message)));
 
-    let neighbours = Neighbours::of(&taken, &settings);
-    let judged = taken.iter().map(|ingress| {
-        let mut remarks = BTreeSet::from_iter(differences::of_one(ingress, &neighbours, &settings));
+    let index = IngressIndex::of(&selected, &settings);
+    let reports = selected.iter().map(|ingress| {
+        let mut remarks = BTreeSet::from_iter(differences::for_ingress(ingress, &index, &settings));
         if let Some(draft) = translation.drafts.get(&ObjectId::new("Ingress", ingress.key().clone())) {
             remarks.extend(
                 draft
                     .findings
                     .iter()
-                    .map(|finding| remark(finding, neighbours.shares_a_host(ingress), &settings.annotations_prefix)),
+                    .map(|finding| remark(finding, index.shares_a_host(ingress), &settings.annotations_prefix)),
             );
-            remarks.extend(backend_tls::remarks(ingress, neighbours.inherits_tls(ingress), draft, &translation));
+            remarks.extend(backend_tls::remarks(ingress, index.inherits_tls(ingress), draft, &translation));
         }
-        remarks.extend(referents(ingress).iter().filter(|(id, _)| assumed.contains(id)).map(|(id, _)| not_checked(id)));
-        Judged::new(ingress.key(), remarks)
+        remarks
+            .extend(references(ingress).iter().filter(|(id, _)| assumed.contains(id)).map(|(id, _)| not_checked(id)));
+        IngressReport::new(ingress.key(), remarks)
     });
-    let invalid = invalid
-        .iter()
-        .map(|(name, why)| Judged::new(name, [Remark::new(Verdict::Refused, "ManifestInvalid", why)].into()));
+    let invalid = invalid.iter().map(|(name, why)| {
+        IngressReport::new(name, [Remark::new(Compatibility::Refused, "ManifestInvalid", why)].into())
+    });
     let missing = nginx.config_map.iter().filter(|name| inventory.data(name).is_none());
-    let missing =
-        missing.map(|name| format!("ConfigMap {name} is missing or forbidden, so its settings are unknown"));
+    let missing = missing.map(|name| format!("ConfigMap {name} is missing or forbidden, so its settings are unknown"));
     Ok(Report {
         classes: nginx.classes.clone(),
         config_map: nginx.config_map.as_ref().map(ToString::to_string),
         values: json!({ "fleet": { "ingress": written } }),
         settings: of_settings.into_iter().collect(),
-        everywhere: differences::of_all(&settings),
-        objects: judged.chain(invalid).collect(),
+        everywhere: differences::global(&settings),
+        objects: reports.chain(invalid).collect(),
         left_out,
         unread: inventory.unread.iter().cloned().chain(missing).collect(),
     })
 }
 
 fn fleet_settings(inventory: &Inventory, nginx: &Nginx, chosen: Option<Value>) -> (Value, Vec<Remark>) {
-    let (carried, mut remarks) = settings::carry(inventory, nginx);
-    let Some(mut chosen) = chosen else { return (carried, remarks) };
+    let (converted, mut remarks) = settings::convert(inventory, nginx);
+    let Some(mut chosen) = chosen else { return (converted, remarks) };
     // With explicit values, the user has already decided about unconvertible settings.
-    remarks.retain(|remark| remark.verdict != Verdict::Same);
-    remarks.iter_mut().for_each(|remark| remark.verdict = remark.verdict.max(Verdict::Differs));
+    remarks.retain(|remark| remark.result != Compatibility::Same);
+    remarks.iter_mut().for_each(|remark| remark.result = remark.result.max(Compatibility::Differs));
     let bad = remove_bad_settings(&mut chosen);
-    remarks.extend(bad.iter().map(|bad| Remark::new(Verdict::Refused, &bad.field, &bad.why)));
-    departures("fleet.ingress", &carried, &chosen, &mut remarks);
+    remarks.extend(bad.iter().map(|bad| Remark::new(Compatibility::Refused, &bad.field, &bad.why)));
+    diff_settings("fleet.ingress", &converted, &chosen, &mut remarks);
     (chosen, remarks)
 }
 
 /// Adds a remark for each converted setting that differs in `chosen`.
-fn departures(path: &str, carried: &Value, chosen: &Value, remarks: &mut Vec<Remark>) {
-    match carried.as_object() {
-        Some(fields) => {
-            fields.iter().for_each(|(name, value)| departures(&format!("{path}.{name}"), value, &chosen[name], remarks))
-        }
-        None if carried == chosen => {}
-        None => {
-            remarks.push(Remark::new(Verdict::Differs, path, format!("ingress-nginx had {carried}; --values does not")))
-        }
+fn diff_settings(path: &str, converted: &Value, chosen: &Value, remarks: &mut Vec<Remark>) {
+    match converted.as_object() {
+        Some(fields) => fields
+            .iter()
+            .for_each(|(name, value)| diff_settings(&format!("{path}.{name}"), value, &chosen[name], remarks)),
+        None if converted == chosen => {}
+        None => remarks.push(Remark::new(
+            Compatibility::Differs,
+            path,
+            format!("ingress-nginx had {converted}; --values does not"),
+        )),
     }
 }
 
 /// Returns the Ingresses and their referenced objects, and the IDs of the placeholders among them.
-fn world(
+fn cluster_state(
     inventory: &Inventory,
     ingresses: &[NginxIngress],
     settings: &IngressSettings,
 ) -> Result<(World, BTreeSet<ObjectId>)> {
     // Loopback endpoints occur only in directories for `up --echo`; an API server rejects them.
-    let mut world = World::new(Settings { allow_loopback_endpoints: true, ..Settings::local(80, 443) });
-    let mut put = |object: Object| world.apply(&Change::Put(object.into()));
+    let mut cluster_state = World::new(Settings { allow_loopback_endpoints: true, ..Settings::local(80, 443) });
+    let mut put = |object: Object| cluster_state.apply(&Change::Put(object.into()));
     let mut needs: BTreeMap<ObjectId, BTreeSet<Need>> = BTreeMap::new();
     for ingress in ingresses {
         let mut moved = ingress.object.clone();
         moved.spec.ingress_class_name = Some(BUILTIN_CLASS.to_owned());
         put(Object::Ingress(moved));
-        referents(ingress).into_iter().for_each(|(id, need)| needs.entry(id).or_default().extend([need]));
+        references(ingress).into_iter().for_each(|(id, need)| needs.entry(id).or_default().extend([need]));
     }
     if let Some(backend) = &settings.default_backend {
         let id = ObjectId::new("Service", NamespacedName::new(FLEET.0, &backend.service));
@@ -138,37 +140,37 @@ fn world(
             inventory.get(&id).filter(|object| object["sops"].is_null()).cloned().map(Object::from_value)
         {
             put(object);
-        } else if let Ok(object) = Object::from_value(stand_in(&id, &needs)?) {
+        } else if let Ok(object) = Object::from_value(placeholder(&id, &needs)?) {
             put(object);
             assumed.insert(id);
         }
     }
-    let is_of_a_stand_in = |slice: &translate::objects::EndpointSlice| {
+    let is_placeholder = |slice: &translate::objects::EndpointSlice| {
         slice.service().is_some_and(|name| assumed.contains(&ObjectId::new("Service", name)))
     };
     let slices = inventory.all("EndpointSlice").filter_map(|(_, slice)| Object::from_value(slice.clone()).ok());
-    slices.filter(|object| matches!(object, Object::EndpointSlice(slice) if !is_of_a_stand_in(slice))).for_each(put);
-    Ok((world, assumed))
+    slices.filter(|object| matches!(object, Object::EndpointSlice(slice) if !is_placeholder(slice))).for_each(put);
+    Ok((cluster_state, assumed))
 }
 
 fn not_checked(id: &ObjectId) -> Remark {
-    Remark::new(Verdict::NotChecked, id.kind(), format!("{} is unavailable and assumed to be valid", id.key()))
+    Remark::new(Compatibility::NotChecked, id.kind(), format!("{} is unavailable and assumed to be valid", id.key()))
 }
 
 fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
-    let verdict = match finding.severity {
-        Severity::Note => Verdict::Same,
-        Severity::Warning if BROKEN_BEFORE.contains(&finding.reason) => Verdict::Same,
-        Severity::Warning if LOST.contains(&finding.reason) => Verdict::Refused,
+    let result = match finding.severity {
+        Severity::Note => Compatibility::Same,
+        Severity::Warning if BROKEN_BEFORE.contains(&finding.reason) => Compatibility::Same,
+        Severity::Warning if NOT_SERVED.contains(&finding.reason) => Compatibility::Refused,
         // Within one namespace, the older Ingress also wins under ingress-nginx.
-        Severity::Warning if finding.reason == reasons::PATH_CONFLICT && shares_a_host => Verdict::Refused,
-        Severity::Warning => Verdict::Differs,
+        Severity::Warning if finding.reason == reasons::PATH_CONFLICT && shares_a_host => Compatibility::Refused,
+        Severity::Warning => Compatibility::Differs,
     };
     let Some(annotation) = finding.field.strip_prefix("metadata.annotations[").and_then(|rest| rest.strip_suffix(']'))
     else {
-        return Remark::new(verdict, finding.reason, &finding.message);
+        return Remark::new(result, finding.reason, &finding.message);
     };
     // The remark's topic already names the annotation, so strip it from the message.
     let message = finding.message.split_once(&format!("{annotation}: ")).map_or(&*finding.message, |(_, rest)| rest);
-    Remark::new(verdict, annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation), message)
+    Remark::new(result, annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation), message)
 }

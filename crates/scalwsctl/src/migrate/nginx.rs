@@ -16,7 +16,7 @@ pub(super) const NAMES: [&str; 3] = ["ingress-nginx", "rke2-ingress-nginx", "ngi
 /// The arguments do not select exactly one cluster and installation.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct Unclear(pub(super) String);
+pub(super) struct AmbiguousTarget(pub(super) String);
 
 /// An ingress-nginx installation.
 pub(super) struct Nginx {
@@ -29,7 +29,7 @@ pub(super) struct Nginx {
 /// The Ingresses of an inventory, split by whether they belong to the installation.
 #[derive(Default)]
 pub(super) struct Ingresses {
-    pub(super) taken: Vec<NginxIngress>,
+    pub(super) selected: Vec<NginxIngress>,
     /// Ingresses that an API server would reject, with the reason.
     pub(super) invalid: Vec<(NamespacedName, String)>,
     /// The number of Ingresses in each other class.
@@ -38,12 +38,12 @@ pub(super) struct Ingresses {
 
 impl Nginx {
     /// Fails if several installations match: one is often internal, and a shared fleet would expose it.
-    pub(super) fn find(inventory: &Inventory, arguments: &MigrateArguments) -> Result<Nginx, Unclear> {
+    pub(super) fn find(inventory: &Inventory, arguments: &MigrateArguments) -> Result<Nginx, AmbiguousTarget> {
         let workloads = inventory.all("Deployment").chain(inventory.all("DaemonSet"));
         let flags = workloads.filter_map(|(name, workload)| flags(&name.namespace, workload));
         let mut found: Vec<Nginx> = flags.map(|flags| Nginx::with(flags, inventory)).collect();
         if found.is_empty() {
-            let maps = inventory.all("ConfigMap").filter(|(name, object)| is_its_config_map(&name.name, object));
+            let maps = inventory.all("ConfigMap").filter(|(name, object)| is_main_config_map(&name.name, object));
             found.extend(
                 maps.map(|(name, _)| Nginx {
                     config_map: Some(name.clone()),
@@ -51,12 +51,12 @@ impl Nginx {
                 }),
             );
         }
-        found.retain(|nginx| nginx.is_meant(arguments));
-        let told: BTreeSet<String> = found.iter().map(Nginx::how_to_choose).collect();
-        if told.len() > 1 {
-            let told = Vec::from_iter(told).join(", or ");
-            return Err(Unclear(format!(
-                "found several installations of ingress-nginx, each needing its own fleet; select one: {told}"
+        found.retain(|nginx| nginx.is_selected(arguments));
+        let choices: BTreeSet<String> = found.iter().map(Nginx::how_to_choose).collect();
+        if choices.len() > 1 {
+            let choices = Vec::from_iter(choices).join(", or ");
+            return Err(AmbiguousTarget(format!(
+                "found several installations of ingress-nginx, each needing its own fleet; select one: {choices}"
             )));
         }
         let mut nginx = found.pop().unwrap_or_else(|| Nginx::with(BTreeMap::new(), inventory));
@@ -80,7 +80,7 @@ impl Nginx {
         Nginx { config_map: named(flag("--configmap", ""), ""), classes, flags }
     }
 
-    fn is_meant(&self, arguments: &MigrateArguments) -> bool {
+    fn is_selected(&self, arguments: &MigrateArguments) -> bool {
         let any_class = arguments.class.is_empty() || self.flags.is_empty();
         (arguments.configmap.is_none() || arguments.configmap == self.config_map)
             && (any_class || arguments.class.iter().any(|class| self.classes.contains(class)))
@@ -112,7 +112,7 @@ impl Nginx {
                 continue;
             }
             match Object::from_value(object.clone()) {
-                Ok(Object::Ingress(ingress)) => sorted.taken.push(NginxIngress::new(ingress, prefix)),
+                Ok(Object::Ingress(ingress)) => sorted.selected.push(NginxIngress::new(ingress, prefix)),
                 Err(DecodeError::Invalid { field, why, .. }) => {
                     sorted.invalid.push((name.clone(), invalid(&field, &why)))
                 }
@@ -130,16 +130,16 @@ fn invalid(field: &str, why: &str) -> String {
     format!("{field}: {why}")
 }
 
-fn has_its_label(object: &Value) -> bool {
+fn has_nginx_label(object: &Value) -> bool {
     NAMES.contains(&text(&object["metadata"]["labels"]["app.kubernetes.io/name"]))
 }
 
 /// Identifies the main ConfigMap. The header and TCP ConfigMaps have the same labels.
-fn is_its_config_map(name: &str, object: &Value) -> bool {
+fn is_main_config_map(name: &str, object: &Value) -> bool {
     let is_another = ["tcp", "udp", "headers", "leader"].iter().any(|word| name.contains(word));
     name.ends_with("ingress-nginx-controller")
         || name == "nginx-configuration"
-        || (has_its_label(object) && !is_another)
+        || (has_nginx_label(object) && !is_another)
 }
 
 /// Returns the controller's flags if `workload` runs ingress-nginx.

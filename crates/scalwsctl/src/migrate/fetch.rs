@@ -7,8 +7,8 @@ use futures_util::{StreamExt as _, stream};
 use translate::{NamespacedName, ObjectId};
 
 use super::inventory::Inventory;
-use super::nginx::{NAMES, Nginx, Unclear};
-use super::{settings, stand_ins};
+use super::nginx::{AmbiguousTarget, NAMES, Nginx};
+use super::{placeholders, settings};
 use crate::cli::{MigrateArguments, TargetArguments};
 use crate::client::ClientError;
 use crate::client::cluster::{Cluster, list, text};
@@ -16,7 +16,7 @@ use crate::client::cluster::{Cluster, list, text};
 /// The number of objects per list page.
 const PAGE: usize = 250;
 /// The maximum number of requests in flight.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 pub(super) fn inventory(arguments: &MigrateArguments) -> Result<Inventory> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -29,7 +29,7 @@ pub(super) fn inventory(arguments: &MigrateArguments) -> Result<Inventory> {
 async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
     let (kubeconfig, context) = (arguments.kubeconfig.clone(), arguments.context.clone());
     let at = TargetArguments { kubeconfig, context, ..TargetArguments::default() };
-    let cluster = Cluster::open(&at).await.map_err(|error| Unclear(error.to_string()))?;
+    let cluster = Cluster::open(&at).await.map_err(|error| AmbiguousTarget(error.to_string()))?;
     let mut fetch = Fetch { cluster, inventory: Inventory::default() };
     for path in ["/apis/networking.k8s.io/v1/ingresses?", "/apis/networking.k8s.io/v1/ingressclasses?"] {
         fetch.list(path).await.context("failed to list Ingresses in all namespaces and IngressClasses")?;
@@ -47,8 +47,8 @@ async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
     fetch.get(nginx.config_map.clone().map(config_map).into_iter().collect()).await?;
     let mut wanted: BTreeSet<_> =
         settings::further_config_maps(&fetch.inventory, &nginx).into_iter().map(config_map).collect();
-    let ingresses = nginx.ingresses(&fetch.inventory).taken;
-    wanted.extend(ingresses.iter().flat_map(stand_ins::referents).map(|(id, _)| id));
+    let ingresses = nginx.ingresses(&fetch.inventory).selected;
+    wanted.extend(ingresses.iter().flat_map(placeholders::references).map(|(id, _)| id));
     fetch.get(wanted).await?;
     Ok(fetch.inventory)
 }
@@ -89,17 +89,17 @@ impl Fetch {
 
     /// Gets Services, Secrets and ConfigMaps by name, skipping forbidden ones.
     async fn get(&mut self, mut wanted: BTreeSet<ObjectId>) -> Result<(), ClientError> {
-        wanted.retain(|id| self.inventory.is_unseen(id));
+        wanted.retain(|id| self.inventory.is_unavailable(id));
         let cluster = &self.cluster;
-        let asked = wanted.into_iter().map(|id| async move {
+        let requests = wanted.into_iter().map(|id| async move {
             let (kind, key) = (id.kind().to_ascii_lowercase(), id.key());
             (cluster.get(&format!("/api/v1/namespaces/{}/{kind}s/{}", key.namespace, key.name)).await, id)
         });
-        let mut answers = stream::iter(asked).buffer_unordered(AT_ONCE);
-        while let Some((answer, id)) = answers.next().await {
-            match answer {
+        let mut responses = stream::iter(requests).buffer_unordered(CONCURRENCY);
+        while let Some((response, id)) = responses.next().await {
+            match response {
                 Ok(object) => self.inventory.add(object),
-                Err(ClientError::Absent(_)) => self.inventory.absent.extend([id]),
+                Err(ClientError::NotFound(_)) => self.inventory.absent.extend([id]),
                 Err(ClientError::Forbidden(_)) => {}
                 Err(error) => return Err(error),
             }
@@ -110,7 +110,5 @@ impl Fetch {
 
 /// Encodes a query parameter value.
 fn escaped(text: &str) -> String {
-    text.bytes()
-        .map(|b| if b.is_ascii_alphanumeric() { char::from(b).to_string() } else { format!("%{b:02X}") })
-        .collect()
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }

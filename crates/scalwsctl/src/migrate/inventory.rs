@@ -23,7 +23,7 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    pub(super) fn of_folder(root: &Path) -> Result<Inventory> {
+    pub(super) fn from_directory(root: &Path) -> Result<Inventory> {
         let values = manifests::read_values(root)
             .with_context(|| format!("failed to read the manifest directory {}", root.display()))?;
         let mut inventory = Inventory::default();
@@ -37,9 +37,9 @@ impl Inventory {
 
     fn add_once(&mut self, object: Value) -> Result<(), String> {
         match id(&object) {
-            Some(id) if self.get(&id).is_some_and(|first| *first != object) => {
-                Err(format!("{id} is defined twice; using the first. Render overlays and charts before running migrate"))
-            }
+            Some(id) if self.get(&id).is_some_and(|first| *first != object) => Err(format!(
+                "{id} is defined twice; using the first. Render overlays and charts before running migrate"
+            )),
             _ => {
                 self.add(object);
                 Ok(())
@@ -60,7 +60,7 @@ impl Inventory {
     }
 
     /// Returns whether the object was neither read nor confirmed absent.
-    pub(super) fn is_unseen(&self, id: &ObjectId) -> bool {
+    pub(super) fn is_unavailable(&self, id: &ObjectId) -> bool {
         self.get(id).is_none() && !self.absent.contains(id)
     }
 

@@ -1,5 +1,10 @@
 //! Writes results to stdout and diagnostics to stderr, ignoring closed pipes.
 
+pub(crate) mod certificates;
+pub(crate) mod columns;
+pub mod health;
+pub(crate) mod objects;
+
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
@@ -8,7 +13,7 @@ use serde::Serialize;
 use crate::cli::Format;
 
 /// Writes a line to stdout.
-pub fn answer(text: &str) {
+pub fn print_out(text: &str) {
     let mut out = std::io::stdout().lock();
     // The reader may have exited (`| head`).
     let _ = writeln!(out, "{text}");
@@ -16,31 +21,31 @@ pub fn answer(text: &str) {
 }
 
 /// Writes a line to stderr with the prefix `scalwsctl:`.
-pub fn say(text: &str) {
-    note(&format!("scalwsctl: {text}"));
+pub fn print_error(text: &str) {
+    print_note(&format!("scalwsctl: {text}"));
 }
 
 /// Writes a line to stderr without a prefix.
-pub fn note(text: &str) {
+pub fn print_note(text: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }
 
 /// Replaces control characters in untrusted text, to prevent terminal escape and log injection.
-pub fn clean(text: &str) -> String {
-    text.chars().map(|c| if steers(c) { '\u{fffd}' } else { c }).collect()
+pub fn sanitize(text: &str) -> String {
+    text.chars().map(|c| if is_unsafe(c) { '\u{fffd}' } else { c }).collect()
 }
 
 /// Returns whether `c` is a control character, line separator or bidirectional control (UAX #9, section 2).
-fn steers(c: char) -> bool {
+fn is_unsafe(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Escapes the control characters from U+007F upward, which RFC 8259 allows unescaped in JSON.
-pub fn clean_json(json: &str) -> String {
+pub fn sanitize_json(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for c in json.chars() {
-        if c != '\n' && steers(c) { out += &format!("\\u{:04x}", u32::from(c)) } else { out.push(c) }
+        if c != '\n' && is_unsafe(c) { out += &format!("\\u{:04x}", u32::from(c)) } else { out.push(c) }
     }
     out
 }
@@ -49,22 +54,18 @@ pub fn clean_json(json: &str) -> String {
 ///
 /// # Errors
 /// Fails if serialization fails.
-pub fn show(
-    format: Format,
-    value: &impl Serialize,
-    for_people: impl FnOnce(bool, Paint) -> String,
-) -> anyhow::Result<()> {
+pub fn show(format: Format, value: &impl Serialize, render: impl FnOnce(bool, Paint) -> String) -> anyhow::Result<()> {
     let text = match format {
-        Format::Text | Format::Wide => for_people(format == Format::Wide, Paint::for_stdout()),
-        Format::Json => clean_json(&serde_json::to_string_pretty(value)?),
-        Format::Yaml => serde_saphyr::to_string(value)?.lines().map(|line| clean(line) + "\n").collect(),
+        Format::Text | Format::Wide => render(format == Format::Wide, Paint::for_stdout()),
+        Format::Json => sanitize_json(&serde_json::to_string_pretty(value)?),
+        Format::Yaml => serde_saphyr::to_string(value)?.lines().map(|line| sanitize(line) + "\n").collect(),
     };
-    answer(text.trim_end());
+    print_out(text.trim_end());
     Ok(())
 }
 
 /// Formats a duration with a precision suited to its size.
-pub fn span(time: Duration) -> String {
+pub fn format_duration(time: Duration) -> String {
     match time.as_secs() {
         0 => format!("{:.1}ms", time.as_secs_f64() * 1e3),
         1..60 => format!("{:.1}s", time.as_secs_f64()),
@@ -103,7 +104,7 @@ impl Paint {
     }
 
     /// Styles a warning in yellow.
-    pub fn fair(self, text: &str) -> String {
+    pub fn warn(self, text: &str) -> String {
         self.wrap("33", text)
     }
 
@@ -134,13 +135,13 @@ mod tests {
     #[test]
     fn sanitized_json_is_printable_and_equivalent() {
         let text = "a\x1b\x7f\u{9b}\u{202e}\n";
-        let json = clean_json(&serde_json::to_string(text).unwrap());
+        let json = sanitize_json(&serde_json::to_string(text).unwrap());
         assert!(json.chars().all(|c| c.is_ascii_graphic()), "{json:?}");
         assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
     }
 
     #[test]
     fn control_characters_do_not_reach_the_terminal() {
-        assert_eq!(clean("a\x1b[2J\nb\tc"), "a\u{fffd}[2J\u{fffd}b\u{fffd}c");
+        assert_eq!(sanitize("a\x1b[2J\nb\tc"), "a\u{fffd}[2J\u{fffd}b\u{fffd}c");
     }
 }

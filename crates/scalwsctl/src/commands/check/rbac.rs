@@ -12,7 +12,7 @@ const NEEDED: &str = include_str!("../../../../../docs/reference/controller-righ
 /// Returns the missing permissions, such as `list, watch secrets`.
 pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Result<Vec<String>, ClientError> {
     let roles =
-        serde_saphyr::from_multiple::<Value>(NEEDED).map_err(|error| ClientError::Lasting(error.to_string()))?;
+        serde_saphyr::from_multiple::<Value>(NEEDED).map_err(|error| ClientError::Permanent(error.to_string()))?;
     let mut denied = Vec::new();
     for (role, rule) in roles.iter().flat_map(|role| list(&role["rules"]).iter().map(move |rule| (role, rule))) {
         let is_off = |group: &str, flag| rule["apiGroups"][0] == group && installation.flag(flag) == Some("false");
@@ -22,8 +22,8 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
         for resource in list(&rule["resources"]).iter().map(text) {
             let verbs = list(&rule["verbs"]).iter().map(text);
             let reviews = verbs.clone().map(|verb| cluster.allows(review(installation, role, rule, resource, verb)));
-            let answers = verbs.zip(try_join_all(reviews).await?);
-            let refused: Vec<&str> = answers.filter(|(_, is_allowed)| !is_allowed).map(|(verb, _)| verb).collect();
+            let results = verbs.zip(try_join_all(reviews).await?);
+            let refused: Vec<&str> = results.filter(|(_, is_allowed)| !is_allowed).map(|(verb, _)| verb).collect();
             if !refused.is_empty() {
                 denied.push(format!("{} {resource}", refused.join(", ")));
             }

@@ -19,19 +19,19 @@ pub(super) enum Need {
     Port(PortRef),
     /// A certificate for this host.
     Certificate(String),
-    Authority,
+    CaBundle,
     UserFile,
     UserMap,
     Headers,
 }
 
 /// Returns the referenced objects in the Ingress's namespace. Cross-namespace references are always refused.
-pub(super) fn referents(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
+pub(super) fn references(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
     let users = if ingress.value("auth-secret-type") == "auth-map" { Need::UserMap } else { Need::UserFile };
     let mut all = vec![
         ("Secret", ingress.value("auth-secret"), users),
-        ("Secret", ingress.value("auth-tls-secret"), Need::Authority),
-        ("Secret", ingress.value("proxy-ssl-secret"), Need::Authority),
+        ("Secret", ingress.value("auth-tls-secret"), Need::CaBundle),
+        ("Secret", ingress.value("proxy-ssl-secret"), Need::CaBundle),
         ("ConfigMap", ingress.value("custom-headers"), Need::Headers),
         ("ConfigMap", ingress.value("auth-proxy-set-headers"), Need::Headers),
         ("Service", ingress.value("default-backend"), Need::Port(PortRef { name: String::new(), number: 80 })),
@@ -48,7 +48,7 @@ pub(super) fn referents(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
 }
 
 /// Builds an object that meets `needs`.
-pub(super) fn stand_in(id: &ObjectId, needs: &BTreeSet<Need>) -> Result<Value> {
+pub(super) fn placeholder(id: &ObjectId, needs: &BTreeSet<Need>) -> Result<Value> {
     let metadata = json!({ "namespace": id.key().namespace, "name": id.key().name });
     let mut object = json!({ "apiVersion": "v1", "kind": id.kind(), "metadata": metadata });
     let (mut ports, mut hosts) = (Vec::new(), Vec::new());
@@ -57,7 +57,7 @@ pub(super) fn stand_in(id: &ObjectId, needs: &BTreeSet<Need>) -> Result<Value> {
             Need::Port(PortRef { name, number: 0 }) => ports.push(json!({ "name": name, "port": spare })),
             Need::Port(PortRef { number, .. }) => ports.push(json!({ "name": number.to_string(), "port": number })),
             Need::Certificate(host) => hosts.push(host.clone()),
-            Need::Authority => {
+            Need::CaBundle => {
                 object["stringData"]["ca.crt"] = rcgen::generate_simple_self_signed([])?.cert.pem().into()
             }
             Need::UserFile => object["stringData"]["auth"] = format!("user:{HASH}").into(),

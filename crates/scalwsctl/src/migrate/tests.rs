@@ -4,13 +4,13 @@ use serde_json::{Value, json};
 use translate::annotations::{Treatment, entries, entry};
 use translate::{NamespacedName, ObjectId};
 
-use super::differences::{OF_ALL, OF_ONE};
+use super::differences::{GLOBAL, PER_INGRESS};
+use super::report::Compatibility::{self, Differs, NotChecked, Refused, Same};
 use super::report::Report;
-use super::report::Verdict::{self, Differs, NotChecked, Refused, Same};
-use super::{Inventory, MigrateArguments, Nginx, render, trial};
+use super::{Inventory, MigrateArguments, Nginx, dry_run, render};
 use crate::output::Paint;
 
-const GUIDE: &str = include_str!("../../../../../docs/guides/migrate-from-ingress-nginx.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/migrate-from-ingress-nginx.md");
 
 /// `at` is a host with a path.
 fn ingress(name: &str, at: &str, annotations: &[(&str, &str)]) -> Value {
@@ -54,12 +54,12 @@ fn inventory(objects: &[Value]) -> Inventory {
     inventory
 }
 
-fn judge(inventory: &Inventory, chosen: Option<Value>) -> Report {
-    trial::run(inventory, &Nginx::find(inventory, &MigrateArguments::default()).unwrap(), chosen).unwrap()
+fn assess(inventory: &Inventory, chosen: Option<Value>) -> Report {
+    dry_run::run(inventory, &Nginx::find(inventory, &MigrateArguments::default()).unwrap(), chosen).unwrap()
 }
 
 fn report(objects: &[Value]) -> Report {
-    judge(&inventory(objects), None)
+    assess(&inventory(objects), None)
 }
 
 fn of_keys(data: Value) -> Report {
@@ -71,9 +71,9 @@ fn text(report: &Report, wide: bool) -> String {
 }
 
 /// Returns the most severe remark on a topic, from the first Ingress or the settings.
-fn said(report: &Report, about: &str) -> Option<Verdict> {
+fn reported(report: &Report, about: &str) -> Option<Compatibility> {
     let remarks = report.objects[0].remarks.iter().chain(&report.settings);
-    remarks.filter(|remark| remark.about == about).map(|remark| remark.verdict).min()
+    remarks.filter(|remark| remark.about == about).map(|remark| remark.result).min()
 }
 
 #[test]
@@ -89,8 +89,8 @@ fn every_warning_refusal_and_difference_of_the_table_appears() {
             "auth-tls-match-cn" => Some(("auth-tls-verify-client", "optional_no_ca")),
             _ => None,
         });
-        let report = judge(&inventory(&[one(&given)]), Some(chosen.clone()));
-        let (verdict, words) = match entry.treatment {
+        let report = assess(&inventory(&[one(&given)]), Some(chosen.clone()));
+        let (result, words) = match entry.treatment {
             Treatment::Honoured(_) if entry.difference.is_empty() => continue,
             Treatment::Honoured(_) => (None, entry.difference),
             Treatment::Harmless => (Some(Same), entry.meaning),
@@ -98,8 +98,12 @@ fn every_warning_refusal_and_difference_of_the_table_appears() {
             Treatment::Snippet | Treatment::Refused => (Some(Refused), entry.meaning),
         };
         let shown = Vec::from_iter(text(&report, false).split_whitespace()).join(" ");
-        assert!(shown.contains(words) && said(&report, entry.name).is_some(), "{} is not reported: {shown}", entry.name);
-        assert!(verdict.is_none_or(|verdict| verdict == report.objects[0].verdict), "{}: {shown}", entry.name);
+        assert!(
+            shown.contains(words) && reported(&report, entry.name).is_some(),
+            "{} is not reported: {shown}",
+            entry.name
+        );
+        assert!(result.is_none_or(|result| result == report.objects[0].result), "{}: {shown}", entry.name);
     }
 }
 
@@ -112,18 +116,18 @@ fn an_inapplicable_difference_is_not_reported() {
         ("auth-url", "http://auth.test/"),
     ] {
         let report = report(&[one(&[given]), ingress("a/two", "h.test/two", &[])]);
-        assert_eq!((said(&report, given.0), report.exit_code(true)), (None, 0), "{}", text(&report, true));
+        assert_eq!((reported(&report, given.0), report.exit_code(true)), (None, 0), "{}", text(&report, true));
     }
 }
 
 #[test]
 fn every_difference_without_an_annotation_is_found_and_is_in_the_guide() {
-    let worlds = [
+    let cases = [
         ("shared-host", vec![one(&[]), ingress("b/two", "h.test/b", &[])]),
         ("equal-age", vec![one(&[]), ingress("a/two", "h.test/", &[])]),
         ("trailing-slash", vec![ingress("a/one", "h.test/foo/", &[])]),
         (
-            "regex-neighbour",
+            "regex-neighbor",
             vec![ingress("a/one", "h.test/v1.0", &[]), ingress("a/two", "h.test/b", &[("rewrite-target", "/")])],
         ),
         ("default-backend-beside-rules", vec![with(one(&[]), "defaultBackend", backend())]),
@@ -132,14 +136,15 @@ fn every_difference_without_an_annotation_is_found_and_is_in_the_guide() {
         ("exempt-paths", vec![ingress("a/one", "h.test/.well-known/acme-challenge", &[("use-regex", "true")])]),
         ("no-class", vec![with(one(&[]), "ingressClassName", Value::Null)]),
     ];
-    assert_eq!(worlds.len(), OF_ONE.len());
-    for (name, objects) in worlds {
+    assert_eq!(cases.len(), PER_INGRESS.len());
+    for (name, objects) in cases {
         let report = report(&objects);
-        let found = OF_ONE.iter().map(|difference| difference.name).filter(|name| said(&report, name).is_some());
+        let found =
+            PER_INGRESS.iter().map(|difference| difference.name).filter(|name| reported(&report, name).is_some());
         assert_eq!(Vec::from_iter(found), [name]);
     }
     for (name, text) in
-        OF_ONE.iter().map(|one| (one.name, one.text)).chain(OF_ALL.iter().map(|one| (one.name, one.text)))
+        PER_INGRESS.iter().map(|one| (one.name, one.text)).chain(GLOBAL.iter().map(|one| (one.name, one.text)))
     {
         assert!(GUIDE.contains(&format!("| `{name}` | {text} |")), "the guide lacks the text of {name}: {text}");
     }
@@ -148,12 +153,12 @@ fn every_difference_without_an_annotation_is_found_and_is_in_the_guide() {
 #[test]
 fn chosen_settings_decide_what_is_refused() {
     let shared = inventory(&[one(&[]), ingress("b/two", "h.test/b", &[])]);
-    let code = |tenancy| judge(&shared, Some(json!({"tenancy": tenancy}))).exit_code(false);
+    let code = |tenancy| assess(&shared, Some(json!({"tenancy": tenancy}))).exit_code(false);
     assert_eq!([code(json!({})), code(json!({"crossNamespacePaths": true}))], [1, 0]);
     assert_eq!(code(json!({"crossNamespacePaths": true, "typo": 1})), 1);
     let guarded = inventory(&[one(&[("whitelist-source-range", "10.0.0.0/8")]), ingress("b/two", "h.test/b", &[])]);
-    let report = judge(&guarded, Some(json!({"tenancy": {"crossNamespacePaths": true}})));
-    assert_eq!(report.objects[1].verdict, Refused, "a dropped path: {}", text(&report, true));
+    let report = assess(&guarded, Some(json!({"tenancy": {"crossNamespacePaths": true}})));
+    assert_eq!(report.objects[1].result, Refused, "a dropped path: {}", text(&report, true));
 }
 
 #[test]
@@ -170,17 +175,17 @@ fn unavailable_objects_are_not_checked_and_absent_objects_refuse_the_ingress() {
             ("default-backend", "pages"),
         ];
         let mut inventory = inventory(&[with(one(&given), "tls", json!([{"secretName": "pair"}]))]);
-        let report = judge(&inventory, None);
+        let report = assess(&inventory, None);
         let remarks = &report.objects[0].remarks;
-        assert_eq!(remarks.iter().filter(|remark| remark.verdict == NotChecked).count(), 6, "{remarks:#?}");
-        for remark in remarks.iter().filter(|remark| remark.verdict != NotChecked && remark.about != "backend-tls") {
+        assert_eq!(remarks.iter().filter(|remark| remark.result == NotChecked).count(), 6, "{remarks:#?}");
+        for remark in remarks.iter().filter(|remark| remark.result != NotChecked && remark.about != "backend-tls") {
             assert!(
                 entry(&remark.about).is_some_and(|entry| entry.difference == remark.message),
                 "a placeholder is invalid: {remark:?}"
             );
         }
         inventory.absent.insert(ObjectId::new("Secret", NamespacedName::new("a", "users")));
-        assert_eq!(said(&judge(&inventory, None), "auth-secret"), Some(Refused));
+        assert_eq!(reported(&assess(&inventory, None), "auth-secret"), Some(Refused));
     }
 }
 
@@ -224,7 +229,7 @@ fn every_documented_key_is_converted_to_its_setting() {
         let cells = Vec::from_iter(row.split('|').map(|cell| cell.trim().replace('`', "")));
         let value = settings.pointer(&format!("/{}", cells[1].replace('.', "/")));
         for name in cells[5].split_terminator(", ") {
-            assert!(said(&report, name).is_some(), "no remark for {name}");
+            assert!(reported(&report, name).is_some(), "no remark for {name}");
             assert!(value.is_some() || cells[1] == "proxyProtocol", "{name} does not lead to {}", cells[1]);
         }
     }
@@ -243,7 +248,7 @@ fn every_documented_key_is_converted_to_its_setting() {
 
 #[test]
 fn unconverted_keys_are_reported_and_security_keys_fail() {
-    for (key, value, verdict) in [
+    for (key, value, result) in [
         ("use-forwarded-headers", "true", Refused),
         ("whitelist-source-range", "10.0.0.0/8,office", Refused),
         ("block-user-agents", "bot", Refused),
@@ -256,10 +261,10 @@ fn unconverted_keys_are_reported_and_security_keys_fail() {
         ("worker-processes", "4", Same),
     ] {
         let report = of_keys(json!({key: value}));
-        assert_eq!(said(&report, key), Some(verdict), "{key}");
+        assert_eq!(reported(&report, key), Some(result), "{key}");
         assert_eq!(
             [false, true].map(|strict| report.exit_code(strict) == 1),
-            [verdict == Refused, verdict != Same],
+            [result == Refused, result != Same],
             "{key}"
         );
         assert!(!report.values.to_string().contains(".0.0.0/"), "{key}: {}", report.values);
@@ -304,15 +309,15 @@ fn only_one_installation_is_selected() {
         of("a/none", Value::Null),
         annotated,
     ]);
-    let taken = |class: &[&str]| {
+    let selected = |class: &[&str]| {
         let arguments =
             MigrateArguments { class: class.iter().map(ToString::to_string).collect(), ..MigrateArguments::default() };
-        let ingresses = Nginx::find(&inventory, &arguments).map(|nginx| nginx.ingresses(&inventory).taken);
+        let ingresses = Nginx::find(&inventory, &arguments).map(|nginx| nginx.ingresses(&inventory).selected);
         ingresses.map(|all| Vec::from_iter(all.iter().map(|one| one.key().name.to_string())))
     };
-    assert!(taken(&[]).unwrap_err().0.contains("--configmap old/inner --class inner, or "));
-    assert_eq!(taken(&["nginx"]).unwrap(), ["field", "none"]);
-    assert_eq!(taken(&["inner"]).unwrap(), ["annotated"]);
+    assert!(selected(&[]).unwrap_err().0.contains("--configmap old/inner --class inner, or "));
+    assert_eq!(selected(&["nginx"]).unwrap(), ["field", "none"]);
+    assert_eq!(selected(&["inner"]).unwrap(), ["annotated"]);
     assert_eq!(report(&[]).exit_code(false), 4, "finding nothing passes");
 }
 
@@ -331,8 +336,8 @@ fn a_large_report_is_short_but_lists_every_refused_ingress() {
 
 #[test]
 fn the_guide_matches_the_example_output() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx");
-    let shown = text(&judge(&Inventory::of_folder(&folder).unwrap(), None), false);
+    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx");
+    let shown = text(&assess(&Inventory::from_directory(&directory).unwrap(), None), false);
     let quoted = GUIDE.split("```").nth(1).unwrap();
     assert!(quoted.lines().count() > 5 && quoted.lines().skip(1).all(|line| shown.contains(line)), "{shown}");
 }

@@ -4,12 +4,12 @@ use config::{BackendTls, Body, Kind, State};
 use translate::{Draft, Translation};
 
 use super::ingress::NginxIngress;
-use super::report::{Remark, Verdict};
+use super::report::{Compatibility, Remark};
 
 /// The topic of these remarks.
 pub(super) const BACKEND_TLS: &str = "backend-tls";
 
-const WAY_OUT: &str = "or requests fail. For a backend, set proxy-ssl-name and proxy-ssl-secret; or set proxy-ssl-verify to off and \
+const FIX: &str = "or requests fail. For a backend, set proxy-ssl-name and proxy-ssl-secret; or set proxy-ssl-verify to off and \
  list the namespace in tenancy.unverifiedBackends";
 
 /// Returns a remark per TLS pool. A refused Ingress has no pools and gets a general remark, as does a canary whose main
@@ -32,8 +32,8 @@ pub(super) fn remarks(
     if remarks.is_empty()
         && (inherited || ingress.has_tls_backends() || is_https("auth-url") || is_https("mirror-target"))
     {
-        let message = format!("its upstream servers must present verifiable certificates, {WAY_OUT}");
-        return vec![Remark::new(Verdict::Differs, BACKEND_TLS, message)];
+        let message = format!("its upstream servers must present verifiable certificates, {FIX}");
+        return vec![Remark::new(Compatibility::Differs, BACKEND_TLS, message)];
     }
     remarks
 }
@@ -41,12 +41,16 @@ pub(super) fn remarks(
 fn remark(tls: &BackendTls) -> Remark {
     let name = &tls.server_name;
     if tls.insecure_skip_verify {
-        return Remark::new(Verdict::Same, BACKEND_TLS, format!("{name} is not verified, which the fleet allows"));
+        return Remark::new(
+            Compatibility::Same,
+            BACKEND_TLS,
+            format!("{name} is not verified, which the fleet allows"),
+        );
     }
     let signer = if tls.ca_bundle.is_some() { "the CA in proxy-ssl-secret" } else { "a public CA" };
     Remark::new(
-        Verdict::Differs,
+        Compatibility::Differs,
         BACKEND_TLS,
-        format!("the server must present a certificate for {name} from {signer}, {WAY_OUT}"),
+        format!("the server must present a certificate for {name} from {signer}, {FIX}"),
     )
 }

@@ -8,40 +8,36 @@ use translate::objects::remove_bad_settings;
 use translate::{NamespacedName, annotations};
 
 use super::inventory::{Inventory, named};
-use super::keys::{self, CARRIED, Form};
+use super::keys::{self, DIRECT, Syntax};
 use super::nginx::Nginx;
+use super::report::Compatibility::{self, Differs, NotChecked, Refused, Same};
 use super::report::Remark;
-use super::report::Verdict::{self, Differs, NotChecked, Refused, Same};
 
 const HEADERS: [(&str, &str); 2] = [("proxy-set-headers", "request"), ("add-headers", "response")];
 const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configmap"];
 
 /// Returns valid fleet settings and the remarks.
-pub(super) fn carry(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>) {
-    let mut work =
-        Work { given: given(inventory, nginx), settings: json!({}), carried: Vec::new(), remarks: Vec::new() };
+pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>) {
+    let mut converter =
+        Converter { given: given(inventory, nginx), settings: json!({}), converted: Vec::new(), remarks: Vec::new() };
     if nginx.config_map.is_none() {
-        work.say(
-            NotChecked,
-            "--configmap",
-            "the ingress-nginx ConfigMap was not found; assuming defaults",
-        );
+        converter.remark(NotChecked, "--configmap", "the ingress-nginx ConfigMap was not found; assuming defaults");
     }
     if nginx.flags.is_empty() {
         let why = "the ingress-nginx workload was not found; the default certificate, default backend and TCP services are unknown";
-        work.say(NotChecked, "flags", why);
+        converter.remark(NotChecked, "flags", why);
     }
-    work.plain_keys();
-    work.clients();
-    work.tls_versions();
-    work.forwarding();
-    work.limits();
-    work.access_log();
-    work.sampling();
-    work.own_objects();
-    work.headers(inventory);
-    work.streams(inventory);
-    work.finish()
+    converter.plain_keys();
+    converter.clients();
+    converter.tls_versions();
+    converter.forwarding();
+    converter.limits();
+    converter.access_log();
+    converter.sampling();
+    converter.own_objects();
+    converter.headers(inventory);
+    converter.streams(inventory);
+    converter.finish()
 }
 
 /// Returns the ConfigMaps that keys and flags reference.
@@ -70,26 +66,26 @@ fn url_has_a_credential(url: &str) -> bool {
     url.contains('@') || parameters.any(|(name, value)| names_a_credential(name) && !value.starts_with('$'))
 }
 
-struct Work {
+struct Converter {
     /// The keys not yet processed.
     given: BTreeMap<String, String>,
     settings: Value,
     /// Each converted key and its target setting.
-    carried: Vec<(&'static str, &'static str)>,
+    converted: Vec<(&'static str, &'static str)>,
     remarks: Vec<Remark>,
 }
 
-impl Work {
-    fn say(&mut self, verdict: Verdict, key: &str, message: impl Into<String>) {
-        self.remarks.push(Remark::new(verdict, key, message));
+impl Converter {
+    fn remark(&mut self, result: Compatibility, key: &str, message: impl Into<String>) {
+        self.remarks.push(Remark::new(result, key, message));
     }
 
     fn take(&mut self, key: &'static str, path: &'static str) -> Option<String> {
-        self.given.remove(key).inspect(|_| self.carried.push((key, path)))
+        self.given.remove(key).inspect(|_| self.converted.push((key, path)))
     }
 
     fn is_on(&mut self, key: &'static str, path: &'static str) -> bool {
-        self.take(key, path).is_some_and(|value| keys::switch(&value) == Some(true))
+        self.take(key, path).is_some_and(|value| keys::parse_bool(&value) == Some(true))
     }
 
     fn set(&mut self, path: &str, value: impl Into<Value>) {
@@ -97,10 +93,10 @@ impl Work {
     }
 
     fn plain_keys(&mut self) {
-        for &(key, path, form) in CARRIED {
+        for &(key, path, form) in DIRECT {
             let Some(text) = self.take(key, path) else { continue };
             if key.starts_with("global-auth-") && url_has_a_credential(&text) {
-                self.say(
+                self.remark(
                     Refused,
                     key,
                     format!("not printed because it may contain a credential; set {path} manually"),
@@ -111,8 +107,8 @@ impl Work {
             // An annotation's difference also applies to its global default.
             let like =
                 annotations::entry(key.trim_start_matches("global-")).filter(|entry| !entry.difference.is_empty());
-            if let Some(entry) = like.filter(|_| keys::switch(&text) != Some(false) && key != "service-upstream") {
-                self.say(Differs, key, format!("now {path}: {}", entry.difference));
+            if let Some(entry) = like.filter(|_| keys::parse_bool(&text) != Some(false) && key != "service-upstream") {
+                self.remark(Differs, key, format!("now {path}: {}", entry.difference));
             }
         }
     }
@@ -125,19 +121,19 @@ impl Work {
         let proxy_protocol = self.is_on("use-proxy-protocol", "proxyProtocol");
         let peers = self.take("proxy-real-ip-cidr", if proxy_protocol { "proxyProtocol" } else { TRUSTED });
         let peers = peers.unwrap_or_else(|| "0.0.0.0/0,::/0".to_owned());
-        let everybody = keys::entries(&peers).any(|peer| peer.parse().is_ok_and(|network: Network| network.is_all()));
+        let trusts_all = keys::entries(&peers).any(|peer| peer.parse().is_ok_and(|network: Network| network.is_all()));
         if proxy_protocol {
-            self.set("proxyProtocol", Form::Texts.read(&peers));
-            let how = if everybody {
+            self.set("proxyProtocol", Syntax::Texts.read(&peers));
+            let how = if trusts_all {
                 "any peer can spoof its address; restrict proxyProtocol to your load balancers"
             } else {
                 "only peers listed in proxyProtocol send the PROXY header; all others must connect without it"
             };
-            self.say(Differs, "use-proxy-protocol", how);
+            self.remark(Differs, "use-proxy-protocol", how);
         }
         let key = if all_headers { "use-forwarded-headers" } else { "enable-real-ip" };
         if proxy_protocol && all_headers {
-            self.say(
+            self.remark(
                 Differs,
                 key,
                 format!(
@@ -146,12 +142,12 @@ impl Work {
                 ),
             );
         } else if !proxy_protocol && (all_headers || address) {
-            if everybody {
+            if trusts_all {
                 let why = "ingress-nginx trusted every client (proxy-real-ip-cidr 0.0.0.0/0), so any client could bypass \
                  an allow list";
-                self.say(Refused, key, format!("{why}; set {TRUSTED} to the CIDRs of your load balancers"));
+                self.remark(Refused, key, format!("{why}; set {TRUSTED} to the CIDRs of your load balancers"));
             } else {
-                self.set(TRUSTED, Form::Texts.read(&peers));
+                self.set(TRUSTED, Syntax::Texts.read(&peers));
             }
             if !all_headers {
                 self.set("forwarded.addressOnly", true);
@@ -161,11 +157,11 @@ impl Work {
 
     fn tls_versions(&mut self) {
         let Some(text) = self.take("ssl-protocols", "tls.versions") else { return };
-        let (spoken, older): (Vec<_>, Vec<_>) =
+        let (supported, older): (Vec<_>, Vec<_>) =
             keys::entries(&text).partition(|one| ["TLSv1.2", "TLSv1.3"].contains(one));
-        self.set("tls.versions", spoken);
+        self.set("tls.versions", supported);
         if !older.is_empty() {
-            self.say(Differs, "ssl-protocols", "versions before TLS 1.2 are not supported (RFC 8996)");
+            self.remark(Differs, "ssl-protocols", "versions before TLS 1.2 are not supported (RFC 8996)");
         }
     }
 
@@ -175,16 +171,17 @@ impl Work {
         }
         if let Some(seconds) = self.take("proxy-connect-timeout", "defaults.proxyConnectTimeout") {
             // All three timeouts are often set to one large value; nginx also stops connecting after 75 s.
-            let seconds = Form::Number.read(&seconds);
+            let seconds = Syntax::Number.read(&seconds);
             self.set(
                 "defaults.proxyConnectTimeout",
                 seconds.as_u64().map_or(seconds, |seconds| seconds.min(75).into()),
             );
         }
         if let Some(size) = self.given.remove("proxy-buffer-size") {
-            let fits = Form::Size.read(&size).as_u64().is_some_and(|bytes| bytes <= 64 << 10);
-            let how = "response headers are limited to 64k; raise the limit per Ingress with the annotation of the same name";
-            self.say(if fits { Same } else { Differs }, "proxy-buffer-size", how);
+            let fits = Syntax::Size.read(&size).as_u64().is_some_and(|bytes| bytes <= 64 << 10);
+            let how =
+                "response headers are limited to 64k; raise the limit per Ingress with the annotation of the same name";
+            self.remark(if fits { Same } else { Differs }, "proxy-buffer-size", how);
         }
     }
 
@@ -192,13 +189,9 @@ impl Work {
         let [rate, concurrent] =
             ["limit-req-status-code", "limit-conn-status-code"].map(|key| self.take(key, "limitStatus"));
         let Some(status) = rate.as_ref().or(concurrent.as_ref()) else { return };
-        self.set("limitStatus", Form::Number.read(status));
+        self.set("limitStatus", Syntax::Number.read(status));
         if rate.as_deref().unwrap_or("503") != concurrent.as_deref().unwrap_or("503") {
-            self.say(
-                Differs,
-                "limit-conn-status-code",
-                "limitStatus applies to both rate and connection limits",
-            );
+            self.remark(Differs, "limit-conn-status-code", "limitStatus applies to both rate and connection limits");
         }
     }
 
@@ -208,7 +201,7 @@ impl Work {
         self.take("log-format-escape-json", "accessLog");
         let own = self.take("log-format-upstream", "accessLog").filter(|_| !off);
         if own.is_some() {
-            self.say(
+            self.remark(
                 Differs,
                 "log-format-upstream",
                 "accessLog is Json or IngressNginx, each with fixed fields; update your log parsers",
@@ -223,13 +216,13 @@ impl Work {
         let ratio = self.take("otel-sampler-ratio", SAMPLED).and_then(|ratio| ratio.parse().ok()).unwrap_or(0.01);
         match self.take("otel-sampler", SAMPLED).as_deref() {
             Some("AlwaysOff") => self.set(SAMPLED, 0),
-            Some("TraceIdRatioBased") => self.set(SAMPLED, Form::Number.read(&format!("{:.0}", ratio * 1e6))),
+            Some("TraceIdRatioBased") => self.set(SAMPLED, Syntax::Number.read(&format!("{:.0}", ratio * 1e6))),
             _ => {}
         }
     }
 
     fn own_objects(&mut self) {
-        for (flag, path, way) in [
+        for (flag, path, option) in [
             ("--default-ssl-certificate", "tls.defaultCertificate", "copy the Secret"),
             (
                 "--default-backend-service",
@@ -239,14 +232,14 @@ impl Work {
         ] {
             let Some(name) = self.take(flag, path) else { continue };
             self.set(path, name.rsplit('/').next());
-            self.say(Differs, flag, format!("{path} must be in the fleet's namespace: {way} {name}"));
+            self.remark(Differs, flag, format!("{path} must be in the fleet's namespace: {option} {name}"));
         }
     }
 
     fn config_map(&mut self, key: &str, inventory: &Inventory) -> BTreeMap<String, String> {
         let Some(name) = self.given.remove(key) else { return BTreeMap::new() };
         named(&name, "").and_then(|name| inventory.data(&name)).unwrap_or_else(|| {
-            self.say(NotChecked, key, format!("ConfigMap {name} was not found and is not converted"));
+            self.remark(NotChecked, key, format!("ConfigMap {name} was not found and is not converted"));
             BTreeMap::new()
         })
     }
@@ -257,17 +250,14 @@ impl Work {
                 let fault = if value.contains('$') {
                     Some("its value contains an nginx variable".to_owned())
                 } else if side == "request" && names_a_credential(&name) {
-                    Some(
-                        "it may be a credential; add it to headers.request manually"
-                            .to_owned(),
-                    )
+                    Some("it may be a credential; add it to headers.request manually".to_owned())
                 } else {
                     remove_bad_settings(&mut json!({ "headers": { side: { &name: value } } })).pop().map(|bad| bad.why)
                 };
                 match fault {
-                    Some(why) => self.say(Differs, key, format!("{name} is not converted: {why}")),
+                    Some(why) => self.remark(Differs, key, format!("{name} is not converted: {why}")),
                     None => {
-                        self.say(Same, key, format!("{name} is now in headers.{side}"));
+                        self.remark(Same, key, format!("{name} is now in headers.{side}"));
                         self.settings["headers"][side][name] = value.into();
                     }
                 }
@@ -278,7 +268,7 @@ impl Work {
     fn streams(&mut self, inventory: &Inventory) {
         for flag in STREAMS {
             for port in self.config_map(flag, inventory).keys() {
-                self.say(
+                self.remark(
                     Refused,
                     flag,
                     format!("port {port} is not served; expose its backend with a LoadBalancer Service"),
@@ -288,34 +278,35 @@ impl Work {
     }
 
     fn finish(mut self) -> (Value, Vec<Remark>) {
-        let carried = std::mem::take(&mut self.carried);
+        let converted = std::mem::take(&mut self.converted);
         for bad in remove_bad_settings(&mut self.settings) {
             let field = bad.field.trim_start_matches("spec.ingress.");
             let is_in_it = |path: &str| path == field || path.starts_with(&format!("{field}."));
-            let mut keys: Vec<&str> = carried.iter().filter(|(_, path)| is_in_it(path)).map(|(key, _)| *key).collect();
+            let mut keys: Vec<&str> =
+                converted.iter().filter(|(_, path)| is_in_it(path)).map(|(key, _)| *key).collect();
             keys.extend(keys.is_empty().then_some(field));
             for key in keys {
-                self.say(
+                self.remark(
                     if bad.guards { Refused } else { Differs },
                     key,
                     format!("not converted to {field}: {}", bad.why),
                 );
             }
         }
-        for (key, path) in carried {
+        for (key, path) in converted {
             if self.remarks.iter().all(|remark| remark.about != key) {
-                self.say(Same, key, format!("now {path}"));
+                self.remark(Same, key, format!("now {path}"));
             }
         }
         for (key, value) in std::mem::take(&mut self.given) {
-            match keys::left(&key, &value) {
-                Some((verdict, why)) => self.say(verdict, &key, why),
+            match keys::unsupported(&key, &value) {
+                Some((result, why)) => self.remark(result, &key, why),
                 // The remaining flags only affect how the controller runs.
                 None if key.starts_with('-') => {}
                 None if annotations::entry(&key).is_some() => {
-                    self.say(Differs, &key, "not converted: use the annotation of the same name")
+                    self.remark(Differs, &key, "not converted: use the annotation of the same name")
                 }
-                None => self.say(Differs, &key, "not converted: no equivalent setting"),
+                None => self.remark(Differs, &key, "not converted: no equivalent setting"),
             }
         }
         (self.settings, self.remarks)

@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-use super::report::Verdict::{self, Differs, Refused, Same};
+use super::report::Compatibility::{self, Differs, Refused, Same};
 
 /// The syntax of a value.
 #[derive(Clone, Copy)]
-pub(super) enum Form {
-    Switch,
+pub(super) enum Syntax {
+    Bool,
     Number,
     Size,
     Text,
@@ -16,28 +16,28 @@ pub(super) enum Form {
     Numbers,
 }
 
-use Form::{Number, Numbers, Size, Switch, Text, Texts};
+use Syntax::{Bool, Number, Numbers, Size, Text, Texts};
 
 /// Keys that map directly to one setting.
-pub(super) const CARRIED: &[(&str, &str, Form)] = &[
+pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("--annotations-prefix", "annotationsPrefix", Text),
-    ("ssl-redirect", "defaults.sslRedirect", Switch),
-    ("force-ssl-redirect", "defaults.forceSslRedirect", Switch),
-    ("preserve-trailing-slash", "defaults.preserveTrailingSlash", Switch),
+    ("ssl-redirect", "defaults.sslRedirect", Bool),
+    ("force-ssl-redirect", "defaults.forceSslRedirect", Bool),
+    ("preserve-trailing-slash", "defaults.preserveTrailingSlash", Bool),
     ("proxy-body-size", "defaults.proxyBodySize", Size),
     ("proxy-send-timeout", "defaults.proxySendTimeout", Number),
     ("proxy-read-timeout", "defaults.proxyReadTimeout", Number),
     ("proxy-next-upstream", "defaults.proxyNextUpstream", Texts),
     ("proxy-next-upstream-tries", "defaults.proxyNextUpstreamTries", Number),
     ("proxy-next-upstream-timeout", "defaults.proxyNextUpstreamTimeout", Number),
-    ("proxy-request-buffering", "defaults.proxyRequestBuffering", Switch),
-    ("proxy-buffering", "defaults.proxyBuffering", Switch),
-    ("service-upstream", "defaults.serviceUpstream", Switch),
+    ("proxy-request-buffering", "defaults.proxyRequestBuffering", Bool),
+    ("proxy-buffering", "defaults.proxyBuffering", Bool),
+    ("service-upstream", "defaults.serviceUpstream", Bool),
     ("custom-http-errors", "defaults.customHttpErrors", Numbers),
     ("whitelist-source-range", "defaults.allowlistSourceRange", Texts),
     ("denylist-source-range", "defaults.denylistSourceRange", Texts),
-    ("enable-opentelemetry", "defaults.enableOpentelemetry", Switch),
-    ("opentelemetry-trust-incoming-span", "defaults.opentelemetryTrustIncomingSpan", Switch),
+    ("enable-opentelemetry", "defaults.enableOpentelemetry", Bool),
+    ("opentelemetry-trust-incoming-span", "defaults.opentelemetryTrustIncomingSpan", Bool),
     ("http-redirect-code", "redirectCode", Number),
     ("no-tls-redirect-locations", "noRedirectPaths", Texts),
     ("no-auth-locations", "noAuthPaths", Texts),
@@ -48,15 +48,15 @@ pub(super) const CARRIED: &[(&str, &str, Form)] = &[
     ("global-auth-signin-redirect-param", "globalAuth.signinRedirectParam", Text),
     ("global-auth-response-headers", "globalAuth.responseHeaders", Texts),
     ("global-allowed-response-headers", "tenancy.allowedResponseHeaders", Texts),
-    ("ssl-reject-handshake", "tls.rejectHandshake", Switch),
-    ("use-http2", "tls.http2", Switch),
-    ("hsts", "hsts.enabled", Switch),
+    ("ssl-reject-handshake", "tls.rejectHandshake", Bool),
+    ("use-http2", "tls.http2", Bool),
+    ("hsts", "hsts.enabled", Bool),
     ("hsts-max-age", "hsts.maxAge", Number),
-    ("hsts-include-subdomains", "hsts.includeSubdomains", Switch),
-    ("hsts-preload", "hsts.preload", Switch),
+    ("hsts-include-subdomains", "hsts.includeSubdomains", Bool),
+    ("hsts-preload", "hsts.preload", Bool),
     ("forwarded-for-header", "forwarded.header", Text),
-    ("compute-full-forwarded-for", "forwarded.append", Switch),
-    ("enable-underscores-in-headers", "headers.allowUnderscores", Switch),
+    ("compute-full-forwarded-for", "forwarded.append", Bool),
+    ("enable-underscores-in-headers", "headers.allowUnderscores", Bool),
     ("hide-headers", "headers.hide", Texts),
     ("otlp-collector-host", "tracing.host", Text),
     ("otel-service-name", "tracing.serviceName", Text),
@@ -64,7 +64,7 @@ pub(super) const CARRIED: &[(&str, &str, Form)] = &[
 
 /// Keys without an equivalent setting, as (names with an optional `*`, the boolean value that matches ScalWS behavior,
 /// the result for other values, message). The first matching row applies.
-const LEFT: &[(&str, Option<bool>, Verdict, &str)] = &[
+const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
     (
         "*-snippet",
         None,
@@ -145,17 +145,21 @@ const LEFT: &[(&str, Option<bool>, Verdict, &str)] = &[
 ];
 
 /// Rates a key that has no equivalent setting. The message omits the value, because snippets often contain credentials.
-pub(super) fn left(key: &str, value: &str) -> Option<(Verdict, &'static str)> {
+pub(super) fn unsupported(key: &str, value: &str) -> Option<(Compatibility, &'static str)> {
     let fits = |name: &str| match name.split_once('*') {
         Some((beginning, end)) => key.starts_with(beginning) && key.ends_with(end),
         None => key == name,
     };
-    let &(_, idle, verdict, why) = LEFT.iter().find(|(names, ..)| names.split(' ').any(fits))?;
-    Some(if idle.is_some() && switch(value) == idle { (Same, "matches the built-in behavior") } else { (verdict, why) })
+    let &(_, idle, result, why) = UNSUPPORTED.iter().find(|(names, ..)| names.split(' ').any(fits))?;
+    Some(if idle.is_some() && parse_bool(value) == idle {
+        (Same, "matches the built-in behavior")
+    } else {
+        (result, why)
+    })
 }
 
 /// Parses the booleans of Go's `strconv.ParseBool` and of nginx.
-pub(super) fn switch(text: &str) -> Option<bool> {
+pub(super) fn parse_bool(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "1" | "t" | "true" | "on" => Some(true),
         "0" | "f" | "false" | "off" => Some(false),
@@ -167,11 +171,11 @@ pub(super) fn entries(text: &str) -> impl Iterator<Item = &str> {
     text.split([',', ' ', '\n', '\t']).filter(|entry| !entry.is_empty())
 }
 
-impl Form {
+impl Syntax {
     /// Converts a value. Malformed input stays a string, so that settings validation reports what is allowed.
     pub(super) fn read(self, text: &str) -> Value {
         let read = match self {
-            Switch => switch(text).map(Value::from),
+            Bool => parse_bool(text).map(Value::from),
             Number => text.parse::<u64>().ok().map(Value::from),
             Size => size(text).map(Value::from),
             Text => None,

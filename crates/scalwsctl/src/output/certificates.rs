@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use status::{CertificateStatus, Expiry, ObjectStatus};
 
-use super::columns::{self, Tone, cell, toned};
-use crate::output::Paint;
+use super::Paint;
+use super::columns::{self, Style, cell, styled};
 
 /// Renders each non-empty table, preceded by a blank line.
-pub(super) fn render(objects: &[ObjectStatus], wide: bool, paint: Paint) -> String {
+pub(crate) fn render(objects: &[ObjectStatus], wide: bool, paint: Paint) -> String {
     let tables = [in_use(objects, wide, paint), candidates(objects, wide, paint)];
     tables.iter().filter(|table| !table.is_empty()).flat_map(|table| ["\n", table]).collect()
 }
@@ -16,21 +16,21 @@ pub(super) fn render(objects: &[ObjectStatus], wide: bool, paint: Paint) -> Stri
 /// Renders the certificates in order of expiry.
 fn in_use(objects: &[ObjectStatus], wide: bool, paint: Paint) -> String {
     let mut all = Vec::from_iter(objects.iter().flat_map(|object| &object.certificates).collect::<BTreeSet<_>>());
-    let rest = columns::shorten(&mut all, wide, |certificate| certificate.state == Expiry::Valid);
+    let rest = columns::truncate(&mut all, wide, |certificate| certificate.state == Expiry::Valid);
     let row = |certificate: &CertificateStatus| {
-        let tone: Tone = match certificate.state {
+        let style: Style = match certificate.state {
             Expiry::Valid => Paint::good,
-            Expiry::Expiring => Paint::fair,
+            Expiry::Expiring => Paint::warn,
             Expiry::Expired => Paint::bad,
         };
-        [cell(&certificate.secret), cell(&certificate.not_after), toned(certificate.state.as_str(), tone)]
+        [cell(&certificate.secret), cell(&certificate.not_after), styled(certificate.state.as_str(), style)]
     };
-    columns::render(["CERTIFICATE", "ENDS", "STATE"], &all.into_iter().map(row).collect::<Vec<_>>(), paint) + &rest
+    columns::render(["CERTIFICATE", "EXPIRES", "STATE"], &all.into_iter().map(row).collect::<Vec<_>>(), paint) + &rest
 }
 
 fn candidates(objects: &[ObjectStatus], wide: bool, paint: Paint) -> String {
     let all: BTreeSet<_> = objects.iter().flat_map(|object| &object.issuance_candidates).collect();
     let mut rows: Vec<_> = all.into_iter().map(|candidate| [cell(&candidate.host), cell(&candidate.secret)]).collect();
-    let rest = columns::shorten(&mut rows, wide, |_| false);
+    let rest = columns::truncate(&mut rows, wide, |_| false);
     columns::render(["CANDIDATE FOR ISSUANCE", "MISSING SECRET"], &rows, paint) + &rest
 }

@@ -5,51 +5,51 @@
 
 mod backend_tls;
 mod differences;
+mod dry_run;
 mod fetch;
 mod ingress;
 mod inventory;
 mod keys;
 mod nginx;
+mod placeholders;
 mod render;
 mod report;
 mod settings;
-mod stand_ins;
 #[cfg(test)]
 mod tests;
-mod trial;
 
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use super::{UNKNOWN, USAGE};
 use crate::cli::MigrateArguments;
-use crate::output::{answer, clean, say, show};
+use crate::exit_code::{UNKNOWN, USAGE};
+use crate::output::{print_error, print_out, sanitize, show};
 use inventory::Inventory;
-use nginx::{Nginx, Unclear};
+use nginx::{AmbiguousTarget, Nginx};
 
 /// Runs the command and returns its exit code.
-pub(super) fn run(arguments: &MigrateArguments) -> u8 {
+pub(crate) fn run(arguments: &MigrateArguments) -> u8 {
     examine(arguments).unwrap_or_else(|error| {
-        say(&clean(&format!("{error:#}")));
-        if error.is::<Unclear>() { USAGE } else { UNKNOWN }
+        print_error(&sanitize(&format!("{error:#}")));
+        if error.is::<AmbiguousTarget>() { USAGE } else { UNKNOWN }
     })
 }
 
 fn examine(arguments: &MigrateArguments) -> Result<u8> {
     let chosen = arguments.values.as_deref().map(chosen_settings).transpose()?;
     let inventory = match &arguments.manifests {
-        Some(folder) => Inventory::of_folder(folder)?,
+        Some(directory) => Inventory::from_directory(directory)?,
         None => fetch::inventory(arguments)?,
     };
-    let mut report = trial::run(&inventory, &Nginx::find(&inventory, arguments)?, chosen)?;
+    let mut report = dry_run::run(&inventory, &Nginx::find(&inventory, arguments)?, chosen)?;
     if let Some(namespace) = &arguments.namespace {
         report.keep_namespace(namespace);
     }
     let values = render::values(&report)?;
     if arguments.print_values {
-        answer(&format!("{}{}", render::missing_from_values(&report), values.trim_end()));
+        print_out(&format!("{}{}", render::missing_from_values(&report), values.trim_end()));
         return Ok(report.exit_code_of_settings(arguments.strict));
     }
     show(arguments.output, &report, |wide, paint| render::text(&report, &values, wide, paint))?;

@@ -4,7 +4,7 @@ use status::{EventType, ObjectStatus, Served};
 
 /// The health of an object, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Verdict {
+pub enum Health {
     /// The object is not served.
     Refused,
     /// The object is partially served or has a warning.
@@ -15,22 +15,22 @@ pub enum Verdict {
     Accepted,
 }
 
-impl Verdict {
+impl Health {
     /// Returns the display name.
     pub fn word(self) -> &'static str {
         match self {
-            Verdict::Refused => "refused",
-            Verdict::Degraded => "degraded",
-            Verdict::Unsettled => "unsettled",
-            Verdict::Accepted => "accepted",
+            Health::Refused => "refused",
+            Health::Degraded => "degraded",
+            Health::Unsettled => "unsettled",
+            Health::Accepted => "accepted",
         }
     }
 }
 
 /// Derives display values from an object's status.
-pub trait Judged {
+pub trait StatusExt {
     /// Returns the health by the rules in `e2e/cases/README.md`.
-    fn verdict(&self) -> Verdict;
+    fn health(&self) -> Health;
     /// Returns the name of the health value, or `not ours`.
     fn word(&self) -> &'static str;
     /// Returns whether the object belongs to another controller or to none.
@@ -39,8 +39,8 @@ pub trait Judged {
     fn reasons(&self) -> Vec<(String, String)>;
 }
 
-impl Judged for ObjectStatus {
-    fn verdict(&self) -> Verdict {
+impl StatusExt for ObjectStatus {
+    fn health(&self) -> Health {
         let any = |kind: &str, status: &str| self.conditions.iter().any(|c| c.kind == kind && c.status == status);
         let mut accepted = self.conditions.iter().filter(|c| c.kind == "Accepted").peekable();
         let refused = accepted.peek().is_some() && accepted.all(|c| c.status == "False");
@@ -49,23 +49,23 @@ impl Judged for ObjectStatus {
         // Quarantine disables one resource; `served` shows whether anything else of the object remains.
         let disabled = self.served == Some(Served::Refused) && self.events.iter().any(|e| e.reason == "Quarantined");
         if refused || disabled || warnings.any(|e| matches!(e.reason.as_str(), "Rejected" | "Refused" | "Invalid")) {
-            Verdict::Refused
+            Health::Refused
         } else if warned || any("Accepted", "False") || any("ResolvedRefs", "False") || any("PartiallyInvalid", "True")
         {
-            Verdict::Degraded
+            Health::Degraded
         } else if any("Programmed", "False") || any("Accepted", "Unknown") {
-            Verdict::Unsettled
+            Health::Unsettled
         } else {
-            Verdict::Accepted
+            Health::Accepted
         }
     }
 
     fn word(&self) -> &'static str {
-        if self.is_not_ours() { "not ours" } else { self.verdict().word() }
+        if self.is_not_ours() { "not ours" } else { self.health().word() }
     }
 
     fn is_not_ours(&self) -> bool {
-        self.served == Some(Served::NotOurs) && self.verdict() == Verdict::Accepted
+        self.served == Some(Served::NotOurs) && self.health() == Health::Accepted
     }
 
     fn reasons(&self) -> Vec<(String, String)> {
@@ -92,7 +92,7 @@ impl Judged for ObjectStatus {
             out.push(("Lagging".to_owned(), format!("not live on {}{others}", named.join(", "))));
         }
         if self.is_not_ours() {
-            let message = "its class is none of ours, so another controller or nobody serves it";
+            let message = "its class does not belong to this controller";
             out.push(("NotOurs".to_owned(), message.to_owned()));
         }
         out
@@ -110,30 +110,30 @@ mod tests {
     #[test]
     fn the_first_matching_rule_applies() {
         let cases = [
-            (r#"{"events":[{"type":"Warning","reason":"Rejected","message":""}]}"#, Verdict::Refused),
-            (r#"{"conditions":[{"type":"Accepted","status":"False"}]}"#, Verdict::Refused),
+            (r#"{"events":[{"type":"Warning","reason":"Rejected","message":""}]}"#, Health::Refused),
+            (r#"{"conditions":[{"type":"Accepted","status":"False"}]}"#, Health::Refused),
             (
                 r#"{"conditions":[{"type":"Accepted","status":"False"},{"type":"Accepted","status":"True"}]}"#,
-                Verdict::Degraded,
+                Health::Degraded,
             ),
-            (r#"{"events":[{"type":"Warning","reason":"PathConflict","message":""}]}"#, Verdict::Degraded),
+            (r#"{"events":[{"type":"Warning","reason":"PathConflict","message":""}]}"#, Health::Degraded),
             (
                 r#"{"served":"refused","events":[{"type":"Warning","reason":"Quarantined","message":""}]}"#,
-                Verdict::Refused,
+                Health::Refused,
             ),
             (
                 r#"{"served":"partly","events":[{"type":"Warning","reason":"Quarantined","message":""}]}"#,
-                Verdict::Degraded,
+                Health::Degraded,
             ),
-            (r#"{"conditions":[{"type":"ResolvedRefs","status":"False"}]}"#, Verdict::Degraded),
-            (r#"{"conditions":[{"type":"PartiallyInvalid","status":"True"}]}"#, Verdict::Degraded),
-            (r#"{"conditions":[{"type":"Programmed","status":"False"}]}"#, Verdict::Unsettled),
-            (r#"{"conditions":[{"type":"Accepted","status":"Unknown"}]}"#, Verdict::Unsettled),
-            (r#"{"events":[{"type":"Normal","reason":"Rejected","message":""}]}"#, Verdict::Accepted),
-            (r"{}", Verdict::Accepted),
+            (r#"{"conditions":[{"type":"ResolvedRefs","status":"False"}]}"#, Health::Degraded),
+            (r#"{"conditions":[{"type":"PartiallyInvalid","status":"True"}]}"#, Health::Degraded),
+            (r#"{"conditions":[{"type":"Programmed","status":"False"}]}"#, Health::Unsettled),
+            (r#"{"conditions":[{"type":"Accepted","status":"Unknown"}]}"#, Health::Unsettled),
+            (r#"{"events":[{"type":"Normal","reason":"Rejected","message":""}]}"#, Health::Accepted),
+            (r"{}", Health::Accepted),
         ];
-        for (json, verdict) in cases {
-            assert_eq!(object(json).verdict(), verdict, "{json}");
+        for (json, health) in cases {
+            assert_eq!(object(json).health(), health, "{json}");
         }
     }
 

@@ -7,100 +7,100 @@ use translate::annotations::{Entry, entry};
 use translate::objects::IngressSettings;
 
 use super::ingress::{Location, NginxIngress};
-use super::report::{Remark, Verdict};
+use super::report::{Compatibility, Remark};
 
 /// A difference that is not tied to an annotation. The migration guide quotes each `text` verbatim.
-pub(super) struct Difference<Concerns> {
+pub(super) struct Difference<Predicate> {
     pub(super) name: &'static str,
     pub(super) text: &'static str,
-    concerns: Concerns,
+    applies: Predicate,
 }
 
-type OfAll = Difference<fn(&IngressSettings) -> bool>;
-type OfOne = Difference<fn(&NginxIngress, &Neighbours<'_>) -> bool>;
+type Global = Difference<fn(&IngressSettings) -> bool>;
+type PerIngress = Difference<fn(&NginxIngress, &IngressIndex<'_>) -> bool>;
 
 /// Differences that affect every Ingress.
-pub(super) const OF_ALL: [OfAll; 6] = [
-    OfAll {
+pub(super) const GLOBAL: [Global; 6] = [
+    Global {
         name: "balancing",
         text: "requests go to the less loaded of two endpoints instead of round robin; set defaults.roundRobin to restore it",
-        concerns: |settings| !settings.defaults.round_robin,
+        applies: |settings| !settings.defaults.round_robin,
     },
-    OfAll {
+    Global {
         name: "forwarded-headers",
         text: "X-Forwarded headers are honored and forwarded only from forwarded.trustedProxies; X-Forwarded-Host \
          never changes the Host",
-        concerns: |_| true,
+        applies: |_| true,
     },
-    OfAll {
+    Global {
         name: "ambiguous-paths",
         text: "a path that a backend could interpret as another route's (through %2F, // or ;) returns 400",
-        concerns: |_| true,
+        applies: |_| true,
     },
-    OfAll {
+    Global {
         name: "unmatched-paths",
         text: "a path that matches no rule skips the redirect and authentication of the host's oldest Ingress",
-        concerns: |_| true,
+        applies: |_| true,
     },
-    OfAll {
+    Global {
         name: "refusal",
         text: "there is no admission webhook: an invalid Ingress gets an Event and returns 503, and its previous \
          version is not kept",
-        concerns: |_| true,
+        applies: |_| true,
     },
-    OfAll {
+    Global {
         name: "monitoring",
         text: "metric names differ, and the proxy's own error responses are plain text",
-        concerns: |_| true,
+        applies: |_| true,
     },
 ];
 
 /// Differences that affect only some Ingresses.
-pub(super) const OF_ONE: [OfOne; 9] = [
-    OfOne {
+pub(super) const PER_INGRESS: [PerIngress; 9] = [
+    PerIngress {
         name: "shared-host",
         text: "a host belongs to the namespace of its oldest Ingress; other namespaces can add paths only with \
          tenancy.crossNamespacePaths, and never control its certificate, client certificates or regex mode",
-        concerns: |ingress, all| all.shares_a_host(ingress),
+        applies: |ingress, all| all.shares_a_host(ingress),
     },
-    OfOne {
+    PerIngress {
         name: "equal-age",
         text: "if two Ingresses created in the same second conflict over a path or a host's certificate, the first by \
          name wins instead of the last; remove one of the claims",
-        concerns: |ingress, all| {
-            claims(ingress).iter().any(|(claim, _)| all.rivals.get(claim).is_some_and(|them| them.len() > 1))
+        applies: |ingress, all| {
+            claims(ingress).iter().any(|(claim, _)| all.claimants.get(claim).is_some_and(|them| them.len() > 1))
         },
     },
-    OfOne {
+    PerIngress {
         name: "trailing-slash",
         text: "there is no 301 from /foo to /foo/: a Prefix path /foo/ serves /foo itself, and an Exact one does not match it",
-        concerns: |ingress, all| {
+        applies: |ingress, all| {
             ingress
                 .locations()
                 .any(|at| at.path.len() > 1 && at.path.ends_with('/') && !all.regex_hosts.contains(at.host))
         },
     },
-    OfOne {
-        name: "regex-neighbour",
+    PerIngress {
+        name: "regex-neighbor",
         text: "paths stay literal when another Ingress puts the host into regex mode; add use-regex if they are \
          regular expressions",
-        concerns: |ingress, all| {
+        applies: |ingress, all| {
             let is_special = |c| r".+*?()[]{}|^$\".contains(c);
             ingress.locations().any(|at| {
                 all.regex_hosts.contains(at.host) && !ingress.is_regex(at.path) && at.path.contains(is_special)
             })
         },
     },
-    OfOne {
+    PerIngress {
         name: "default-backend-beside-rules",
         text: "spec.defaultBackend in an Ingress with rules also serves unknown hosts unless another Ingress claims \
          them, and its own hosts even if an older Ingress has them; use a path / to cover only one host",
-        concerns: |ingress, _| ingress.object.spec.default_backend.is_some() && !ingress.object.spec.rules.is_empty(),
+        applies: |ingress, _| ingress.object.spec.default_backend.is_some() && !ingress.object.spec.rules.is_empty(),
     },
-    OfOne {
+    PerIngress {
         name: "tls-host-without-rule",
         text: "a host listed only in spec.tls is claimed for the namespace and gets the certificate; ingress-nginx ignored it",
-        concerns: |ingress, all| {
+        applies: |ingress, all| {
             ingress
                 .object
                 .spec
@@ -110,19 +110,22 @@ pub(super) const OF_ONE: [OfOne; 9] = [
                 .any(|host| !all.namespaces.contains_key(host.as_str()))
         },
     },
-    OfOne {
+    PerIngress {
         name: "shared-service",
         text: "canary, hashing, balancing and service-upstream annotations on another Ingress for the same Service do \
          not apply to this one; copy the ones it needs",
-        concerns: |ingress, all| {
-            ingress.locations().filter_map(|at| all.ways.get(&service(ingress, &at)?)).any(|ways| ways.len() > 1)
+        applies: |ingress, all| {
+            ingress
+                .locations()
+                .filter_map(|at| all.service_options.get(&service(ingress, &at)?))
+                .any(|service_options| service_options.len() > 1)
         },
     },
-    OfOne {
+    PerIngress {
         name: "exempt-paths",
         text: "noAuthPaths and noRedirectPaths do not exempt a path that is rewritten, is a regular expression, or \
          also matches non-exempt paths",
-        concerns: |ingress, all| {
+        applies: |ingress, all| {
             ingress.locations().any(|at| {
                 let mut rests =
                     all.exempt.iter().filter_map(|exempt| at.path.strip_prefix(exempt.trim_end_matches('/')));
@@ -132,10 +135,10 @@ pub(super) const OF_ONE: [OfOne; 9] = [
             })
         },
     },
-    OfOne {
+    PerIngress {
         name: "no-class",
         text: "an Ingress without a class is served only if the fleet's class is the default; set spec.ingressClassName",
-        concerns: |NginxIngress { object, .. }, _| {
+        applies: |NginxIngress { object, .. }, _| {
             object.spec.ingress_class_name.is_none()
                 && object.metadata.annotations.get("kubernetes.io/ingress.class").is_none()
         },
@@ -143,47 +146,48 @@ pub(super) const OF_ONE: [OfOne; 9] = [
 ];
 
 /// Annotations that ingress-nginx applies to every user of a Service.
-const OF_A_SERVICE: [&str; 3] = ["upstream-hash-by", "load-balance", "service-upstream"];
+const SERVICE_ANNOTATIONS: [&str; 3] = ["upstream-hash-by", "load-balance", "service-upstream"];
 
 /// (creation time, host, (path, is exact)). Without a path, the claim is for the host's certificate.
 type Claim<'a> = (i64, &'a str, Option<(&'a str, bool)>);
 
 /// Indexes over all Ingresses, for differences that involve several.
 #[derive(Default)]
-pub(super) struct Neighbours<'a> {
+pub(super) struct IngressIndex<'a> {
     /// Paths exempt from authentication or redirects.
     exempt: Vec<&'a String>,
     /// The namespaces that use each host.
     namespaces: BTreeMap<&'a str, BTreeSet<&'a str>>,
     regex_hosts: BTreeSet<&'a str>,
     /// The Ingresses that claim each path, or the Secrets offered for each host.
-    rivals: BTreeMap<Claim<'a>, BTreeSet<NamespacedName>>,
-    /// Per Service, the distinct ([`OF_A_SERVICE`] values, has canary) pairs of its paths.
-    ways: BTreeMap<NamespacedName, BTreeSet<([&'a str; 3], bool)>>,
+    claimants: BTreeMap<Claim<'a>, BTreeSet<NamespacedName>>,
+    /// Per Service, the distinct ([`SERVICE_ANNOTATIONS`] values, has canary) pairs of its paths.
+    service_options: BTreeMap<NamespacedName, BTreeSet<([&'a str; 3], bool)>>,
     /// Hosts and paths with TLS backends.
     with_tls: BTreeSet<(&'a str, &'a str)>,
 }
 
-impl<'a> Neighbours<'a> {
-    pub(super) fn of(ingresses: &'a [NginxIngress], settings: &'a IngressSettings) -> Neighbours<'a> {
+impl<'a> IngressIndex<'a> {
+    pub(super) fn of(ingresses: &'a [NginxIngress], settings: &'a IngressSettings) -> IngressIndex<'a> {
         let (canaries, mains): (Vec<_>, Vec<_>) = ingresses.iter().partition(|ingress| ingress.uses("canary"));
         let shadowed: BTreeSet<_> =
             canaries.into_iter().flat_map(NginxIngress::locations).map(|at| (at.host, at.path)).collect();
         let exempt = settings.no_auth_paths.iter().chain(&settings.no_redirect_paths).collect();
-        let mut all = Neighbours { exempt, ..Neighbours::default() };
+        let mut all = IngressIndex { exempt, ..IngressIndex::default() };
         for ingress in mains {
             for host in ingress.hosts() {
                 all.namespaces.entry(host).or_default().insert(&ingress.key().namespace);
             }
             for (claim, by) in claims(ingress) {
-                all.rivals.entry(claim).or_default().insert(by);
+                all.claimants.entry(claim).or_default().insert(by);
             }
             for at in ingress.locations() {
                 all.regex_hosts.extend(ingress.is_regex(at.path).then_some(at.host));
                 all.with_tls.extend(ingress.has_tls_backends().then_some((at.host, at.path)));
                 if let Some(service) = service(ingress, &at) {
-                    let way = (OF_A_SERVICE.map(|name| ingress.value(name)), shadowed.contains(&(at.host, at.path)));
-                    all.ways.entry(service).or_default().insert(way);
+                    let option =
+                        (SERVICE_ANNOTATIONS.map(|name| ingress.value(name)), shadowed.contains(&(at.host, at.path)));
+                    all.service_options.entry(service).or_default().insert(option);
                 }
             }
         }
@@ -217,24 +221,25 @@ fn claims(ingress: &NginxIngress) -> Vec<(Claim<'_>, NamespacedName)> {
     claims
 }
 
-impl<Concerns> Difference<Concerns> {
+impl<Predicate> Difference<Predicate> {
     fn remark(&self) -> Remark {
-        Remark::new(Verdict::Differs, self.name, self.text)
+        Remark::new(Compatibility::Differs, self.name, self.text)
     }
 }
 
-pub(super) fn of_all(settings: &IngressSettings) -> Vec<Remark> {
-    OF_ALL.iter().filter(|difference| (difference.concerns)(settings)).map(Difference::remark).collect()
+pub(super) fn global(settings: &IngressSettings) -> Vec<Remark> {
+    GLOBAL.iter().filter(|difference| (difference.applies)(settings)).map(Difference::remark).collect()
 }
 
-pub(super) fn of_one(ingress: &NginxIngress, all: &Neighbours<'_>, settings: &IngressSettings) -> Vec<Remark> {
+pub(super) fn for_ingress(ingress: &NginxIngress, all: &IngressIndex<'_>, settings: &IngressSettings) -> Vec<Remark> {
     let entries =
         ingress.annotations.keys().filter_map(|name| entry(name)).filter(|entry| !entry.difference.is_empty());
-    let annotated =
-        entries.filter_map(|entry| Some(Remark::new(weight(entry, ingress, settings)?, entry.name, entry.difference)));
-    OF_ONE
+    let annotated = entries.filter_map(|entry| {
+        Some(Remark::new(rate_difference(entry, ingress, settings)?, entry.name, entry.difference))
+    });
+    PER_INGRESS
         .iter()
-        .filter(|difference| (difference.concerns)(ingress, all))
+        .filter(|difference| (difference.applies)(ingress, all))
         .map(Difference::remark)
         .chain(annotated)
         .collect()
@@ -242,21 +247,23 @@ pub(super) fn of_one(ingress: &NginxIngress, all: &Neighbours<'_>, settings: &In
 
 /// Rates an annotation's documented difference for this Ingress. Returns `None` if it does not apply, and `Same` if it
 /// applies only in cases that another remark reports.
-fn weight(entry: &Entry, ingress: &NginxIngress, settings: &IngressSettings) -> Option<Verdict> {
+fn rate_difference(entry: &Entry, ingress: &NginxIngress, settings: &IngressSettings) -> Option<Compatibility> {
     let value = ingress.value(entry.name);
-    let only_if = |concerns: bool| concerns.then_some(Verdict::Differs);
-    let same_unless = |differs: bool| only_if(differs).or(Some(Verdict::Same));
+    let only_if = |applies: bool| applies.then_some(Compatibility::Differs);
+    let same_unless = |differs: bool| only_if(differs).or(Some(Compatibility::Same));
     match entry.name {
-        "enable-global-auth" => (!ingress.uses(entry.name) && settings.global_auth.is_some()).then_some(Verdict::Same),
-        "proxy-ssl-verify" => Some(Verdict::Same),
+        "enable-global-auth" => {
+            (!ingress.uses(entry.name) && settings.global_auth.is_some()).then_some(Compatibility::Same)
+        }
+        "proxy-ssl-verify" => Some(Compatibility::Same),
         _ if !ingress.uses(entry.name) => None,
         "backend-protocol" => only_if(ingress.has_tls_backends()),
         "denylist-source-range" => only_if(ingress.value("satisfy") == "any"),
         "auth-tls-match-cn" => only_if(ingress.value("auth-tls-verify-client") == "optional_no_ca"),
         "auth-url" => only_if(!value.starts_with("http://") || value.starts_with("http://$")),
         "rewrite-target" => same_unless(value.contains('?')),
-        "allowlist-source-range" | "whitelist-source-range" | "force-ssl-redirect" => Some(Verdict::Same),
-        "use-regex" | "cors-allow-origin" | "auth-secret" | "service-upstream" | "canary" => Some(Verdict::Same),
-        _ => Some(Verdict::Differs),
+        "allowlist-source-range" | "whitelist-source-range" | "force-ssl-redirect" => Some(Compatibility::Same),
+        "use-regex" | "cors-allow-origin" | "auth-secret" | "service-upstream" | "canary" => Some(Compatibility::Same),
+        _ => Some(Compatibility::Differs),
     }
 }

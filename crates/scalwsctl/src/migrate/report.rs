@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::commands::{DONE, FAILED, UNKNOWN};
+use crate::exit_code::{FAILED, SUCCESS, UNKNOWN};
 
 /// How an Ingress or setting migrates, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Verdict {
+pub(super) enum Compatibility {
     /// Traffic that was served or blocked no longer is, so action is required.
     Refused,
     /// Traffic is served, but clients or backends may notice a change.
@@ -22,31 +22,31 @@ pub(super) enum Verdict {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct Remark {
-    pub(super) verdict: Verdict,
+    pub(super) result: Compatibility,
     /// An annotation, a key, the name of a difference in the guide, or the reason of an Event.
     pub(super) about: String,
     pub(super) message: String,
 }
 
 impl Remark {
-    pub(super) fn new(verdict: Verdict, about: &str, message: impl Into<String>) -> Remark {
-        Remark { verdict, about: about.to_owned(), message: message.into() }
+    pub(super) fn new(result: Compatibility, about: &str, message: impl Into<String>) -> Remark {
+        Remark { result, about: about.to_owned(), message: message.into() }
     }
 }
 
 /// The result for one Ingress.
 #[derive(Debug, Serialize)]
-pub(super) struct Judged {
+pub(super) struct IngressReport {
     #[serde(rename = "ref")]
     pub(super) reference: String,
-    pub(super) verdict: Verdict,
+    pub(super) result: Compatibility,
     pub(super) remarks: BTreeSet<Remark>,
 }
 
-impl Judged {
-    pub(super) fn new(name: &translate::NamespacedName, remarks: BTreeSet<Remark>) -> Judged {
-        let worst = remarks.first().map(|remark| remark.verdict).filter(|worst| *worst != Verdict::NotChecked);
-        Judged { reference: format!("Ingress/{name}"), verdict: worst.unwrap_or(Verdict::Same), remarks }
+impl IngressReport {
+    pub(super) fn new(name: &translate::NamespacedName, remarks: BTreeSet<Remark>) -> IngressReport {
+        let worst = remarks.first().map(|remark| remark.result).filter(|worst| *worst != Compatibility::NotChecked);
+        IngressReport { reference: format!("Ingress/{name}"), result: worst.unwrap_or(Compatibility::Same), remarks }
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) struct Report {
     pub(super) settings: BTreeSet<Remark>,
     /// Differences that affect all Ingresses.
     pub(super) everywhere: Vec<Remark>,
-    pub(super) objects: Vec<Judged>,
+    pub(super) objects: Vec<IngressReport>,
     /// The number of Ingresses in each other class.
     pub(super) left_out: BTreeMap<String, usize>,
     pub(super) unread: Vec<String>,
@@ -72,21 +72,21 @@ impl Report {
 
     pub(super) fn exit_code(&self, strict: bool) -> u8 {
         match self.exit_code_of_settings(strict) {
-            _ if self.objects.iter().any(|object| fails(object.verdict, strict)) => FAILED,
+            _ if self.objects.iter().any(|object| fails(object.result, strict)) => FAILED,
             // A mistyped class must not pass in CI.
-            DONE if self.objects.is_empty() => UNKNOWN,
+            SUCCESS if self.objects.is_empty() => UNKNOWN,
             code => code,
         }
     }
 
     pub(super) fn exit_code_of_settings(&self, strict: bool) -> u8 {
-        if self.settings.iter().any(|remark| fails(remark.verdict, strict)) {
+        if self.settings.iter().any(|remark| fails(remark.result, strict)) {
             return FAILED;
         }
-        if self.unread.is_empty() { DONE } else { UNKNOWN }
+        if self.unread.is_empty() { SUCCESS } else { UNKNOWN }
     }
 }
 
-fn fails(verdict: Verdict, strict: bool) -> bool {
-    verdict == Verdict::Refused || (strict && verdict == Verdict::Differs)
+fn fails(result: Compatibility, strict: bool) -> bool {
+    result == Compatibility::Refused || (strict && result == Compatibility::Differs)
 }
