@@ -28,7 +28,7 @@ spec:
       paths:
       - {path: /manual/, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}
 ---
-# Differs: the certificate of the backend is verified. Its Service is not in this folder.
+# Differs: the backend certificate is verified. The Service is not in this directory.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
@@ -44,7 +44,7 @@ spec:
       paths:
       - {path: /, pathType: Prefix, backend: {service: {name: payments, port: {number: 443}}}}
 ---
-# Refused. The same without a snippet: allowlist-source-range: 10.0.0.0/8.
+# Refused. Replace the snippet with allowlist-source-range: 10.0.0.0/8.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

@@ -4,7 +4,7 @@ metadata: {name: web, namespace: shop}
 spec:
   ports: [{name: http, port: 80, targetPort: 19080}]
 ---
-# For `scalwsctl up --echo`, which answers at this address.
+# `scalwsctl up --echo` listens on this address.
 apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice
 metadata:

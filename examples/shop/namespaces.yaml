@@ -1,4 +1,4 @@
-# Two teams, two namespaces. A host belongs to the namespace whose Ingress asked for it first.
+# One namespace per team. A host belongs to the namespace of its oldest Ingress.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -230,7 +230,7 @@ fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
             objects.len()
         );
         ensure!(
-            ran.status.code() == Some(code) && objects[0]["remarks"][0]["verdict"] == verdict,
+            ran.status.code() == Some(code) && objects[0]["remarks"][0]["result"] == verdict,
             "{}: {}",
             ran.status,
             objects[0]

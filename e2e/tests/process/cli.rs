@@ -30,10 +30,10 @@ fn unserved_objects_are_reported_and_never_live() -> Result<()> {
     let (shop, operator, up) = start()?;
     operator.run("wait --strict", 0, &["# local `up` on .scalws", "live: "])?;
     operator.run("why ing first -n shop", 0, &["is live on 2 of 2", "replica-1", "shop/web:80"])?;
-    operator.run("check", 0, &["All is well."])?;
+    operator.run("check", 0, &["All checks passed."])?;
     operator.run("why ingress/first", 1, &["Ingress/default/first"])?;
-    operator.run("wait ingres", 2, &["no kind"])?;
-    operator.run("wait -n shpo --strict", 1, &["no such object"])?;
+    operator.run("wait ingres", 2, &["unknown kind"])?;
+    operator.run("wait -n shpo --strict", 1, &["no matching object"])?;
 
     shop.write("shop/second.yaml", &ingress("shop", "second", "first.example.com", "assets", 80))?;
     shop.write("shop/evil.yaml", &ingress("shop", "evil", r#""\e[2J\u009b.example.com""#, "web", 80))?;
@@ -56,7 +56,7 @@ fn unserved_objects_are_reported_and_never_live() -> Result<()> {
         ensure!(json.pointer(field).is_some() && json.pointer(field) == yaml.pointer(field), "{line}: {json}\n{yaml}");
     }
     up.stop()?;
-    operator.run("why Ingress/shop/first --state .scalws", 4, &["no live"])?;
+    operator.run("why Ingress/shop/first --state .scalws", 4, &["is not running"])?;
     operator.dump("dump --state .scalws", &[("missing.txt", "status.json"), ("check.txt", "FAILED")]).map(drop)
 }
 

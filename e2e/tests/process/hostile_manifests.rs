@@ -49,12 +49,12 @@ async fn an_invalid_file_is_reported_and_keeps_its_last_good_objects() -> Result
         (format!("{{\"a\": {}1{}}}", "{\"a\":".repeat(20_000), "}".repeat(20_000)), "not valid YAML at line 1"),
         (deep, "not valid YAML at line 1"),
         (bomb, "not valid YAML at line"),
-        ("---\n- [\n".repeat(1 << 20), "at most 50000 are read"),
+        ("---\n- [\n".repeat(1 << 20), "the limit is 50000"),
         (format!("{good}---\n{good}"), "is already in document 1 of this file"),
         (good.replace("kind: Ingress", "kind: [Ingress]"), "every object must say its apiVersion and kind"),
         (good.replace("  rules:", "  rules: 7\n  x:"), "spec.rules"),
         (good.replace("host: mine", "host: {a: b}\n    x: mine"), "spec.rules[0].host"),
-        (good.replace("number: 80", "number: 1e999"), "a number that is not finite"),
+        (good.replace("number: 80", "number: 1e999"), "number is not finite"),
         (good.replace("name: mine", "name: \"mi\\u001b[31mne\""), "must be a name of lower-case letters"),
     ];
     for (turn, (text, word)) in texts.into_iter().enumerate() {
@@ -137,7 +137,7 @@ async fn a_good_file_that_becomes_something_else_keeps_its_objects() -> Result<(
         fs::rename(&part, &path)?;
         up.wait()?;
         let events = up.events("File//shop/mine.yaml").with_context(|| what.to_owned())?;
-        ensure!(events.iter().any(|e| e.contains("what it held before stays in force")), "{what}: {events:?}");
+        ensure!(events.iter().any(|e| e.contains("keeping its previous objects")), "{what}: {events:?}");
         assert_eq!(get(up.file().http, "mine.example.com", "/").await?.echo("service"), "shop/web", "{what}");
     }
     drop(socket);

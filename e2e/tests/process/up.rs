@@ -146,7 +146,9 @@ fn a_blocked_log_pipe_stops_neither_updates_nor_restarts() -> Result<()> {
     assert_eq!(answer.echo("service"), "shop/assets");
     drop(blocked);
     // It was full, and it says how much is missing.
-    until(TIMEOUT, "the reader is told of lines that are left out", || Ok(up.logs().contains("are left out")))?;
+    until(TIMEOUT, "the reader is told of lines that are left out", || {
+        Ok(up.logs().contains("log lines because stderr was blocked"))
+    })?;
     up.stop()
 }
 
@@ -161,7 +163,7 @@ async fn an_open_connection_does_not_delay_shutdown() -> Result<()> {
     up.signal(Signal::INT)?;
     let (status, message) = up.ended(STOP)?;
     assert!(status.success(), "{status} {message}");
-    assert!(!message.contains("is killed"), "{message}");
+    assert!(!message.contains("killing it"), "{message}");
     assert!(!children.iter().any(is_running), "{children:?}");
     let wait = scalwsctl(["status", "--state", &shop.state().display().to_string()])?;
     assert_eq!(wait.status.code(), Some(1));
@@ -183,12 +185,12 @@ fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Res
     assert!(shop.state().join("up.json").exists());
     let status = scalwsctl(["status", "--state", &state])?;
     assert_eq!(status.status.code(), Some(1));
-    assert!(stderr(&status).contains("no live"), "{}", stderr(&status));
+    assert!(stderr(&status).contains("is not running"), "{}", stderr(&status));
     let begin = Instant::now();
     let wait = scalwsctl(["wait", "--state", &state, "--timeout", "300ms"])?;
     assert_eq!(wait.status.code(), Some(1));
     assert!(begin.elapsed() >= Duration::from_millis(300), "{:?}", begin.elapsed());
-    assert!(stderr(&wait).contains("no live"), "{}", stderr(&wait));
+    assert!(stderr(&wait).contains("is not running"), "{}", stderr(&wait));
 
     let next = shop.up(&Options::default())?;
     assert!(!runtime.exists(), "the runtime directory of the killed one is still there");
@@ -241,7 +243,7 @@ async fn a_mass_deletion_is_paused_until_confirmed() -> Result<()> {
     ensure!(status.status.success(), "{}", stderr(&status));
     let nobody = scalwsctl(["status", "--socket", &format!("{socket}.not")])?;
     assert_eq!(nobody.status.code(), Some(1));
-    assert!(stderr(&nobody).contains("controller.sock.not does not answer"), "{}", stderr(&nobody));
+    assert!(stderr(&nobody).contains("controller.sock.not: No such file"), "{}", stderr(&nobody));
     let confirmed = scalwsctl(["confirm", "--socket", &socket])?;
     ensure!(confirmed.status.success(), "{}", stderr(&confirmed));
     up.wait()?;

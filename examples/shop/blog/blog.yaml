@@ -1,4 +1,4 @@
-# The blog, behind a headless Service: only the EndpointSlice says where it is.
+# The blog uses a headless Service, so its addresses come only from the EndpointSlice.
 apiVersion: v1
 kind: Service
 metadata:

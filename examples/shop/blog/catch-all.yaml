@@ -1,4 +1,4 @@
-# Requests for any other host: a default backend.
+# The default backend for all other hosts.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

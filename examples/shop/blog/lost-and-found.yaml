@@ -1,4 +1,4 @@
-# Answers what nobody else answers.
+# The Service behind the default backend.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# Plain http on a host of its own: no certificate, no redirect.
+# A host without a certificate serves plain HTTP and does not redirect.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

@@ -1,4 +1,4 @@
-# Pictures and styles, in two slices: together they are the Service.
+# Static assets. The Service combines the endpoints of two slices.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# The certificate of shop.example.com and every shop below it, signed by itself.
+# A self-signed certificate for shop.example.com and *.shop.example.com.
 # DEMO KEY: it is public, since it is in this repository. Never use it for anything else.
 # Made with: openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 -subj /CN=shop.example.com \
 #   -addext subjectAltName=DNS:shop.example.com,DNS:*.shop.example.com -addext basicConstraints=critical,CA:FALSE

@@ -58,7 +58,9 @@ pub fn object(text: &str, flag: Option<&str>, otherwise: &str) -> Result<String,
         [kind, namespace, object] if flag.is_none_or(|flag| flag == namespace) => (kind, namespace, object),
         [_, _, _] => return Err(format!("the namespace in {text:?} conflicts with -n; omit one")),
         _ => {
-            return Err(format!("invalid object reference {text:?}; expected Ingress/shop/web, or ingress/web -n shop"));
+            return Err(format!(
+                "invalid object reference {text:?}; expected Ingress/shop/web, or ingress/web -n shop"
+            ));
         }
     };
     let (kind, namespaced) = known(kind)?;

@@ -192,7 +192,8 @@ mod tests {
         assert!(lines[1].starts_with("1.yaml, document 2 at line 5: Ingress/a/bad: spec.rules: 7: "), "{text}");
         let summary = "\nobjects in 2 files: 1 accepted, 0 not ours, 0 degraded, 0 refused; 2 file errors\n";
         assert!(text.ends_with(summary), "{text}");
-        assert_eq!(report.files[1].findings[0].object.as_deref(), Some("Ingress/a/bad"));
+        let json = &serde_json::json!(report)["files"][1]["findings"][0];
+        assert!(json["object"] == "Ingress/a/bad" && json["document"] == 2 && json["line"] == 5, "{json}");
         assert_eq!(report.objects[0].reference, "Ingress/a/web");
     }
 
@@ -219,6 +220,14 @@ mod tests {
         let report = examine_texts(&[&fleet.replace("limitStatus", "limitstatus")]);
         let text = render(&report, 1, Paint::plain());
         assert!(!report.is_good() && text.contains("did you mean limitStatus?"), "{text}");
+    }
+
+    #[test]
+    fn an_invalid_file_fails_the_command() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("a.yaml"), "kind: [").unwrap();
+        let (manifests, output) = (directory.path().to_owned(), crate::cli::Format::Json);
+        assert_eq!(run(&LintArguments { manifests, echo: false, cross_namespace_paths: false, output }), FAILED);
     }
 
     #[test]

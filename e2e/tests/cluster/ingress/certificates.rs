@@ -74,7 +74,7 @@ fn each_host_gets_the_most_specific_certificate() -> Result<()> {
         String::from_utf8(scalwsctl(["status", "--state", &fixture.path("state").display().to_string()])?.stdout)?;
     let words = status.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(
-        words.contains("ENDS STATE shop/expired 2020-01-01T00:00:00Z expired"),
+        words.contains("EXPIRES STATE shop/expired 2020-01-01T00:00:00Z expired"),
         "what expired is not first:\n{status}"
     );
     ensure!(

@@ -34,7 +34,7 @@ fn kubectl(release: &Release, line: &str) -> Result<String> {
 }
 
 pub(super) fn before_the_charts(admin: &Operator) -> Result<()> {
-    admin.run("check", 1, &["ProxyFleet is not defined", "scalws-crds", "no controllers are found"]).map(drop)
+    admin.run("check", 1, &["ProxyFleet CRD is not installed", "scalws-crds", "no controller found"]).map(drop)
 }
 
 pub(super) fn without_controllers(admin: &Operator) -> Result<()> {
@@ -80,7 +80,7 @@ fn with_the_role_only(release: &Release, admin: &Operator) -> Result<Operator> {
     kubectl(release, step("-n scalws-system create rolebinding on-call --role=scalws-operator --group=on-call"))?;
     until(TIMEOUT, "the Role is enough", || Ok(on_call.command("agents")?.output()?.status.success()))?;
     on_call.run("why ingress/secure", 0, &["Ingress/team/secure", "live on 3 of 3"])?;
-    on_call.run("check --controller-namespace scalws-system", 4, &["unknown  rbac", "ok       authority"])?;
+    on_call.run("check --controller-namespace scalws-system", 4, &["unknown  rbac", "ok       ca "])?;
     on_call.run("confirm", 0, &["confirmed"])?;
     Ok(on_call)
 }
@@ -156,7 +156,7 @@ fn a_right_is_taken(release: &Release, admin: &Operator) -> Result<()> {
     let role = "clusterrole/scalws-system-scalws-controller";
     let patch = json!([{ "op": "replace", "path": "/rules/0/verbs", "value": ["watch"] }]);
     kubectl(release, &format!("patch {role} --type=json --patch={patch}"))?;
-    admin.run("check", 1, &["FAILED   rbac", "may not list secrets"]).map(drop)
+    admin.run("check", 1, &["FAILED   rbac", "is not allowed to list secrets"]).map(drop)
 }
 
 fn no_secret_is_in_a_dump(release: &Release, admin: &Operator) -> Result<()> {

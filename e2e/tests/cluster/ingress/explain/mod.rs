@@ -23,15 +23,15 @@ const TYPED: [(&str, i32, &str); 12] = [
     (
         "https://a.test/ -X POST -H Content-Length:2000000",
         1,
-        "gets 413: the route takes bodies of 1048576 bytes at most",
+        "gets 413: the body exceeds the route's limit of 1048576 bytes",
     ),
-    ("b.test/", 1, "gets 404: no route of b.test fits /; it has prefix /refused, prefix /lost"),
+    ("b.test/", 1, "gets 404: no route of b.test matches /; it has prefix /refused, prefix /lost"),
     ("b.test/lost", 1, "Service shop/missing does not exist"),
     ("b.test/refused", 1, "gets 503: the route is refused"),
     ("c.test/", 1, "gets 404: no object of this fleet has the host c.test"),
-    ("a.test --fleet no/such", 2, "give --fleet with one of: scalws/default"),
-    ("a.test -H Host:b.test", 2, "write the host into the URL"),
-    ("ftp://a.test", 2, "the scheme is http or https"),
+    ("a.test --fleet no/such", 2, "pass --fleet with one of: scalws/default"),
+    ("a.test -H Host:b.test", 2, "put the host in the URL"),
+    ("ftp://a.test", 2, "the scheme must be http or https"),
 ];
 
 /// The exit code and stdout, or stderr where that is empty.
