@@ -2,14 +2,14 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
+use humantime::parse_duration;
 use translate::{FleetName, FleetSettings, Settings};
 
 use crate::leader::election;
-use crate::source::api_server::ApiServer;
+use crate::source::api_server::{ApiServer, Named};
 use crate::source::cluster::ClusterArgs;
 use crate::telemetry::timeline::export::TraceArgs;
 
@@ -138,13 +138,13 @@ pub struct ReplicaArgs {
     pub lease: Named,
     /// How long the others wait for a leader that does not renew, in whole seconds. Agents notice a silent controller in the
     /// same time.
-    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = parse_duration)]
     pub lease_duration: Duration,
     /// How long a leader goes on without renewing.
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     pub renew_deadline: Duration,
     /// How often a leader renews.
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
     pub retry_period: Duration,
 }
 
@@ -162,48 +162,12 @@ impl ReplicaArgs {
     }
 }
 
-/// A namespace and a name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
-    /// The namespace.
-    pub namespace: String,
-    /// The name.
-    pub name: String,
-}
-
-impl FromStr for Named {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Named, String> {
-        let is_name = |part: &str| {
-            let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || matches!(b, b'-' | b'.');
-            (1..=253).contains(&part.len()) && part.bytes().all(inner)
-        };
-        match text.split_once('/') {
-            Some((namespace, name)) if is_name(namespace) && is_name(name) => {
-                Ok(Named { namespace: namespace.to_owned(), name: name.to_owned() })
-            }
-            _ => Err("it has to be a namespace and a name with `/` between them, such as scalws/default".to_owned()),
-        }
-    }
-}
-
-/// A time such as `300ms`, `2s`, `90m` or `24h`.
-fn time(text: &str) -> Result<Duration, String> {
-    let units = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
-    let in_unit = |(unit, ms): (&str, u64)| Some(u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * ms);
-    let ms = units.into_iter().find_map(in_unit);
-    ms.map(Duration::from_millis)
-        .ok_or_else(|| "it has to be a whole number with a unit, such as 300ms, 15s, 90m or 24h".to_owned())
-}
-
 /// How long a certificate is valid: an agent can enroll and renew within it, and its end is a date (RFC 5280 has none after the year
 /// 9999).
 fn lifetime(text: &str) -> Result<Duration, String> {
     let range = Duration::from_secs(10)..=Duration::from_secs(876_000 * 3_600);
-    time(text).and_then(|time| {
-        if range.contains(&time) { Ok(time) } else { Err("it has to be between 10s and 876000h".to_owned()) }
-    })
+    let duration = parse_duration(text).map_err(|error| error.to_string())?;
+    if range.contains(&duration) { Ok(duration) } else { Err("must be between 10s and 876000h".to_owned()) }
 }
 
 impl Args {
@@ -264,15 +228,10 @@ mod tests {
 
     #[test]
     fn times_have_a_unit_and_names_a_namespace() {
-        assert_eq!(time("15s"), Ok(Duration::from_secs(15)));
-        assert_eq!(time("300ms"), Ok(Duration::from_millis(300)));
-        assert_eq!(time("90m"), Ok(Duration::from_secs(90 * 60)));
-        assert_eq!(time("8760h"), Ok(Duration::from_secs(365 * 24 * 3600)));
-        for wrong in ["", "s", "h", "15", "1.5s", "-1s", "99999999999s", "1d", "1 h"] {
-            assert!(time(wrong).is_err(), "{wrong:?}");
-        }
+        assert_eq!(lifetime("1m30s"), Ok(Duration::from_secs(90)));
+        assert_eq!(lifetime("8760h"), Ok(Duration::from_secs(365 * 24 * 3600)));
         assert_eq!(lifetime("10s"), Ok(Duration::from_secs(10)));
-        for wrong in ["9s", "24", "876001h", "4294967295h"] {
+        for wrong in ["", "s", "-1s", "9s", "24", "876001h", "4294967295h"] {
             assert!(lifetime(wrong).is_err(), "{wrong:?}");
         }
         let named = |text: &str| text.parse::<Named>().map(|named| format!("{} {}", named.namespace, named.name));

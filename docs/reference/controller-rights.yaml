@@ -70,14 +70,14 @@ rules:
   verbs: [create]
 - apiGroups: [""] # --ca-secret
   resources: [secrets]
-  resourceNames: [authority]
+  resourceNames: [ca]
   verbs: [get, update]
 - apiGroups: [""] # the same, once
   resources: [secrets]
   verbs: [create]
 - apiGroups: [""] # --ca-configmap; the same rule in each other namespace with a ProxyFleet
   resources: [configmaps]
-  resourceNames: [trust]
+  resourceNames: [ca-bundle]
   verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

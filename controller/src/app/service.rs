@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::metrics::{self, TaskMetrics};
-use crate::args::Args;
+use crate::args::{Args, SourceKind};
 use crate::auth::Membership;
 use crate::ca::server_certificate;
 use crate::deletion_guard::Memory;
@@ -23,6 +23,7 @@ use crate::pipeline::{Publisher, Worker, WorkerHandle};
 use crate::report::ProxyPod;
 use crate::sessions::Sessions;
 use crate::source::Source;
+use crate::source::cluster::{Cluster, WatchStates};
 use crate::telemetry::metrics::Registry;
 use crate::{admin, status_writer};
 
@@ -58,7 +59,7 @@ impl Service {
                 .report
                 .set_expected_pods(&settings.default_fleet, args.expect_agent.iter().map(serving).collect());
         }
-        let source = Source::open(args, &metrics.watches).await?;
+        let source = open_source(args, &metrics.watches).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
         let memory = Memory::new(&args.state, run);
         let (worker, handle) = Worker::new(source, settings, memory.clone(), args.allow_empty, publisher.clone())
@@ -168,4 +169,14 @@ impl Service {
 async fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {
     let Some(address) = address else { return Ok(None) };
     TcpListener::bind(address).await.map(Some).with_context(|| format!("{flag} {address}: cannot listen there"))
+}
+
+async fn open_source(args: &Args, states: &Arc<WatchStates>) -> anyhow::Result<Source> {
+    if args.source == SourceKind::Cluster {
+        let cluster = Cluster::start(&args.api_server.connections().await?, &args.cluster.settings(), states);
+        return Ok(cluster.context("failed to start the watches")?.into());
+    }
+    let path = args.manifests.as_ref().context("pass --manifests DIR or --source cluster")?;
+    let directory = manifests::Directory::open(path);
+    Ok(directory.with_context(|| format!("failed to open the manifest directory {}", path.display()))?.into())
 }

@@ -10,6 +10,3 @@ pub mod presence;
 pub mod running;
 
 pub use membership::Membership;
-
-/// The name that agents expect in the controller's certificate.
-pub const SERVER_NAME: &str = "controller.scalws.internal";

@@ -1,7 +1,7 @@
 //! Checks bound ServiceAccount tokens against the API server: one TokenReview, the pod, and its owners.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
@@ -10,6 +10,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::PostParams;
 use kube::{Api, Client};
+use parking_lot::Mutex;
 use pki::{AgentIdentity, FleetId};
 use push::grpc::enroll::{self, Bucket, Rate};
 use tokio::sync::watch;
@@ -57,10 +58,10 @@ impl PodAuthenticator {
         let now = Instant::now();
         let claimed = bound_token::claimed(token);
         let known = claimed.filter(|(namespace, uid)| self.presence.is_there(namespace, uid, now));
-        self.gate().pass(&digest, known.map(|(namespace, _)| namespace), now)?;
+        self.gate.lock().pass(&digest, known.map(|(namespace, _)| namespace), now)?;
         let bound = self.review(token).await.inspect_err(|refusal| {
             if refusal.is_of_the_token() {
-                self.gate().refused(digest, *refusal, Instant::now());
+                self.gate.lock().refused(digest, *refusal, Instant::now());
             }
         })?;
         let agent = self.agent(&bound).await;
@@ -113,10 +114,6 @@ impl PodAuthenticator {
             return Err(Refusal::NoWorkload);
         }
         Ok(found.metadata)
-    }
-
-    fn gate(&self) -> std::sync::MutexGuard<'_, Gate> {
-        self.gate.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,39 +1,24 @@
-//! Follows the pods in the namespaces of declared fleets: one watch for each namespace.
-//!
-//! A watch says nothing while nothing happens, and so does a dead connection. So each is asked to end soon and goes on where it was: one
-//! request in four seconds for each namespace, and whatever does not end in time is given up.
+//! Watches the pods in each namespace that has a fleet.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures_util::TryStreamExt as _;
-use http::Request;
 use k8s_openapi::api::core::v1::Pod;
-use kube::Client;
-use kube::api::WatchEvent;
-use kube::core::ObjectList;
 use tokio::sync::watch;
-use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
+use translate::NamespacedName;
 
 use super::bound_token;
 use super::presence::Presence;
 use super::running::Running;
 use crate::fleets::declared::Declared;
 use crate::source::api_server::Connections;
+use crate::source::cluster::{Class, Decode, Failure, Out, POD, Pace, Scope, Standing, Watched, Watcher};
 
-/// How long a list may take.
-const LIST: Duration = Duration::from_secs(30);
-/// How long one watch lasts at the server. With what follows, and the time between two questions who may stay, a pod that went on a dead
-/// connection is missed after less than 10 s.
-const WATCH: Duration = Duration::from_secs(4);
-/// How much longer it may be silent here.
-const BEYOND: Duration = Duration::from_secs(1);
-/// Between two attempts, and between two watches that begin: a server that ends each at once is not asked without a rest.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Pods that have ended are gone for us. The API server tells it as a deletion when a pod comes to be one of them.
-const RUNNING: &str = "status.phase%21%3DSucceeded%2Cstatus.phase%21%3DFailed";
+/// The longest backoff, so that pods deleted during an outage are noticed soon after it.
+const MAX_BACKOFF_MS: u64 = 1_000;
+/// With this selector the API server reports a pod that terminates as deleted.
+const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// Keeps presence right for every namespace with a fleet whose workload is declared, for ever.
 pub(crate) async fn follow(
@@ -45,18 +30,22 @@ pub(crate) async fn follow(
     loop {
         let now = Arc::clone(&declared.borrow_and_update());
         let of_pods = now.fleets.iter().filter(|(_, declaration)| declaration.workload.is_some());
-        let wanted: BTreeMap<String, ()> = of_pods.map(|(fleet, _)| (fleet.namespace.to_string(), ())).collect();
+        let wanted: BTreeSet<String> = of_pods.map(|(fleet, _)| fleet.namespace.to_string()).collect();
         watches.retain(|namespace, _| {
-            let stays = wanted.contains_key(namespace);
+            let stays = wanted.contains(namespace);
             if !stays {
                 presence.forget(namespace);
             }
             stays
         });
-        for namespace in wanted.into_keys() {
+        for namespace in wanted {
             watches.entry(namespace.clone()).or_insert_with(|| {
-                let task = follow_one(connections.clone(), namespace, Arc::clone(&presence));
-                AbortOnDropHandle::new(tokio::spawn(task))
+                let (mut watcher, presence) = (watcher(connections.clone(), &namespace), Arc::clone(&presence));
+                AbortOnDropHandle::new(tokio::spawn(async move {
+                    loop {
+                        step(&mut watcher, &namespace, &presence).await;
+                    }
+                }))
             });
         }
         if declared.changed().await.is_err() {
@@ -65,119 +54,75 @@ pub(crate) async fn follow(
     }
 }
 
-/// What is known stays while the API server does not answer: nobody is cut off because the centre is away.
-async fn follow_one(mut connections: Connections, namespace: String, presence: Arc<Presence>) {
-    let (mut failing, mut version) = (false, None);
-    loop {
-        let began = Instant::now();
-        if version.is_none() {
-            // Those that lie idle may be dead, and it takes long until a list is given up.
-            connections.leave();
-        }
-        match once(connections.client(), &namespace, &presence, &mut version).await {
-            Ok(()) => failing = false,
-            Err(error) => {
-                // What happened meanwhile is in a new list.
-                version = None;
-                let expected = error.is_expired();
-                if !failing && !expected {
-                    tracing::warn!(namespace, %error, "the pods of a fleet's namespace cannot be followed");
-                }
-                failing |= !expected;
-            }
-        }
-        tokio::time::sleep_until(began + PAUSE).await;
-    }
-}
-
-/// A list, unless it is known from which version to go on, and a watch until it ends.
-async fn once(
-    client: &Client,
-    namespace: &str,
-    presence: &Presence,
-    version: &mut Option<String>,
-) -> Result<(), Stopped> {
-    let path = format!("/api/v1/namespaces/{namespace}/pods?fieldSelector={RUNNING}");
-    let from = match version.take() {
-        Some(from) => from,
-        None => {
-            // Of this moment: what a cache of the server has may be older.
-            let asked = std::time::Instant::now();
-            let list = client.request::<ObjectList<Pod>>(Request::get(&path).body(Vec::new())?);
-            let list = tokio::time::timeout(LIST, list).await.map_err(|_| Stopped::Silent)??;
-            presence.listed(
-                namespace,
-                list.items
-                    .into_iter()
-                    .filter(is_owned)
-                    .filter_map(|pod| Some((pod.metadata.uid.clone()?, Running::of(&pod)))),
-                asked,
-            );
-            list.metadata.resource_version.unwrap_or_default()
-        }
+fn watcher(mut connections: Connections, namespace: &str) -> Watcher<WatchedPod> {
+    connections.leave();
+    let scope =
+        Scope { kind: &POD, namespace: Some(namespace.into()), selector: None, field_selector: Some(NOT_TERMINATED) };
+    let pace = Pace {
+        watch_s: Pace::SHORT_WATCH_S,
+        longest_wait_ms: MAX_BACKOFF_MS,
+        longest_away_ms: MAX_BACKOFF_MS,
+        ..Pace::default()
     };
-    let from = version.insert(from);
-    let seconds = WATCH.as_secs();
-    let path = format!("{path}&watch=1&allowWatchBookmarks=true&timeoutSeconds={seconds}&resourceVersion={from}");
-    let within = WATCH + BEYOND;
-    let events = client.request_events::<Pod>(Request::get(&path).body(Vec::new())?);
-    let events = tokio::time::timeout(within, events).await.map_err(|_| Stopped::Silent)??;
-    let mut events = std::pin::pin!(events);
-    loop {
-        let event = tokio::time::timeout(within, events.try_next()).await.map_err(|_| Stopped::Silent)??;
-        let Some(event) = event else { return Ok(()) };
-        let seen = match event {
-            WatchEvent::Added(pod) | WatchEvent::Modified(pod) => {
-                let running = Running::of(&pod);
-                match (is_owned(&pod), pod.metadata.uid) {
-                    (true, Some(uid)) => presence.came(namespace, uid, running),
-                    (false, Some(uid)) => presence.went(namespace, &uid),
-                    (_, None) => {}
-                }
-                pod.metadata.resource_version
+    Watcher::new(connections, scope, pace)
+}
+
+/// Applies one step of the watch. Known pods are kept while the API server is unavailable.
+async fn step(watcher: &mut Watcher<WatchedPod>, namespace: &str, presence: &Presence) {
+    let was_listing = watcher.kind.standing() == Standing::Listing;
+    watcher.step().await;
+    if !was_listing && watcher.kind.standing() == Standing::Listing {
+        // An idle connection may be dead, and a paginated list takes 30 s to time out.
+        watcher.connections.leave();
+    }
+    for out in watcher.kind.take() {
+        match out {
+            Out::Listed { .. } => {
+                let pods = watcher.kind.store.objects().filter(|pod| pod.owned);
+                presence.listed(
+                    namespace,
+                    pods.map(|pod| (pod.uid.clone(), pod.running.clone())),
+                    watcher.list_started(),
+                );
             }
-            WatchEvent::Deleted(pod) => {
-                if let Some(uid) = pod.metadata.uid {
-                    presence.went(namespace, &uid);
+            Out::Observed(changes) => {
+                for [old, new] in changes {
+                    if let Some(old) = old.filter(|old| new.as_ref().is_none_or(|new| new.uid != old.uid)) {
+                        presence.went(namespace, &old.uid);
+                    }
+                    match new {
+                        Some(pod) if pod.owned => presence.came(namespace, pod.uid.clone(), pod.running.clone()),
+                        Some(pod) => presence.went(namespace, &pod.uid),
+                        None => {}
+                    }
                 }
-                pod.metadata.resource_version
             }
-            WatchEvent::Bookmark(bookmark) => Some(bookmark.metadata.resource_version),
-            WatchEvent::Error(status) => return Err(Stopped::Status(status.code)),
-        };
-        if let Some(seen) = seen {
-            *from = seen;
+            Out::Findings(_) | Out::Stored(_) | Out::Agreed(_) => {}
         }
     }
 }
 
-/// A pod that no workload controls is no proxy: one loses its owner when its labels are changed, as is done to look into a pod that may
-/// have been broken into.
-fn is_owned(pod: &Pod) -> bool {
-    bound_token::controller(&pod.metadata).is_ok()
+#[derive(Debug, PartialEq)]
+struct WatchedPod {
+    uid: String,
+    /// Whether a workload controls the pod. Operators isolate a compromised pod by changing its labels, which removes its owner.
+    owned: bool,
+    running: Option<Running>,
 }
 
-/// Why a watch has to begin anew.
-#[derive(Debug, thiserror::Error)]
-enum Stopped {
-    #[error("no answer in time")]
-    Silent,
-    #[error("the API server ended the watch with status {0}")]
-    Status(u16),
-    #[error(transparent)]
-    Request(#[from] http::Error),
-    #[error(transparent)]
-    Api(#[from] kube::Error),
+impl Watched for WatchedPod {
+    type Change = [Option<Arc<WatchedPod>>; 2];
+
+    fn change(_: &str, _: &NamespacedName, old: Option<&Arc<Self>>, new: Option<&Arc<Self>>) -> Self::Change {
+        [old.cloned(), new.cloned()]
+    }
 }
 
-impl Stopped {
-    /// Whether the API server only knows the version no more: no event of a quiet namespace brought a later one.
-    fn is_expired(&self) -> bool {
-        match self {
-            Stopped::Status(code) => *code == 410,
-            Stopped::Api(kube::Error::Api(status)) => status.code == 410,
-            _ => false,
-        }
+impl Decode for WatchedPod {
+    fn decode(_: &str, _: &str, json: &str) -> Result<Result<Arc<Self>, String>, Failure> {
+        let pod: Pod = serde_json::from_str(json).map_err(|_| Failure::new(Class::Broken, "failed to parse a Pod"))?;
+        let (owned, running) = (bound_token::controller(&pod.metadata).is_ok(), Running::of(&pod));
+        Ok(Ok(Arc::new(WatchedPod { uid: pod.metadata.uid.unwrap_or_default(), owned, running })))
     }
 }
 
@@ -189,7 +134,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// An API server that says these things one after the other, each with its status; gives what it was asked.
-    async fn server(script: Vec<(u16, String)>) -> (Client, tokio::task::JoinHandle<Vec<String>>) {
+    async fn server(script: Vec<(u16, String)>) -> (Connections, tokio::task::JoinHandle<Vec<String>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let asked = tokio::spawn(async move {
@@ -208,7 +153,7 @@ mod tests {
             asked
         });
         let config = Config::new(format!("http://{address}").parse().unwrap());
-        (Client::try_from(config).unwrap(), asked)
+        (Connections::new(config).unwrap(), asked)
     }
 
     fn orphan(uid: &str, version: u32) -> String {
@@ -239,7 +184,8 @@ mod tests {
         let events = ["u-2", "u-5"].map(|uid| event("ADDED", &pod(uid, 7))).concat()
             + &event("MODIFIED", &orphan("u-5", 8))
             + &event("DELETED", &pod("u-1", 9));
-        let (client, asked) = server(vec![
+        let (connections, asked) = server(vec![
+            (400, String::new()),
             list(&["u-1"], 5),
             (200, events),
             (200, event("ERROR", expired)),
@@ -250,30 +196,24 @@ mod tests {
             (500, expired.replace("410", "500")),
         ])
         .await;
-        let (presence, mut version, mut there) = (Presence::default(), None, Vec::new());
-        let mut ends = Vec::new();
-        for _ in 0..5 {
-            let end = once(&client, "proxies", &presence, &mut version).await;
-            ends.push(end.as_ref().err().map(Stopped::is_expired));
-            if end.is_err() {
-                version = None;
-            }
-            let now = std::time::Instant::now();
-            let uids = ["u-1", "u-2", "u-3", "u-4", "u-5"].into_iter();
-            there.push(uids.filter(|uid| presence.is_there("proxies", uid, now)).collect::<Vec<_>>().join(" "));
-            if ends.len() == 4 {
-                // It ended in time and nothing happened.
-                assert_eq!(version.as_deref(), Some("30"));
-            }
+        let (presence, mut watcher, mut present) = (Presence::default(), watcher(connections, "proxies"), Vec::new());
+        while watcher.kind.trouble().is_none_or(|failure| failure.class == Class::Expired) {
+            step(&mut watcher, "proxies", &presence).await;
+            let (now, uids) = (std::time::Instant::now(), ["u-1", "u-2", "u-3", "u-4", "u-5"].into_iter());
+            present.push(uids.filter(|uid| presence.is_there("proxies", uid, now)).collect::<Vec<_>>().join(" "));
         }
-        assert_eq!(ends, [None, Some(true), Some(true), None, Some(false)]);
-        assert_eq!(there, ["u-2", "u-2", "u-3", "u-4", "u-4"], "what is known stays while there is no answer");
+        present.dedup();
+        assert_eq!(watcher.kind.trouble().unwrap().class, Class::Refused(500));
+        assert_eq!(present, ["", "u-1", "u-2", "u-3", "u-4"], "failures keep the known pods");
         let asked = asked.await.unwrap();
         let from = |target: &String| {
-            assert!(target.starts_with("/api/v1/namespaces/proxies/pods?fieldSelector="), "{target}");
-            target.split_once("&resourceVersion=").map(|(_, version)| version.to_owned()).unwrap_or_default()
+            let query = target.strip_prefix("/api/v1/namespaces/proxies/pods?").unwrap();
+            let mut query: BTreeMap<_, _> = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
+            assert_eq!(query["fieldSelector"], NOT_TERMINATED);
+            assert!(!query.contains_key("watch") || query["timeoutSeconds"].parse::<u32>().unwrap() <= 5, "{target}");
+            query.remove("resourceVersion").unwrap_or_default()
         };
         let from: Vec<String> = asked.iter().map(from).collect();
-        assert_eq!(from, ["", "5", "9", "", "20", "", "30", "30"], "lists have no version");
+        assert_eq!(from, ["", "", "5", "9", "", "20", "", "30", "30"], "lists have no version");
     }
 }

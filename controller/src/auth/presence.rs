@@ -1,9 +1,9 @@
 //! Which pods there are in the namespaces of the fleets: who is gone loses its stream, and gets none.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::running::Running;
@@ -31,7 +31,7 @@ struct Known {
 impl Presence {
     /// These are the pods of a namespace, and no others, by a list that was asked for at this time: it overrules who vouched before.
     pub fn listed(&self, namespace: &str, pods: impl IntoIterator<Item = (String, Option<Running>)>, asked: Instant) {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         known.vouched.retain(|_, (of, at)| of != namespace || *at > asked);
         known.pods.insert(namespace.to_owned(), pods.into_iter().collect());
         self.changed.notify_one();
@@ -39,13 +39,13 @@ impl Presence {
 
     /// A pod came, or goes on.
     pub fn came(&self, namespace: &str, uid: String, running: Option<Running>) {
-        self.lock().pods.entry(namespace.to_owned()).or_default().insert(uid, running);
+        self.known.lock().pods.entry(namespace.to_owned()).or_default().insert(uid, running);
         self.changed.notify_one();
     }
 
     /// A pod is gone, or has ended.
     pub fn went(&self, namespace: &str, uid: &str) {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         if let Some(pods) = known.pods.get_mut(namespace) {
             pods.remove(uid);
         }
@@ -55,26 +55,26 @@ impl Presence {
 
     /// A namespace is not followed any more.
     pub fn forget(&self, namespace: &str) {
-        self.lock().pods.remove(namespace);
+        self.known.lock().pods.remove(namespace);
     }
 
     /// The API server has just shown this pod alive.
     pub fn vouch(&self, namespace: &str, uid: &str, now: Instant) {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         known.vouched.retain(|_, (_, at)| now.saturating_duration_since(*at) < VOUCHED);
         known.vouched.insert(uid.to_owned(), (namespace.to_owned(), now));
     }
 
     /// Whether a pod is there. One of a namespace that was not listed yet is not, unless somebody has just vouched for it.
     pub fn is_there(&self, namespace: &str, uid: &str, now: Instant) -> bool {
-        let known = self.lock();
+        let known = self.known.lock();
         known.pods.get(namespace).is_some_and(|pods| pods.contains_key(uid))
             || known.vouched.get(uid).is_some_and(|(_, at)| now.saturating_duration_since(*at) < VOUCHED)
     }
 
     /// The running pods of a workload.
     pub(super) fn roster(&self, namespace: &str, workload: &Workload) -> ExpectedPods {
-        let known = self.lock();
+        let known = self.known.lock();
         let running = known.pods.get(namespace).into_iter().flat_map(HashMap::values).flatten();
         running
             .filter(|running| running.workload == *workload)
@@ -85,10 +85,6 @@ impl Presence {
     /// Returns when a pod has changed since it last did. For one caller.
     pub(super) async fn changed(&self) {
         self.changed.notified().await;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

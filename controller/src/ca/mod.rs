@@ -21,10 +21,10 @@ use tokio::sync::watch;
 
 pub use rotation::{Held, Lifetimes, Step, may_sign, plan};
 
-use crate::args::Named;
 use crate::fleets::declared::Declared;
 use crate::leader::election::Term;
 use crate::report::SharedReport;
+use crate::source::api_server::Named;
 use contents::Contents;
 use trust::Trust;
 

@@ -8,7 +8,6 @@ use pki::{BACKDATED, Ca, validity_of};
 use push::grpc::tls;
 
 use super::metrics::ExpiryGauge;
-use crate::auth::SERVER_NAME;
 
 /// How long a certificate of the controller is valid; the next one is made at half of it.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
@@ -21,7 +20,7 @@ const LOOK: Duration = Duration::from_secs(2);
 /// # Errors
 /// When none can be made.
 pub(crate) fn slots(authority: &Ca, metrics: &ExpiryGauge) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
-    let own = authority.server_identity(SERVER_NAME, SystemTime::now(), LIFETIME)?;
+    let own = authority.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), LIFETIME)?;
     if let Some(leaf) = own.chain.first() {
         metrics.set(validity_of(leaf)?.not_after);
     }

@@ -11,10 +11,10 @@ use kube::{Api, Client};
 use pki::ca_dir::CERTIFICATE;
 
 use super::{RequestFailed, within};
-use crate::args::Named;
 use crate::fleets::declared::Declared;
 use crate::leader::election::Term;
 use crate::report::CaBundleStatus;
+use crate::source::api_server::Named;
 
 /// Whose the certificates in a ConfigMap are (server-side apply).
 const MANAGER: &str = "scalws-controller";

@@ -94,3 +94,29 @@ impl Connections {
         }
     }
 }
+
+/// A namespace and a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Named {
+    /// The namespace.
+    pub namespace: String,
+    /// The name.
+    pub name: String,
+}
+
+impl std::str::FromStr for Named {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Named, String> {
+        let is_name = |part: &str| {
+            let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || matches!(b, b'-' | b'.');
+            (1..=253).contains(&part.len()) && part.bytes().all(inner)
+        };
+        match text.split_once('/') {
+            Some((namespace, name)) if is_name(namespace) && is_name(name) => {
+                Ok(Named { namespace: namespace.to_owned(), name: name.to_owned() })
+            }
+            _ => Err("it has to be a namespace and a name with `/` between them, such as scalws/default".to_owned()),
+        }
+    }
+}

@@ -3,14 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::BorrowedFd;
-use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::Context;
-
 use super::Batch;
-use super::cluster::{Cluster, WatchStates};
-use crate::args::{Args, SourceKind};
+use super::cluster::Cluster;
 use manifests::Directory;
 
 /// A source of objects. What it has now is asked for by tickets, which grow.
@@ -35,24 +31,6 @@ impl From<Cluster> for Source {
 }
 
 impl Source {
-    /// The source that the command line names. `states` is told how it stands with the watches.
-    ///
-    /// # Errors
-    /// When there is no such folder, or no way to reach an API server is configured.
-    pub async fn open(args: &Args, states: &Arc<WatchStates>) -> anyhow::Result<Source> {
-        match (args.source, &args.manifests) {
-            (SourceKind::Cluster, _) => {
-                let cluster = Cluster::start(&args.api_server.connections().await?, &args.cluster.settings(), states);
-                Ok(cluster.context("no descriptor for the watches")?.into())
-            }
-            (SourceKind::Directory, Some(manifests)) => {
-                let folder = || format!("the folder of manifests {}", manifests.display());
-                Ok(Directory::open(manifests).with_context(folder)?.into())
-            }
-            (SourceKind::Directory, None) => anyhow::bail!("give --manifests DIR, or --source cluster"),
-        }
-    }
-
     /// The parts that are guarded by themselves; see [`Batch::part`].
     pub fn parts(&self) -> Vec<&'static str> {
         match self {

@@ -12,7 +12,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
 use arc_swap::ArcSwap;
-use controller::auth::SERVER_NAME;
 use controller::fleets::convert;
 use futures_util::{Stream, StreamExt};
 use manifests::Directory;
@@ -85,7 +84,7 @@ fn move_endpoint(state: &mut FleetChange, number: usize, serial: u64) {
 }
 
 async fn listen(authority: Ca, addresses: [SocketAddr; 2], serving: Naive) -> Result<()> {
-    let own = authority.server_identity(SERVER_NAME, SystemTime::now(), Duration::from_secs(24 * 3600))?;
+    let own = authority.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(24 * 3600))?;
     let (enrollment, push) =
         (tls::slot(tls::enrollment_server(&own)?), Arc::new(tls::push_server(&own, authority.bundle())?));
     let enrolling = TcpListener::bind(addresses[0]).await?;

@@ -1,13 +1,14 @@
-//! The Lease at the API server: how it is read and written (`coordination.k8s.io/v1`).
-//!
-//! It is handled as JSON, so that a write keeps what others put on the object.
+//! Reads and writes the Lease (`coordination.k8s.io/v1`), preserving the fields that others have set.
 
 use std::time::Duration;
 
-use http::{Method, Request};
+use k8s_openapi::api::coordination::v1::{self, LeaseSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
-use kube::Client;
-use serde_json::{Value, json};
+use kube::api::{ApiResource, NotUsed, Object, PostParams};
+use kube::{Api, Client, ResourceExt as _};
+use serde::{Deserialize, Serialize};
+use tokio::time::{error::Elapsed, timeout};
 
 use super::elector::{Failed, WriteFailed};
 use super::lease::{Observed, Record};
@@ -17,16 +18,31 @@ const EPOCH: &str = "scalws.io/epoch";
 /// Where agents reach the holder.
 const ADDRESS: &str = "scalws.io/address";
 
+type LeaseObject = Object<Spec, NotUsed>;
+
+/// [`LeaseSpec`] alone would drop the fields of newer Kubernetes versions on update.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+struct Spec {
+    #[serde(flatten)]
+    known: LeaseSpec,
+    #[serde(flatten)]
+    unknown: serde_json::Map<String, serde_json::Value>,
+}
+
+fn resource() -> ApiResource {
+    ApiResource::erase::<v1::Lease>(&())
+}
+
 /// One Lease.
 #[derive(Clone)]
 pub struct Lease {
-    client: Client,
+    api: Api<LeaseObject>,
     namespace: String,
     name: String,
     /// How long one request may take.
     timeout: Duration,
     /// As it was last seen, with all that others put on it.
-    last: Option<Value>,
+    last: Option<LeaseObject>,
     failing: bool,
     /// What stands there instead of an epoch, and was said.
     no_epoch: Option<String>,
@@ -41,14 +57,15 @@ impl std::fmt::Debug for Lease {
 impl Lease {
     /// The Lease of this name.
     pub fn new(client: Client, namespace: &str, name: &str, timeout: Duration) -> Lease {
+        let api = Api::namespaced_with(client, namespace, &resource());
         let (namespace, name) = (namespace.to_owned(), name.to_owned());
-        Lease { client, namespace, name, timeout, last: None, failing: false, no_epoch: None }
+        Lease { api, namespace, name, timeout, last: None, failing: false, no_epoch: None }
     }
 
     /// Reads it, with a quorum.
     pub(super) async fn read(&mut self) -> Result<Option<Observed>, Failed> {
-        let answer = self.send(Method::GET, true, None).await;
-        let found = match answer {
+        let answer = timeout(self.timeout, self.api.get(&self.name)).await;
+        let found = match self.check(answer) {
             Ok(value) => Some(value),
             Err(Some(404)) => None,
             Err(_) => return Err(Failed),
@@ -64,11 +81,18 @@ impl Lease {
         record: Record,
         over: Option<(String, String)>,
     ) -> Result<Observed, WriteFailed> {
-        let mut lease = self.last.clone().filter(|_| over.is_some()).unwrap_or_else(|| json!({}));
-        fill(&mut lease, &self.namespace, &self.name, &record, over.as_ref());
-        let body = serde_json::to_vec(&lease).map_err(|_| WriteFailed::Conflict)?;
-        let (method, named) = if over.is_some() { (Method::PUT, true) } else { (Method::POST, false) };
-        match self.send(method, named, Some(body)).await {
+        let mut lease = self
+            .last
+            .clone()
+            .filter(|_| over.is_some())
+            .unwrap_or_else(|| Object::new(&self.name, &resource(), Spec::default()).within(&self.namespace));
+        fill(&mut lease, &record, over.as_ref());
+        let params = PostParams::default();
+        let answer = match over {
+            Some(_) => timeout(self.timeout, self.api.replace(&self.name, &params, &lease)).await,
+            None => timeout(self.timeout, self.api.create(&params, &lease)).await,
+        };
+        match self.check(answer) {
             Ok(value) => {
                 let written = observed(&value);
                 self.last = Some(value);
@@ -82,31 +106,16 @@ impl Lease {
 
     /// Says once, not at each look, that the annotation is no number.
     fn tell_of_no_epoch(&mut self) {
-        let text = self.last.as_ref().and_then(|lease| lease["metadata"]["annotations"][EPOCH].as_str());
-        let text = text.filter(|text| text.parse::<u64>().is_err()).map(str::to_owned);
+        let text = self.last.as_ref().and_then(|lease| lease.annotations().get(EPOCH));
+        let text = text.filter(|text| text.parse::<u64>().is_err()).cloned();
         if text.is_some() && text != self.no_epoch {
             tracing::error!(lease = ?self, epoch = text, annotation = EPOCH, repeats = true, "the epoch on the Lease is no number; it counts as none");
         }
         self.no_epoch = text;
     }
 
-    /// Sends a request; an error is the status of the answer, or nothing without one.
-    async fn send(&mut self, method: Method, named: bool, body: Option<Vec<u8>>) -> Result<Value, Option<u16>> {
-        let mut path = format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases", self.namespace);
-        if named {
-            path.push('/');
-            path.push_str(&self.name);
-        }
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(http::header::CONTENT_TYPE, "application/json")
-            .body(body.unwrap_or_default());
-        let request = request.map_err(|error| {
-            tracing::error!(lease = ?self, %error, repeats = true, "the name of the Lease makes no request");
-            None
-        })?;
-        let answer = tokio::time::timeout(self.timeout, self.client.request::<Value>(request)).await;
+    /// Logs the start and end of an outage. The error is the status code for 404 and 409, otherwise `None`.
+    fn check(&mut self, answer: Result<kube::Result<LeaseObject>, Elapsed>) -> Result<LeaseObject, Option<u16>> {
         let why = match answer {
             Ok(Ok(value)) => {
                 if std::mem::take(&mut self.failing) {
@@ -126,60 +135,38 @@ impl Lease {
     }
 }
 
-fn micros(text: &Value) -> i64 {
-    text.as_str().and_then(|text| text.parse::<Timestamp>().ok()).map_or(0, Timestamp::as_microsecond)
+fn observed(lease: &LeaseObject) -> Option<Observed> {
+    let (annotations, spec) = (lease.annotations(), &lease.spec.known);
+    let count = |field: Option<i32>| field.and_then(|n| u32::try_from(n).ok()).unwrap_or(0);
+    let micros = |time: &Option<MicroTime>| time.as_ref().map_or(0, |time| time.0.as_microsecond());
+    let record = Record {
+        holder: spec.holder_identity.clone().unwrap_or_default(),
+        address: annotations.get(ADDRESS).cloned().unwrap_or_default(),
+        lease_ms: u64::from(count(spec.lease_duration_seconds)) * 1_000,
+        transitions: count(spec.lease_transitions),
+        epoch: annotations.get(EPOCH).and_then(|text| text.parse().ok()).unwrap_or(0),
+        acquired_us: micros(&spec.acquire_time),
+        renewed_us: micros(&spec.renew_time),
+    };
+    Some(Observed { uid: lease.uid()?, version: lease.resource_version()?, record })
 }
 
-fn time(us: i64) -> Value {
-    Timestamp::from_microsecond(us).map_or(Value::Null, |time| format!("{time:.6}").into())
-}
-
-fn observed(lease: &Value) -> Option<Observed> {
-    let (metadata, spec) = (lease.get("metadata")?, &lease["spec"]);
-    let annotation = |name: &str| metadata["annotations"][name].as_str();
-    let seconds = spec["leaseDurationSeconds"].as_u64().unwrap_or(0);
-    let epoch = annotation(EPOCH).and_then(|text| text.parse().ok());
-    Some(Observed {
-        uid: metadata["uid"].as_str()?.to_owned(),
-        version: metadata["resourceVersion"].as_str()?.to_owned(),
-        record: Record {
-            holder: spec["holderIdentity"].as_str().unwrap_or_default().to_owned(),
-            address: annotation(ADDRESS).unwrap_or_default().to_owned(),
-            lease_ms: seconds.saturating_mul(1_000),
-            transitions: spec["leaseTransitions"].as_u64().and_then(|n| u32::try_from(n).ok()).unwrap_or(0),
-            epoch: epoch.unwrap_or(0),
-            acquired_us: micros(&spec["acquireTime"]),
-            renewed_us: micros(&spec["renewTime"]),
-        },
-    })
-}
-
-/// Makes it say what the record says, and leaves everything else.
-fn fill(lease: &mut Value, namespace: &str, name: &str, record: &Record, over: Option<&(String, String)>) {
-    lease["apiVersion"] = "coordination.k8s.io/v1".into();
-    lease["kind"] = "Lease".into();
-    let metadata = &mut lease["metadata"];
-    metadata["namespace"] = namespace.into();
-    metadata["name"] = name.into();
-    metadata["annotations"][EPOCH] = record.epoch.to_string().into();
-    metadata["annotations"][ADDRESS] = record.address.as_str().into();
-    if let Some((uid, version)) = over {
-        // The UID too: without it a PUT makes a Lease that was deleted anew.
-        metadata["uid"] = uid.as_str().into();
-        metadata["resourceVersion"] = version.as_str().into();
-    }
-    let spec = &mut lease["spec"];
-    spec["holderIdentity"] = if record.holder.is_empty() { Value::Null } else { record.holder.as_str().into() };
-    spec["leaseDurationSeconds"] = (record.lease_ms / 1_000).into();
-    // Kubernetes has 32 bits with a sign here.
-    spec["leaseTransitions"] = record.transitions.min(i32::MAX.unsigned_abs()).into();
-    spec["acquireTime"] = time(record.acquired_us);
-    spec["renewTime"] = time(record.renewed_us);
+fn fill(lease: &mut LeaseObject, record: &Record, over: Option<&(String, String)>) {
+    lease.annotations_mut().insert(EPOCH.to_owned(), record.epoch.to_string());
+    lease.annotations_mut().insert(ADDRESS.to_owned(), record.address.clone());
+    // Without the UID, a PUT would recreate a deleted Lease.
+    (lease.metadata.uid, lease.metadata.resource_version) = over.cloned().unzip();
+    let (spec, time) = (&mut lease.spec.known, |us| Timestamp::from_microsecond(us).ok().map(MicroTime));
+    spec.holder_identity = Some(record.holder.clone()).filter(|holder| !holder.is_empty());
+    spec.lease_duration_seconds = (record.lease_ms / 1_000).try_into().ok();
+    spec.lease_transitions = Some(record.transitions.try_into().unwrap_or(i32::MAX));
+    (spec.acquire_time, spec.renew_time) = (time(record.acquired_us), time(record.renewed_us));
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::{from_value, json};
 
     fn record() -> Record {
         Record {
@@ -195,27 +182,30 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_again_and_what_others_put_there_stays() {
-        let mut lease = json!({
+        let lease = json!({
             "metadata": { "annotations": { "them": "x" }, "labels": { "l": "1" }, "uid": "u", "resourceVersion": "4" },
-            "spec": { "preferredHolder": "z" },
+            "spec": { "preferredHolder": "z", "future": 1, "holderIdentity": "old" },
         });
-        fill(&mut lease, "scalws", "controller", &record(), Some(&("u".to_owned(), "9".to_owned())));
-        let seen = observed(&lease).unwrap();
+        let mut lease = from_value(lease).unwrap();
+        fill(&mut lease, &record(), Some(&("u".to_owned(), "9".to_owned())));
+        let lease = json!(lease);
+        let seen = observed(&from_value(lease.clone()).unwrap()).unwrap();
         assert_eq!((seen.uid.as_str(), seen.version.as_str(), seen.record), ("u", "9", record()));
         assert_eq!(lease["metadata"]["annotations"]["them"], "x");
         assert_eq!(lease["metadata"]["labels"]["l"], "1");
         assert_eq!(lease["spec"]["preferredHolder"], "z");
+        assert_eq!(lease["spec"]["future"], 1);
         assert_eq!(lease["spec"]["renewTime"], "2023-11-14T22:15:00.200300Z");
     }
 
     #[test]
     fn a_lease_that_somebody_mangled_is_read_as_one_that_says_little() {
-        let annotations = json!({ EPOCH: "18446744073709551616", ADDRESS: 7 });
+        let annotations = json!({ EPOCH: "18446744073709551616" });
         let lease = json!({
             "metadata": { "uid": "u", "resourceVersion": "1", "annotations": annotations },
-            "spec": { "renewTime": "yesterday", "leaseDurationSeconds": -4, "leaseTransitions": 99_999_999_999_u64 },
+            "spec": { "renewTime": null, "leaseDurationSeconds": -4, "leaseTransitions": -1 },
         });
-        assert_eq!(observed(&lease).unwrap().record, Record::default());
-        assert!(observed(&json!({ "metadata": {} })).is_none());
+        assert_eq!(observed(&from_value(lease).unwrap()).unwrap().record, Record::default());
+        assert!(observed(&from_value(json!({ "metadata": {}, "spec": {} })).unwrap()).is_none());
     }
 }

@@ -41,7 +41,7 @@ impl Settings {
         if self.renew_deadline_ms >= self.lease_ms {
             return Err(SettingsError::Deadline);
         }
-        if self.retry_ms == 0 || self.retry_ms * 2 > self.renew_deadline_ms {
+        if self.retry_ms == 0 || self.retry_ms.saturating_mul(2) > self.renew_deadline_ms {
             return Err(SettingsError::Retry);
         }
         Ok(())

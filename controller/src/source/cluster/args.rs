@@ -4,9 +4,9 @@ use std::num::NonZeroU16;
 
 use clap::ArgAction;
 
-use super::kinds::Family;
+use super::kinds::{Family, KINDS, Kind};
 use super::selector::Selector;
-use super::{KINDS, Kind, KindWatchSettings};
+use super::source::KindWatchSettings;
 
 /// What of the cluster is read, and how fast it is written to.
 #[derive(Clone, Debug, clap::Args)]

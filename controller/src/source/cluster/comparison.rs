@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use translate::NamespacedName;
 
-use super::held::{Store, Trace};
+use super::held::{Store, Trace, Watched};
 use super::version::Version;
 
 /// A comparison. The server's list is of one moment; what is held may be of any later one, for each object by itself.
@@ -28,7 +28,7 @@ impl Comparison {
     }
 
     /// The list is complete.
-    pub fn complete(&mut self, store: &Store) {
+    pub fn complete(&mut self, store: &Store<impl Watched>) {
         let listed = std::mem::take(&mut self.listed);
         self.extra =
             store.keys().filter(|key| !listed.contains_key(key) && self.is_extra(key, store)).cloned().collect();
@@ -37,7 +37,7 @@ impl Comparison {
     }
 
     /// An object changed in the store.
-    pub fn touched(&mut self, key: &NamespacedName, store: &Store) {
+    pub fn touched(&mut self, key: &NamespacedName, store: &Store<impl Watched>) {
         if self.extra.contains(key) && !self.is_extra(key, store) {
             self.extra.remove(key);
         }
@@ -67,7 +67,7 @@ impl Comparison {
     }
 
     /// Whether what is held of an object is what was listed, or of a time after the list.
-    fn is_held(&self, listed: &Trace, store: &Store) -> bool {
+    fn is_held(&self, listed: &Trace, store: &Store<impl Watched>) -> bool {
         match store.get(&listed.key) {
             Some((uid, version)) => {
                 (*version == listed.version && *uid == listed.uid) || version.is_newer_than(&self.version)
@@ -77,7 +77,7 @@ impl Comparison {
     }
 
     /// Whether an object that was not listed is held although it was not made after the list.
-    fn is_extra(&self, key: &NamespacedName, store: &Store) -> bool {
+    fn is_extra(&self, key: &NamespacedName, store: &Store<impl Watched>) -> bool {
         store.get(key).is_some_and(|(_, version)| !version.is_newer_than(&self.version))
     }
 }

@@ -9,9 +9,35 @@ use translate::{Change, NamespacedName, Object};
 use super::stored::Stored;
 use super::version::{Uid, Version};
 
+/// A type of object that a watch caches.
+pub trait Watched: std::fmt::Debug + PartialEq + Sized {
+    /// What the consumer of the watch receives when an object changes.
+    type Change: std::fmt::Debug;
+
+    /// Describes the step from `old` to `new`. At least one of them is `Some`.
+    fn change(kind: &str, key: &NamespacedName, old: Option<&Arc<Self>>, new: Option<&Arc<Self>>) -> Self::Change;
+
+    /// Returns the value for [`Stored::object`].
+    fn translation_input(_: &Arc<Self>) -> Option<Arc<Object>> {
+        None
+    }
+}
+
+impl Watched for Object {
+    type Change = Change;
+
+    fn change(kind: &str, key: &NamespacedName, _: Option<&Arc<Object>>, new: Option<&Arc<Object>>) -> Change {
+        new.cloned().map_or_else(|| Change::Delete(reference(kind, key)), Change::Put)
+    }
+
+    fn translation_input(object: &Arc<Object>) -> Option<Arc<Object>> {
+        Some(Arc::clone(object))
+    }
+}
+
 /// A state of an object, as an API server tells it.
 #[derive(Clone, Debug)]
-pub struct Item {
+pub struct Item<T = Object> {
     /// Namespace and name.
     pub key: NamespacedName,
     /// Its uid.
@@ -21,7 +47,7 @@ pub struct Item {
     /// The newest time in its `managedFields`, in seconds since 1970.
     pub written: Option<u32>,
     /// The object; or why it is none that can be read.
-    pub object: Result<Arc<Object>, String>,
+    pub object: Result<Arc<T>, String>,
     /// What is needed to write its status, of kinds that are told one.
     pub stored: Option<Arc<Stored>>,
 }
@@ -38,12 +64,12 @@ pub struct Trace {
 }
 
 #[derive(Clone, Debug)]
-struct Held {
+struct Held<T> {
     uid: Uid,
     version: Version,
     written: Option<u32>,
     /// The last good state. It is the one in the world, so it costs nothing here.
-    object: Option<Arc<Object>>,
+    object: Option<Arc<T>>,
     /// Why the present state cannot be read.
     fault: Option<Box<str>>,
     stored: Option<Arc<Stored>>,
@@ -51,25 +77,25 @@ struct Held {
 
 /// The objects of one kind, or of one kind in one namespace.
 #[derive(Debug)]
-pub struct Store {
+pub struct Store<T: Watched = Object> {
     kind: &'static str,
-    held: BTreeMap<NamespacedName, Held>,
+    held: BTreeMap<NamespacedName, Held<T>>,
     /// A list that is being read.
-    aside: BTreeMap<NamespacedName, Held>,
+    aside: BTreeMap<NamespacedName, Held<T>>,
     /// Ends that were seen since `floor`, and when.
     ended: BTreeMap<NamespacedName, Version>,
     /// Everything up to here is known: of an object that is not held nothing older counts.
     floor: Version,
-    changes: Vec<Change>,
+    changes: Vec<T::Change>,
     /// When the oldest of them was written.
     written: Option<u32>,
     findings: BTreeMap<NamespacedName, Option<String>>,
     stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
 }
 
-impl Store {
+impl<T: Watched> Store<T> {
     /// Of a kind, without objects.
-    pub fn new(kind: &'static str) -> Store {
+    pub fn new(kind: &'static str) -> Self {
         Store {
             kind,
             held: BTreeMap::new(),
@@ -98,6 +124,11 @@ impl Store {
         self.held.keys()
     }
 
+    /// Returns the last valid state of every object.
+    pub fn objects(&self) -> impl Iterator<Item = &Arc<T>> {
+        self.held.values().filter_map(|held| held.object.as_ref())
+    }
+
     /// What is held of a name: uid and version.
     pub fn get(&self, key: &NamespacedName) -> Option<(&Uid, &Version)> {
         self.held.get(key).map(|held| (&held.uid, &held.version))
@@ -109,7 +140,7 @@ impl Store {
     }
 
     /// What events changed since the last call.
-    pub fn take_changes(&mut self) -> Vec<Change> {
+    pub fn take_changes(&mut self) -> Vec<T::Change> {
         std::mem::take(&mut self.changes)
     }
 
@@ -129,7 +160,7 @@ impl Store {
     }
 
     /// An event: an object is so now. What is older than what is known changes nothing.
-    pub fn put(&mut self, item: Item) {
+    pub fn put(&mut self, item: Item<T>) {
         let known = match self.held.get(&item.key) {
             Some(held) => !item.version.supersedes(&held.version),
             None => {
@@ -182,7 +213,7 @@ impl Store {
     }
 
     /// An object of the list that is being read.
-    pub fn list_put(&mut self, item: Item) {
+    pub fn list_put(&mut self, item: Item<T>) {
         if self.aside.get(&item.key).is_some_and(|held| !item.version.supersedes(&held.version)) {
             return;
         }
@@ -198,7 +229,7 @@ impl Store {
     }
 
     /// The list is complete, and of this version: what it has is what there is. Gives what that changes.
-    pub fn end_list(&mut self, version: &Version) -> Vec<Change> {
+    pub fn end_list(&mut self, version: &Version) -> Vec<T::Change> {
         let new = std::mem::take(&mut self.aside);
         let old = std::mem::take(&mut self.held);
         let mut changes = Vec::new();
@@ -215,7 +246,7 @@ impl Store {
     }
 
     /// The state that an item makes of what is held.
-    fn next(&self, item: Item) -> (NamespacedName, Held) {
+    fn next(&self, item: Item<T>) -> (NamespacedName, Held<T>) {
         let Item { key, uid, version, written, object, mut stored } = item;
         let old = self.held.get(&key);
         let (object, fault) = match object {
@@ -231,13 +262,13 @@ impl Store {
             }
         };
         if let Some(stored) = stored.as_mut().filter(|_| fault.is_none()) {
-            Arc::make_mut(stored).object.clone_from(&object);
+            Arc::make_mut(stored).object = object.as_ref().and_then(T::translation_input);
         }
         (key, Held { uid, version, written, object, fault, stored })
     }
 
     /// What the world has to be told, and what people have to.
-    fn differ(&mut self, key: &NamespacedName, old: Option<&Held>, new: Option<&Held>) -> Option<Change> {
+    fn differ(&mut self, key: &NamespacedName, old: Option<&Held<T>>, new: Option<&Held<T>>) -> Option<T::Change> {
         if old.iter().chain(&new).any(|held| held.stored.is_some()) {
             self.stored.push((key.clone(), new.and_then(|held| held.stored.clone())));
         }
@@ -247,9 +278,8 @@ impl Store {
         }
         match (old.and_then(|held| held.object.as_ref()), new.and_then(|held| held.object.as_ref())) {
             (Some(old), Some(new)) if Arc::ptr_eq(old, new) => None,
-            (_, Some(new)) => Some(Change::Put(Arc::clone(new))),
-            (Some(_), None) => Some(Change::Delete(reference(self.kind, key))),
             (None, None) => None,
+            (old, new) => Some(T::change(self.kind, key, old, new)),
         }
     }
 }

@@ -79,6 +79,9 @@ pub static KINDS: [Kind; 17] = [
     gateway("BackendTLSPolicy", "backendtlspolicies", &["v1", "v1alpha3"]),
 ];
 
+/// Pods are watched to authorize agents. Translation does not read them.
+pub(crate) static POD: Kind = core("Pod", "pods", true);
+
 #[cfg(test)]
 mod tests {
     use super::*;

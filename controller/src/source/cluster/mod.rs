@@ -23,7 +23,7 @@ mod version;
 pub use args::ClusterArgs;
 pub use comparison::Comparison;
 pub use failure::{Class, Failure};
-pub use held::{Item, Store, Trace};
+pub use held::{Item, Store, Trace, Watched};
 pub use kind::KindWatch;
 pub use kinds::{Family, KINDS, Kind};
 pub use metrics::WatchMetrics;
@@ -33,3 +33,5 @@ pub use state::{Place, WatchState, WatchStates};
 pub use stored::{FIELD_MANAGER, Stored};
 pub use talk::{Counts, Event, Moment, Out, Pace, Request, RequestId, Standing};
 pub use version::{Uid, Version};
+
+pub(crate) use {follow::Watcher, kinds::POD, parse::Decode, requests::Scope};

@@ -13,15 +13,13 @@ use serde_json::{Map, Value};
 use translate::{NamespacedName, Object};
 
 use super::failure::{Class, Failure};
-use super::held::{Item, Trace};
+use super::held::{Item, Trace, Watched};
 use super::stored::Stored;
 use super::talk::Event;
 use super::version::{Uid, Version};
 
 /// Written by `kubectl apply`: the whole object once more, of a Secret too.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-/// On the bookmark after everything that was there at the beginning of a watch.
-const INITIAL_END: &str = "k8s.io/initial-events-end";
 
 /// What every object carries.
 #[derive(Deserialize)]
@@ -126,7 +124,7 @@ fn page<T>(body: &[u8], one: impl Fn(&RawValue) -> Result<T, Failure>) -> Result
 }
 
 /// A page of objects.
-pub(super) fn items(form: &Form, body: &[u8]) -> Result<Page<Item>, Failure> {
+pub(super) fn items<T: Decode>(form: &Form, body: &[u8]) -> Result<Page<Item<T>>, Failure> {
     page(body, |raw| item(form, raw.get()))
 }
 
@@ -136,7 +134,7 @@ pub(super) fn traces(body: &[u8]) -> Result<Page<Trace>, Failure> {
 }
 
 /// A line of a watch.
-pub(super) fn event(form: &Form, line: &[u8]) -> Result<Event, Failure> {
+pub(super) fn event<T: Decode>(form: &Form, line: &[u8]) -> Result<Event<T>, Failure> {
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| broken("an event", &error))?;
     let object = line.object.get();
     match &*line.event {
@@ -148,7 +146,7 @@ pub(super) fn event(form: &Form, line: &[u8]) -> Result<Event, Failure> {
             Ok(Event::Bookmark { version: Version::from(&*head.metadata.version), initial_end })
         }
         "ERROR" => Err(failure(0, None, object.as_bytes())),
-        _ => Err(Failure::new(Class::Broken, format!("an event of an unknown type; {INITIAL_END} was waited for"))),
+        _ => Err(Failure::new(Class::Broken, "unknown watch event type")),
     }
 }
 
@@ -178,33 +176,40 @@ fn trace(Metadata { name, namespace, uid, version, .. }: Metadata<'_>) -> Result
     })
 }
 
-fn item(form: &Form, json: &str) -> Result<Item, Failure> {
+fn item<T: Decode>(form: &Form, json: &str) -> Result<Item<T>, Failure> {
     let metadata = metadata(json)?;
     let times = metadata.writers.iter().flatten().filter_map(|writer| writer.time.as_ref()?.parse::<Timestamp>().ok());
     let written = times.max().and_then(|time| u32::try_from(time.as_second()).ok());
     let Trace { key, uid, version } = trace(metadata)?;
-    let object = object(form, json)?;
+    let object = T::decode(form.kind, &form.api_version, json)?;
     let stored = Stored::is_kept_of(form.kind).then(|| Stored::read(&form.api_version, json)).flatten().map(Arc::new);
     Ok(Item { key, uid, version, written, object, stored })
 }
 
-/// The object; or why what the server holds cannot be read.
-fn object(form: &Form, json: &str) -> Result<Result<Arc<Object>, String>, Failure> {
-    let mut json = serde_json::Deserializer::from_str(json);
-    let Value::Object(mut fields) =
-        Trimmed::Object.deserialize(&mut json).map_err(|error| broken("an object", &error))?
-    else {
-        return Err(Failure::new(Class::Broken, "an object that is none"));
-    };
-    // Lists of built-in kinds do not say it of each object.
-    fields.insert("kind".to_owned(), form.kind.into());
-    fields.insert("apiVersion".to_owned(), form.api_version.as_str().into());
-    // One object that breaks the reader must not stop all others.
-    Ok(match catch_unwind(AssertUnwindSafe(|| Object::from_value(Value::Object(fields)))) {
-        Ok(Ok(object)) => Ok(Arc::new(object)),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("a fault of the controller: it cannot read this object; please report it".to_owned()),
-    })
+/// A [`Watched`] type that can be read from the API server's JSON.
+pub(crate) trait Decode: Watched + Send + Sync + 'static {
+    /// The outer error fails the whole request. The inner one marks only this object as invalid.
+    fn decode(kind: &str, api_version: &str, json: &str) -> Result<Result<Arc<Self>, String>, Failure>;
+}
+
+impl Decode for Object {
+    fn decode(kind: &str, api_version: &str, json: &str) -> Result<Result<Arc<Object>, String>, Failure> {
+        let mut json = serde_json::Deserializer::from_str(json);
+        let Value::Object(mut fields) =
+            Trimmed::Object.deserialize(&mut json).map_err(|error| broken("an object", &error))?
+        else {
+            return Err(Failure::new(Class::Broken, "an object that is none"));
+        };
+        // Lists of built-in kinds do not say it of each object.
+        fields.insert("kind".to_owned(), kind.into());
+        fields.insert("apiVersion".to_owned(), api_version.into());
+        // One object that breaks the reader must not stop all others.
+        Ok(match catch_unwind(AssertUnwindSafe(|| Object::from_value(Value::Object(fields)))) {
+            Ok(Ok(object)) => Ok(Arc::new(object)),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("a fault of the controller: it cannot read this object; please report it".to_owned()),
+        })
+    }
 }
 
 /// Reads an object without the parts that are large and never read.
@@ -269,7 +274,7 @@ mod tests {
             let metadata =
                 serde_json::json!({"name": "a", "namespace": "n", "resourceVersion": version, "managedFields": times});
             let object = serde_json::json!({"metadata": metadata, "data": {"ca.crt": version}});
-            store.put(item(&form("ConfigMap"), &object.to_string()).unwrap());
+            store.put(item::<Object>(&form("ConfigMap"), &object.to_string()).unwrap());
             store.take_written()
         });
         assert_eq!(told, [Some(10), None, Some(42), None]);
@@ -281,7 +286,7 @@ mod tests {
             br#"{"kind":"ConfigMapList","apiVersion":"v1","metadata":{"resourceVersion":"12","continue":"t"},"items":[
             {"metadata":{"name":"a","namespace":"n","uid":"u","resourceVersion":"7","managedFields":[{"manager":"m"}],
              "annotations":{"kubectl.kubernetes.io/last-applied-configuration":"secret","x":"y"}},"data":{"ca.crt":"v","k":"v"}}]}"#;
-        let page = items(&form("ConfigMap"), body).unwrap();
+        let page = items::<Object>(&form("ConfigMap"), body).unwrap();
         assert_eq!((page.version, page.continues.as_deref()), (Version::Number(12), Some("t")));
         let object = page.objects[0].object.as_ref().unwrap();
         let annotations: Vec<_> = object.metadata().annotations.iter().collect();
@@ -295,7 +300,7 @@ mod tests {
     fn an_object_that_cannot_be_read_is_named_and_stops_no_other() {
         let body = br#"{"metadata":{"resourceVersion":"1"},"items":[{"metadata":{"name":"a","namespace":"n"},"data":7},
             {"metadata":{"name":"b","namespace":"n"}}]}"#;
-        let page = items(&form("ConfigMap"), body).unwrap();
+        let page = items::<Object>(&form("ConfigMap"), body).unwrap();
         let why = page.objects[0].object.as_ref().unwrap_err();
         assert!(why.contains("ConfigMap/n/a") && why.contains("data"), "{why}");
         assert!(page.objects[1].object.is_ok());
@@ -303,7 +308,7 @@ mod tests {
 
     #[test]
     fn events_and_failures_are_told_apart() {
-        let read = |line: &str| event(&form("ConfigMap"), line.as_bytes());
+        let read = |line: &str| event::<Object>(&form("ConfigMap"), line.as_bytes());
         let bookmark = |marks: &str| {
             read(&format!(r#"{{"type":"BOOKMARK","object":{{"metadata":{{"resourceVersion":"9"{marks}}}}}}}"#)).unwrap()
         };
@@ -324,7 +329,7 @@ mod tests {
     fn no_failure_repeats_a_value_of_a_secret() {
         let secret = r#"{"type":"ADDED","object":{"metadata":{"name":"a"},"data":{"k":"aGlkZGVu"}"#;
         for cut in 0..secret.len() {
-            let error = event(&form("Secret"), &secret.as_bytes()[..cut]).unwrap_err();
+            let error = event::<Object>(&form("Secret"), &secret.as_bytes()[..cut]).unwrap_err();
             assert!(!error.message.contains("aGlk"), "{error}");
         }
     }

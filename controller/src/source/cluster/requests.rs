@@ -1,6 +1,5 @@
 //! The requests to the API server, as paths and queries.
 
-use std::fmt::Write;
 use std::sync::Arc;
 
 use super::kinds::Kind;
@@ -13,12 +12,13 @@ pub(super) const METADATA: &str = "application/json;as=PartialObjectMetadataList
 
 /// A kind in the whole cluster or in one namespace, and which of its objects.
 #[derive(Clone, Debug)]
-pub(super) struct Scope {
-    pub(super) kind: &'static Kind,
+pub(crate) struct Scope {
+    pub(crate) kind: &'static Kind,
     /// None for the whole cluster.
-    pub(super) namespace: Option<Arc<str>>,
+    pub(crate) namespace: Option<Arc<str>>,
     /// None for all objects.
-    pub(super) selector: Option<Arc<str>>,
+    pub(crate) selector: Option<Arc<str>>,
+    pub(crate) field_selector: Option<&'static str>,
 }
 
 impl Scope {
@@ -27,18 +27,14 @@ impl Scope {
         let mut target = format!("{root}/{api_version}");
         if let Some(namespace) = &self.namespace {
             target.push_str("/namespaces/");
-            encode(&mut target, namespace);
+            target.extend(form_urlencoded::byte_serialize(namespace.as_bytes()));
         }
-        target.push('/');
-        target.push_str(self.kind.plural);
-        let selector = self.selector.iter().map(|selector| ("labelSelector", &**selector));
-        for (at, (name, value)) in query.iter().copied().chain(selector).enumerate() {
-            target.push(if at == 0 { '?' } else { '&' });
-            target.push_str(name);
-            target.push('=');
-            encode(&mut target, value);
-        }
-        target
+        let query = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(query)
+            .extend_pairs(self.selector.as_deref().map(|selector| ("labelSelector", selector)))
+            .extend_pairs(self.field_selector.map(|selector| ("fieldSelector", selector)))
+            .finish();
+        format!("{target}/{}?{query}", self.kind.plural)
     }
 
     /// The path and query of a list or a watch. Lists are of this moment: what a cache of the server has may be older.
@@ -66,18 +62,6 @@ impl Scope {
     }
 }
 
-/// Writes a part of a query so that it means itself (RFC 3986, 2.3).
-fn encode(out: &mut String, text: &str) {
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            // Writing to a text cannot fail.
-            let _ = write!(out, "%{byte:02X}");
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::kinds::KINDS;
@@ -90,12 +74,10 @@ mod tests {
             kind: KINDS.iter().find(|kind| kind.name == name).unwrap(),
             namespace: namespace.map(Into::into),
             selector: selector.map(Into::into),
+            field_selector: None,
         };
         let page = scope("Secret", Some("shop"), Some("a in (b,c)")).page("v1", 250, Some("t=="));
-        assert_eq!(
-            page,
-            "/api/v1/namespaces/shop/secrets?limit=250&continue=t%3D%3D&labelSelector=a%20in%20%28b%2Cc%29"
-        );
+        assert_eq!(page, "/api/v1/namespaces/shop/secrets?limit=250&continue=t%3D%3D&labelSelector=a+in+%28b%2Cc%29");
         let ingresses = scope("Ingress", None, None);
         let follow = |from| ingresses.request("networking.k8s.io/v1", &Request::Follow { from, seconds: 9 });
         assert_eq!(

@@ -4,7 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use manifests::FileFinding;
 use rustix::event::{EventfdFlags, eventfd};
@@ -12,21 +12,19 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use translate::{NamespacedName, ObjectId};
 
-use super::follow::{Follower, News};
+use super::follow::Watcher;
 use super::held::reference;
 use super::kinds::{KINDS, Kind};
 use super::requests::Scope;
-use super::state::WatchStates;
+use super::state::{News, WatchStates};
 use super::talk::{Out, Pace};
 use crate::fleets::declared::Declared;
+use crate::source::Seen;
 use crate::source::api_server::Connections;
 use crate::source::{Batch, Listing};
 
 /// So much news may wait for the pipeline; the watches wait then.
 const NEWS: usize = 64;
-/// How long a watch lasts at most, in seconds, of a kind that says who is a proxy. With what follows, and the time between two questions who
-/// may stay, whoever is none any more loses its stream within 10 s, also when that was told on a dead connection.
-const BRIEF_S: u32 = 5;
 /// The reason of findings about objects that cannot be read.
 pub const UNREADABLE: &str = "ObjectUnreadable";
 
@@ -66,7 +64,7 @@ impl KindWatchSettings {
                 "ConfigMap" => self.config_maps.clone(),
                 _ => None,
             };
-            let scope = |namespace| Scope { kind, namespace, selector: selector.clone() };
+            let scope = |namespace| Scope { kind, namespace, selector: selector.clone(), field_selector: None };
             if kind.namespaced && !self.namespaces.is_empty() {
                 scopes.extend(self.namespaces.iter().map(|namespace| scope(Some(namespace.as_str().into()))));
             } else {
@@ -111,26 +109,31 @@ impl Cluster {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (sender, news) = mpsc::channel(NEWS);
         states.set_queue(&sender);
-        let began = Instant::now();
         let mut tasks = JoinSet::new();
         let mut followed = Vec::new();
         for (number, scope) in settings.scopes().into_iter().enumerate() {
-            let (asked, wants) = watch::channel(0);
+            let (asked, mut tickets) = watch::channel(0);
             followed.push(Followed { kind: scope.kind.name, asked, agreed: 0, objects: None });
-            let longest = if Declared::depends_on(scope.kind.name) { BRIEF_S } else { u32::MAX };
-            let follower = Follower {
-                number,
-                connections: connections.clone(),
-                scope,
-                pace: Pace { watch_s: settings.pace.watch_s.min(longest), ..settings.pace },
-                asked: wants,
-                news: sender.clone(),
-                wake: Arc::clone(&wake),
-                states: Arc::clone(states),
-                began,
-            };
-            states.begin(follower.place());
-            tasks.spawn(follower.run());
+            let longest = if Declared::depends_on(scope.kind.name) { Pace::SHORT_WATCH_S } else { u32::MAX };
+            let pace = Pace { watch_s: settings.pace.watch_s.min(longest), ..settings.pace };
+            let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
+            let mut watcher = Watcher::new(connections.clone(), scope, pace);
+            let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
+            states.set(&place, &watcher.kind, watcher.last_activity);
+            tasks.spawn(async move { loop {
+                    tokio::select! {
+                        () = watcher.step() => {}
+                        Ok(()) = tickets.changed() => watcher.kind.compare(watcher.moment(), *tickets.borrow_and_update()),
+                    }
+let (outs, at) = (watcher.kind.take(), watcher.events_at.take().unwrap_or_else(Instant::now));
+if !outs.is_empty() {
+let seen = Seen::written(at, SystemTime::now() - at.elapsed(), watcher.kind.store.take_written());
+if sender.send(News { scope: number, outs, seen }).await.is_err() { return; }
+// Fails only after the pipeline has exited.
+let _ = rustix::io::write(&wake, &1u64.to_ne_bytes());
+}
+states.set(&place, &watcher.kind, watcher.last_activity);
+}});
         }
         Ok(Cluster { followed, news, wake, last_ticket: 0, tasks })
     }

@@ -2,14 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc::{Sender, WeakSender};
 
-use super::follow::News;
 use super::kind::KindWatch;
-use super::talk::{Counts, Standing};
+use super::talk::{Counts, Out, Standing};
+use crate::source::Seen;
+
+/// The output of one watch, queued for the pipeline.
+#[derive(Debug)]
+pub(super) struct News {
+    /// The index of the watch.
+    pub(super) scope: usize,
+    pub(super) outs: Vec<Out>,
+    pub(super) seen: Seen,
+}
 
 /// How it stands with one watch.
 #[derive(Clone, Debug)]
@@ -40,19 +50,6 @@ pub struct WatchStates {
 }
 
 impl WatchStates {
-    /// There will be a watch: until it says something of itself, nothing was listed.
-    pub(super) fn begin(&self, place: Place) {
-        let state = WatchState {
-            standing: Standing::Listing,
-            trouble: None,
-            listed: false,
-            objects: 0,
-            counts: Counts::default(),
-            heard: Instant::now(),
-        };
-        self.watches.lock().unwrap_or_else(PoisonError::into_inner).insert(place, state);
-    }
-
     pub(super) fn set(&self, place: &Place, watch: &KindWatch, heard: Instant) {
         let state = WatchState {
             standing: watch.standing(),
@@ -62,7 +59,7 @@ impl WatchStates {
             counts: watch.counts().clone(),
             heard,
         };
-        self.watches.lock().unwrap_or_else(PoisonError::into_inner).insert(place.clone(), state);
+        self.watches.lock().insert(place.clone(), state);
     }
 
     pub(super) fn set_queue(&self, queue: &Sender<News>) {
@@ -76,7 +73,7 @@ impl WatchStates {
 
     /// All of them as they are now; none for a source without watches.
     pub fn all(&self) -> BTreeMap<Place, WatchState> {
-        self.watches.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.watches.lock().clone()
     }
 
     /// A line for each watch that has not listed, or that waits, with the reason.

@@ -9,13 +9,13 @@ use http_body_util::BodyExt;
 use kube::Client;
 use kube::client::Body;
 use tokio::sync::mpsc::{self, Receiver, Sender};
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 use zeroize::Zeroizing;
 
 use super::failure::{Class, Failure};
 use super::held::{Item, Trace};
-use super::parse::{self, Form, Page};
+use super::parse::{self, Decode, Form, Page};
 use super::requests::{METADATA, Scope, WHOLE};
 use super::talk::{Event, Request};
 
@@ -34,13 +34,13 @@ const LONGEST_FAILURE: usize = 64 * 1024;
 
 /// What comes of a request.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum Answer<T> {
     /// The server has begun to answer a watch.
     Opened,
     /// Events, and when their last byte came.
-    Events(Vec<Event>, Instant),
+    Events(Vec<Event<T>>, Instant),
     /// A page of objects.
-    Items(Page<Item>),
+    Items(Page<Item<T>>),
     /// A page of uids and versions.
     Traces(Page<Trace>),
     /// A watch ended properly.
@@ -51,20 +51,14 @@ pub(super) enum Answer {
 
 /// A request on its way.
 #[derive(Debug)]
-pub(super) struct Lane {
-    answers: Receiver<Answer>,
-    task: JoinHandle<()>,
+pub(super) struct Lane<T> {
+    answers: Receiver<Answer<T>>,
+    _task: AbortOnDropHandle<()>,
 }
 
-impl Drop for Lane {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-impl Lane {
+impl<T: Decode> Lane<T> {
     /// Sends a list or a watch.
-    pub(super) fn request(client: Client, scope: &Scope, api_version: String, request: &Request) -> Lane {
+    pub(super) fn request(client: Client, scope: &Scope, api_version: String, request: &Request) -> Self {
         let target = scope.request(&api_version, request);
         let form = Form { kind: scope.kind.name, api_version };
         let seconds = match request {
@@ -88,7 +82,7 @@ impl Lane {
     }
 
     /// Sends for a page of uids and versions.
-    pub(super) fn look(client: Client, scope: &Scope, api_version: &str, limit: u32, continues: Option<&str>) -> Lane {
+    pub(super) fn look(client: Client, scope: &Scope, api_version: &str, limit: u32, continues: Option<&str>) -> Self {
         let target = scope.page(api_version, limit, continues);
         Lane::start(|sender| async move {
             let end = page(&client, &target, METADATA).await.and_then(|body| parse::traces(&body)).map(Answer::Traces);
@@ -96,13 +90,13 @@ impl Lane {
         })
     }
 
-    fn start<F: Future<Output = ()> + Send + 'static>(run: impl FnOnce(Sender<Answer>) -> F) -> Lane {
+    fn start<F: Future<Output = ()> + Send + 'static>(run: impl FnOnce(Sender<Answer<T>>) -> F) -> Self {
         let (sender, answers) = mpsc::channel(2);
-        Lane { answers, task: tokio::spawn(run(sender)) }
+        Lane { answers, _task: AbortOnDropHandle::new(tokio::spawn(run(sender))) }
     }
 
     /// The next piece. Nothing is lost when it is not waited for to the end.
-    pub(super) async fn next(&mut self) -> Answer {
+    pub(super) async fn next(&mut self) -> Answer<T> {
         let broken = || Answer::Failed(Failure::new(Class::Broken, "the request ended without an answer"));
         self.answers.recv().await.unwrap_or_else(broken)
     }
@@ -171,13 +165,13 @@ async fn page(client: &Client, target: &str, accept: &'static str) -> Result<Zer
 }
 
 /// Reads a watch to its end.
-async fn follow(
+async fn follow<T: Decode>(
     client: &Client,
     target: &str,
     form: &Form,
     mut initial: bool,
     silence: Duration,
-    sender: &Sender<Answer>,
+    sender: &Sender<Answer<T>>,
 ) -> Result<(), Failure> {
     let mut body = send(client, target, WHOLE, HEAD.min(silence)).await?.into_body();
     let gone = |_| Failure::new(Class::Broken, "nobody listens");

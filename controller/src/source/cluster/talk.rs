@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use translate::{Change, NamespacedName};
+use translate::{Change, NamespacedName, Object};
 
 use super::held::{Item, Trace};
 use super::stored::Stored;
@@ -28,6 +28,12 @@ pub struct Pace {
     pub differ_ms: u64,
     /// How long a watch is asked to last, in seconds.
     pub watch_s: u32,
+}
+
+impl Pace {
+    /// `watch_s` for the kinds that decide which agents are authorized. A dead connection shows only when a watch fails to end on time,
+    /// and a revoked agent must lose its stream within 10 s (decisions 0043 and 0044).
+    pub const SHORT_WATCH_S: u32 = 5;
 }
 
 impl Default for Pace {
@@ -85,13 +91,13 @@ pub enum Request {
 
 /// What comes of all this.
 #[derive(Debug)]
-pub enum Out {
+pub enum Out<C = Change> {
     /// Changes that were seen to happen.
-    Observed(Vec<Change>),
+    Observed(Vec<C>),
     /// What a list showed to be different.
     Listed {
         /// The differences.
-        changes: Vec<Change>,
+        changes: Vec<C>,
         /// How many objects there are.
         objects: usize,
         /// The server does not serve the kind at all.
@@ -107,9 +113,9 @@ pub enum Out {
 
 /// An event of a watch.
 #[derive(Clone, Debug)]
-pub enum Event {
+pub enum Event<T = Object> {
     /// An object was made or is another now.
-    Put(Item),
+    Put(Item<T>),
     /// An object is gone.
     Gone(Trace),
     /// Everything up to here has been told.

@@ -287,7 +287,7 @@ fn what_cannot_work_is_said_at_the_start() {
     refuses(supervisor.command(), "does not hold a number");
     fs::remove_file(supervisor.path("state/epoch")).unwrap();
     fs::remove_dir(supervisor.path("manifests")).unwrap();
-    refuses(supervisor.command(), "the folder of manifests");
+    refuses(supervisor.command(), "the manifest directory");
     let mut alone = Command::new(env!("CARGO_BIN_EXE_scalws-controller"));
     alone.args(["--manifests", "m", "--state", "s", "--socket", "c.sock"]);
     alone.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());

@@ -2,7 +2,7 @@
 
 use super::super::comparison::Comparison;
 use super::super::failure::{Class, Failure};
-use super::super::held::Trace;
+use super::super::held::{Trace, Watched};
 use super::super::talk::{Moment, Out, RequestId};
 use super::super::version::Version;
 use super::{KindWatch, Phase};
@@ -22,7 +22,7 @@ pub(super) struct Looking {
     pub(super) failures: u32,
 }
 
-impl KindWatch {
+impl<T: Watched> KindWatch<T> {
     /// Asks for proof that everything that the API server has now has come out. Tickets grow.
     pub fn compare(&mut self, moment: Moment, ticket: u64) {
         self.asked = self.asked.max(ticket);

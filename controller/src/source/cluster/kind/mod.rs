@@ -5,10 +5,10 @@
 
 mod looking;
 
-use translate::Change;
+use translate::Object;
 
 use super::failure::{Class, Failure};
-use super::held::{Item, Store};
+use super::held::{Item, Store, Watched};
 use super::kinds::Kind;
 use super::talk::{Counts, Event, Moment, Out, Pace, Request, RequestId, Standing};
 use super::version::Version;
@@ -48,11 +48,13 @@ enum Phase {
 
 /// One kind in one place.
 #[derive(Debug)]
-pub struct KindWatch {
+pub struct KindWatch<T: Watched = Object> {
     kind: &'static Kind,
     pace: Pace,
     phase: Phase,
-    store: Store,
+    pub(crate) store: Store<T>,
+    /// When the latest list was requested.
+    pub(crate) list_started_ms: u64,
     /// Which of the kind's versions is asked for.
     served: usize,
     streaming: Streaming,
@@ -79,17 +81,18 @@ pub struct KindWatch {
     looking: Option<Looking>,
     compare_at_ms: u64,
     counts: Counts,
-    outs: Vec<Out>,
+    outs: Vec<Out<T::Change>>,
 }
 
-impl KindWatch {
+impl<T: Watched> KindWatch<T> {
     /// Of a kind that nothing is known of. It wants a list at once.
-    pub fn new(kind: &'static Kind, pace: Pace, moment: Moment) -> KindWatch {
+    pub fn new(kind: &'static Kind, pace: Pace, moment: Moment) -> Self {
         let mut watch = KindWatch {
             kind,
             pace,
             phase: Phase::Listing { streaming: true },
             store: Store::new(kind.name),
+            list_started_ms: 0,
             served: 0,
             streaming: Streaming::Yes,
             wanted: None,
@@ -144,7 +147,7 @@ impl KindWatch {
     }
 
     /// What came of it since the last call, in order.
-    pub fn take(&mut self) -> Vec<Out> {
+    pub fn take(&mut self) -> Vec<Out<T::Change>> {
         std::mem::take(&mut self.outs)
     }
 
@@ -191,7 +194,7 @@ impl KindWatch {
         let streaming = self.streaming == Streaming::Yes;
         self.phase = Phase::Listing { streaming };
         self.looking = None;
-        self.list_answers = self.asked;
+        (self.list_answers, self.list_started_ms) = (self.asked, moment.now_ms);
         self.store.begin_list();
         self.want(match streaming {
             true => Request::Follow { from: None, seconds: self.seconds(moment) },
@@ -237,7 +240,7 @@ impl KindWatch {
     }
 
     /// A page of a list came. `continues` is where the next one begins.
-    pub fn page(&mut self, moment: Moment, items: Vec<Item>, version: Version, continues: Option<String>) {
+    pub fn page(&mut self, moment: Moment, items: Vec<Item<T>>, version: Version, continues: Option<String>) {
         let Phase::Listing { streaming: false } = self.phase else { return };
         items.into_iter().for_each(|item| self.store.list_put(item));
         match continues {
@@ -251,7 +254,7 @@ impl KindWatch {
     }
 
     /// Events of a watch came.
-    pub fn events(&mut self, moment: Moment, events: Vec<Event>) {
+    pub fn events(&mut self, moment: Moment, events: Vec<Event<T>>) {
         for event in events {
             match &mut self.phase {
                 Phase::Listing { streaming: true } => self.initial(moment, event),
@@ -270,7 +273,7 @@ impl KindWatch {
     }
 
     /// An event of a list that comes as a stream.
-    fn initial(&mut self, moment: Moment, event: Event) {
+    fn initial(&mut self, moment: Moment, event: Event<T>) {
         match event {
             Event::Put(item) => self.store.list_put(item),
             Event::Gone(end) => self.store.list_gone(&end),
@@ -283,7 +286,7 @@ impl KindWatch {
         }
     }
 
-    fn event(&mut self, event: Event) {
+    fn event(&mut self, event: Event<T>) {
         let (key, version) = match event {
             Event::Put(item) => {
                 let (key, version) = (item.key.clone(), item.version.clone());
@@ -323,7 +326,7 @@ impl KindWatch {
     }
 
     /// All that there is, is known.
-    fn arrived(&mut self, moment: Moment, changes: Vec<Change>, missing: bool) {
+    fn arrived(&mut self, moment: Moment, changes: Vec<T::Change>, missing: bool) {
         self.listed = true;
         self.trouble = None;
         self.compare_at_ms = moment.now_ms.saturating_add(moment.spread(self.pace.compare_ms));
@@ -337,11 +340,6 @@ impl KindWatch {
             self.agreed = ticket;
             self.outs.push(Out::Agreed(ticket));
         }
-    }
-
-    /// When the oldest change that events brought since the last call was written, in seconds since 1970, if any tells.
-    pub(super) fn take_written(&mut self) -> Option<u32> {
-        self.store.take_written()
     }
 
     fn flush(&mut self) {

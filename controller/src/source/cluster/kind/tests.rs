@@ -393,7 +393,7 @@ fn put(version: u64) -> Event {
 
 /// A watch that has listed nothing, from version 10.
 fn watching() -> KindWatch {
-    let mut watch = KindWatch::new(kind("ConfigMap"), Pace::default(), Moment::default());
+    let mut watch: KindWatch = KindWatch::new(kind("ConfigMap"), Pace::default(), Moment::default());
     let end = Event::Bookmark { version: Version::Number(10), initial_end: true };
     watch.events(Moment::default(), vec![end]);
     watch.take();
@@ -420,7 +420,7 @@ fn what_came_before_counts_once() {
 #[test]
 fn a_quiet_watch_that_is_to_end_soon_goes_on_at_once_and_a_comparison_forgets_what_ended() {
     let pace = Pace { watch_s: 5, ..Pace::default() };
-    let mut watch = KindWatch::new(kind("IngressClass"), pace, Moment::default());
+    let mut watch: KindWatch = KindWatch::new(kind("IngressClass"), pace, Moment::default());
     let end = Event::Bookmark { version: Version::Number(10), initial_end: true };
     watch.events(Moment::default(), vec![end, put(11), Event::Gone(trace(1, 1, 12))]);
     let mut now_ms = 0;
@@ -524,7 +524,7 @@ fn a_version_that_the_server_does_not_know_any_more_leads_to_a_list() {
 
 #[test]
 fn a_kind_that_is_needed_and_not_served_is_no_empty_kind() {
-    let mut watch = KindWatch::new(kind("Secret"), Pace::default(), Moment::default());
+    let mut watch: KindWatch = KindWatch::new(kind("Secret"), Pace::default(), Moment::default());
     watch.failed(Moment::default(), Failure::of_status(404, None, "not here"));
     assert!(!watch.has_listed() && watch.take().is_empty());
     assert_eq!(watch.standing(), Standing::Waiting);
@@ -532,7 +532,7 @@ fn a_kind_that_is_needed_and_not_served_is_no_empty_kind() {
 
 #[test]
 fn every_version_of_a_kind_is_tried_before_it_counts_as_missing() {
-    let mut watch = KindWatch::new(kind("TLSRoute"), Pace::default(), Moment::default());
+    let mut watch: KindWatch = KindWatch::new(kind("TLSRoute"), Pace::default(), Moment::default());
     for version in ["v1", "v1alpha3", "v1alpha2"] {
         assert_eq!(watch.api_version(), format!("gateway.networking.k8s.io/{version}"));
         watch.failed(Moment::default(), Failure::of_status(404, None, "not here"));
