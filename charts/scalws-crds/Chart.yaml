@@ -1,6 +1,6 @@
 apiVersion: v2
 name: scalws-crds
-description: The definition of ProxyFleet. Install it before the chart scalws, and upgrade it first. The Gateway API's definitions are not in it.
+description: The ProxyFleet CRD. Install and upgrade it before the scalws chart. The Gateway API CRDs are not included.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

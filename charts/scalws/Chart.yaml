@@ -1,8 +1,8 @@
 apiVersion: v2
 name: scalws
-description: ScalWS Controller with one fleet of proxies. Needs the definitions of the chart scalws-crds.
+description: ScalWS Controller with one fleet of proxies. Requires the scalws-crds chart.
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-# preStop sleep is on by default since 1.30, and the sysctl for low ports is a safe one since 1.22.
+# preStop sleep is on by default since 1.30, and the sysctl for low ports is safe since 1.22.
 kubeVersion: ">=1.31.0-0"

@@ -1,4 +1,4 @@
-# Where the images come from. A digest is the safest tag; each image has its own: controller.imageTag and fleet.imageTag.
+# Container images. To pin digests, set controller.imageTag and fleet.imageTag.
 image:
   registry: localhost
   # -- Defaults to the chart's appVersion.
@@ -7,72 +7,72 @@ image:
   pullSecrets: []
 
 controller:
-  # Off: this release is a fleet alone, served by the controllers of another release.
+  # If false, this release installs only a fleet, which the controllers of another release serve.
   enabled: true
-  # That release, and its namespace.
+  # The name and namespace of that other release.
   release: {name: scalws, namespace: scalws-system}
-  # One leads, the others follow warm and take over.
+  # One replica is the leader. The others are warm standbys.
   replicas: 3
-  # Instead of image.tag: for a digest, or for an upgrade in steps.
+  # Overrides image.tag, for a digest or a staged upgrade.
   imageTag: ""
-  # What each may use. Memory grows with the objects of the cluster: about 120 MiB at 5,000 Ingresses, 930 at 50,000 (docs/performance.md).
+  # Per replica. Memory grows with the cluster: about 120 MiB at 5,000 Ingresses, 930 MiB at 50,000 (docs/performance.md).
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
-  # How long the others wait for a leader that does not renew, how long it goes on without renewing, and how often it renews.
+  # Leader election timing, as in client-go.
   lease: {duration: 15s, renewDeadline: 10s, retryPeriod: 2s}
-  # How long an authority is valid that the controllers make (it is replaced in half of that), and a proxy's certificate.
+  # Validity of a generated CA, which is rotated after half of it, and of agent certificates.
   caLifetime: 8760h
   certificateLifetime: 24h
-  # The namespaces whose objects are read, besides that of the release; those of other fleets too. Empty: all. The rights are for the whole cluster in
-  # either case.
+  # Namespaces to watch in addition to the release namespace; include those of other fleets. Empty means all namespaces.
+  # RBAC permissions are cluster-wide in either case.
   watchNamespaces: []
-  # Whether the objects of the Gateway API are read. Its definitions may be missing.
+  # Watch Gateway API objects. Their CRDs do not have to be installed.
   gatewayApi: true
-  # A read-only web page, for whoever may forward port 9446 of a controller (docs/guides/monitoring.md).
+  # Serve a read-only status page, reachable by forwarding port 9446 of a controller (docs/guides/monitoring.md).
   statusPage: false
-  # How many statuses and Events are written in a second, at most. A new Ingress takes two writes; serving it waits for neither.
+  # Maximum status and Event writes per second. A new Ingress takes two writes; serving it waits for neither.
   statusRate: 50
-  # Traces of changes: the OTLP gRPC receiver of a collector, as http://HOST:4317 (empty: no traces), and the share that is traced.
+  # Tracing of changes: an OTLP gRPC endpoint such as http://HOST:4317 (empty disables tracing), and the sampling ratio.
   traces: {endpoint: "", sampleRatio: 0.1}
   nodeSelector: {}
   tolerations: []
-  # Further arguments of scalws-controller.
+  # Additional arguments for scalws-controller.
   extraArgs: []
 
-# The fleet that comes with the chart: a ProxyFleet, its workload, and the class that names it.
+# The fleet that this chart installs: a ProxyFleet, its workload and its IngressClass.
 fleet:
   name: default
   # Deployment or DaemonSet.
   kind: Deployment
-  # Not for a DaemonSet.
+  # Ignored for a DaemonSet.
   replicas: 2
-  # Instead of image.tag.
+  # Overrides image.tag.
   imageTag: ""
-  # The ports that proxies listen on in their pods.
+  # Container ports of the proxies.
   ports: {http: 80, https: 443}
   ingressClass:
     # -- Defaults to the name of the release.
     name: ""
-    # Whether Ingresses without a class are of this one.
+    # Make this the default IngressClass.
     default: false
-  # What holds for all Ingresses: spec.ingress of the ProxyFleet (docs/reference/proxy-fleet.md). `scalwsctl migrate --print-values` makes it from
-  # the ConfigMap of ingress-nginx. Its publicPorts are those of the Service unless they are given.
+  # Settings for all Ingresses: spec.ingress of the ProxyFleet (docs/reference/proxy-fleet.md). `scalwsctl migrate --print-values` generates
+  # them from the ingress-nginx ConfigMap. publicPorts defaults to the ports of the Service.
   ingress: {}
-  # How the proxies are reached from outside.
+  # The Service that exposes the proxies.
   service:
     type: LoadBalancer
-    # Local keeps the address of the client.
+    # Local preserves the client IP address.
     externalTrafficPolicy: Local
     annotations: {}
     ports: {http: 80, https: 443}
-  # IP addresses or DNS names for the status of Ingresses, instead of those of the Service.
+  # IP addresses or DNS names to publish in Ingress status instead of those of the Service.
   addresses: []
-  # How long a proxy that ends goes on to take connections, until load balancers have noticed, and then to finish what is open.
+  # A terminating proxy accepts connections for delaySeconds, so that load balancers can react, and then drains for up to timeoutSeconds.
   drain: {delaySeconds: 10, timeoutSeconds: 30}
-  # Memory that holds configuration and keys. It counts as memory of the pod: about 1 KiB for each route, kept twice while it is written anew.
+  # Size of the tmpfs for configuration and keys. It counts as pod memory: about 1 KiB per route, twice that during compaction.
   volumeSize: 256Mi
-  # What the two containers may use. 10,000 routes take 120 MiB in scalwsd and 55 in the agent after their first load (docs/performance.md).
+  # After the initial load, 10,000 routes use 120 MiB in scalwsd and 55 MiB in the agent (docs/performance.md).
   resources:
     scalwsd:
       requests: {cpu: 250m, memory: 192Mi}
@@ -88,26 +88,26 @@ fleet:
   nodeSelector: {}
   tolerations: []
 
-# Who may connect to whom. Off where the network plugin knows no policies.
+# NetworkPolicies for controllers and proxies. Disable them if the network plugin does not support them.
 networkPolicies:
   enabled: true
 
-# For the operator of Prometheus: its definitions must be there.
+# ServiceMonitor and PodMonitor. Requires the Prometheus Operator CRDs.
 serviceMonitor:
   enabled: false
   interval: 15s
   labels: {}
 
-# The alerts of monitoring/alerts.yaml, for the same operator (docs/guides/monitoring.md).
+# The alerts in monitoring/alerts.yaml, for the Prometheus Operator (docs/guides/monitoring.md).
 prometheusRule:
   enabled: false
   labels: {}
-  # Names of alerts to leave out.
+  # Names of alerts to omit.
   without: []
 
-# monitoring/dashboard.json in a ConfigMap, for the sidecar of Grafana.
+# monitoring/dashboard.json as a ConfigMap for the Grafana sidecar.
 grafanaDashboard:
   enabled: false
-  # -- Defaults to that of the release.
+  # -- Defaults to the release namespace.
   namespace: ""
   labels: {grafana_dashboard: "1"}

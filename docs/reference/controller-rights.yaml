@@ -1,6 +1,6 @@
-# The rights of a controller with `--source cluster`, and no others: it reads what it translates, writes statuses and Events, and
-# one Lease says who leads.
-# `kubectl apply -f` it as it is; e2e/tests/cluster/in_cluster.rs runs a controller with nothing else.
+# The minimal RBAC permissions for `--source cluster`: read the objects to translate, write status and Events, and use one Lease
+# for leader election.
+# Ready for `kubectl apply -f`. e2e/tests/cluster/in_cluster.rs runs a controller with only these permissions.
 apiVersion: v1
 kind: Namespace
 metadata: {name: scalws}
@@ -13,40 +13,40 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: scalws-controller}
 rules:
-- apiGroups: [""] # what routes lead to and where fleets are reached, certificates, authorities of backends, labels of namespaces
+- apiGroups: [""] # backends, fleet addresses, certificates, CA bundles and namespace labels
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
-- apiGroups: [""] # --agent-auth pod-token: whether an agent's pod is there, and goes on to be; no more than its metadata is watched
+- apiGroups: [""] # --agent-auth pod-token: verifies that an agent's pod exists, at enrollment and afterwards
   resources: [pods]
   verbs: [get, list, watch]
-- apiGroups: [apps] # --agent-auth pod-token: from a pod by its owners to the workload that a ProxyFleet declares
+- apiGroups: [apps] # --agent-auth pod-token: resolves a pod's owners to the workload that a ProxyFleet declares
   resources: [replicasets, deployments, daemonsets, statefulsets]
   verbs: [get]
-- apiGroups: [authentication.k8s.io] # --agent-auth pod-token: whose token an agent presents
+- apiGroups: [authentication.k8s.io] # --agent-auth pod-token: validates agent tokens
   resources: [tokenreviews]
   verbs: [create]
-- apiGroups: [discovery.k8s.io] # the addresses that requests go to
+- apiGroups: [discovery.k8s.io] # backend addresses
   resources: [endpointslices]
   verbs: [list, watch]
-- apiGroups: [networking.k8s.io] # not with --ingress=false
+- apiGroups: [networking.k8s.io] # not needed with --ingress=false
   resources: [ingresses, ingressclasses]
   verbs: [list, watch]
-- apiGroups: [scalws.io] # which fleets there are
+- apiGroups: [scalws.io] # fleet definitions
   resources: [proxyfleets]
   verbs: [list, watch]
-- apiGroups: [scalws.io] # what the proxies of a fleet run
+- apiGroups: [scalws.io] # fleet status
   resources: [proxyfleets/status]
   verbs: [patch]
-- apiGroups: [gateway.networking.k8s.io] # not with --gateway-api=false
+- apiGroups: [gateway.networking.k8s.io] # not needed with --gateway-api=false
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
-- apiGroups: [networking.k8s.io] # the addresses of Ingresses of our classes. Their spec cannot be written with this
+- apiGroups: [networking.k8s.io] # publishes Ingress addresses; does not allow changing the spec
   resources: [ingresses/status]
   verbs: [patch]
-- apiGroups: [gateway.networking.k8s.io] # conditions of Gateways of our classes, and our entries among the parents of routes
+- apiGroups: [gateway.networking.k8s.io] # Gateway conditions and route parent status
   resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
   verbs: [patch]
-- apiGroups: [events.k8s.io] # Events for the owners of objects. A new leader lists ours once, so that it repeats none
+- apiGroups: [events.k8s.io] # a new leader lists existing Events once to avoid duplicates
   resources: [events]
   verbs: [create, list]
 ---
@@ -61,18 +61,18 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: scalws-controller, namespace: scalws}
 rules:
-- apiGroups: [coordination.k8s.io] # who leads
+- apiGroups: [coordination.k8s.io] # leader election
   resources: [leases]
   resourceNames: [scalws-controller]
   verbs: [get, update]
-- apiGroups: [coordination.k8s.io] # a name cannot be asked of what is not there yet
+- apiGroups: [coordination.k8s.io] # RBAC cannot restrict create by resourceNames
   resources: [leases]
   verbs: [create]
 - apiGroups: [""] # --ca-secret
   resources: [secrets]
   resourceNames: [ca]
   verbs: [get, update]
-- apiGroups: [""] # the same, once
+- apiGroups: [""] # --ca-secret: creates the Secret at the first start
   resources: [secrets]
   verbs: [create]
 - apiGroups: [""] # --ca-configmap; the same rule in each other namespace with a ProxyFleet

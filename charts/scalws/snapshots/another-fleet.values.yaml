@@ -1,4 +1,4 @@
-# Release edge in namespace proxies: a fleet alone, on ports of its own, served by the controllers of release scalws.
+# Release edge in namespace proxies: only a fleet, with custom ports, served by the controllers of release scalws.
 controller: {enabled: false}
 fleet:
   ports: {http: 8080, https: 8443}

@@ -1,6 +1,6 @@
 ---
 # Source: scalws/templates/network.yaml
-# Proxies take requests, probes and scrapes. They reach every pod and whatever routes lead to.
+# Proxies accept requests, probes and scrapes. Egress is unrestricted because backends can be anywhere.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -38,8 +38,8 @@ spec:
       app.kubernetes.io/instance: edge
       app.kubernetes.io/component: proxy
 ---
-# Source: scalws/templates/rights.yaml
-# Proxies have no rights at all: their token is for the controllers, and the API server takes it for nothing.
+# Source: scalws/templates/rbac.yaml
+# Proxies have no API permissions. The audience of their token is the controller, so the API server rejects it.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -51,8 +51,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
-# Source: scalws/templates/rights.yaml
-# The controllers tell proxies here whom to trust.
+# Source: scalws/templates/rbac.yaml
+# Lets the controllers publish the CA bundle in this namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -68,7 +68,7 @@ rules:
   resourceNames: [scalws-ca-bundle]
   verbs: [get, create, patch]
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -123,7 +123,7 @@ spec:
       app.kubernetes.io/component: proxy
   replicas: 2
   strategy:
-    # A new proxy is ready before an old one goes.
+    # A new proxy is ready before an old one terminates.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
@@ -136,7 +136,7 @@ spec:
     spec:
       serviceAccountName: edge-default
       automountServiceAccountToken: false
-      # The delay, then the drain, then a little.
+      # The drain delay, the drain timeout and a margin.
       terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
@@ -144,7 +144,7 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-        # Ports below 1024 without a capability. It counts as safe, for the pod's own network only.
+        # Allows ports below 1024 without a capability. This is a safe sysctl.
         sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
       containers:
       - name: scalwsd
@@ -161,7 +161,7 @@ spec:
         ports:
         - {name: http, containerPort: 8080}
         - {name: https, containerPort: 8443}
-        # It serves on until load balancers have noticed that the pod ends.
+        # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
           limits:
@@ -193,10 +193,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # Ready is a proxy that has its configuration and listens. Being behind, or without a controller, never ends that.
+        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
         readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
         livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
-        # Endpoints go on to change while the proxy finishes.
+        # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
           limits:
@@ -213,9 +213,9 @@ spec:
         - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
       volumes:
-      # Configuration and private keys: never on a disk.
+      # Memory-backed, because it holds private keys.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: 256Mi}}
-      # The leading controller makes it; pods wait for it.
+      # Created by the leader. Pods wait until it exists.
       - {name: ca-bundle, configMap: {name: scalws-ca-bundle}}
       - name: token
         projected:
@@ -240,7 +240,7 @@ spec:
             app.kubernetes.io/component: proxy
 ---
 # Source: scalws/templates/fleet.yaml
-# The class consents to the fleet by naming it. A fleet that no class names receives nothing.
+# A fleet receives configuration only if a class references it.
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:

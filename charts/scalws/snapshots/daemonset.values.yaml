@@ -1,4 +1,4 @@
-# A proxy on every node, reached at the nodes' ports, without policies.
+# A proxy on every node, exposed through node ports, without NetworkPolicies.
 fleet:
   addresses: [192.0.2.1, edge.example.com]
   kind: DaemonSet

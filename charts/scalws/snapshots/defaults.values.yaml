@@ -1,2 +1,2 @@
-# What comes out when nothing is said.
+# The default values.
 {}

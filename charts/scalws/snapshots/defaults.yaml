@@ -1,7 +1,7 @@
 ---
 # Source: scalws/templates/network.yaml
-# Controllers take agents from anywhere, who prove who they are, and probes and scrapes. They reach what they need: the API server, whose
-# address a policy cannot name, and names.
+# Controllers accept probes, scrapes and agents from anywhere; agents authenticate themselves. Egress is unrestricted because a
+# NetworkPolicy cannot select the API server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -22,7 +22,7 @@ spec:
   - ports: [{port: enrollment}, {port: push}, {port: metrics}]
 ---
 # Source: scalws/templates/network.yaml
-# Proxies take requests, probes and scrapes. They reach every pod and whatever routes lead to.
+# Proxies accept requests, probes and scrapes. Egress is unrestricted because backends can be anywhere.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -78,8 +78,8 @@ spec:
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: proxy
 ---
-# Source: scalws/templates/rights.yaml
-# Proxies have no rights at all: their token is for the controllers, and the API server takes it for nothing.
+# Source: scalws/templates/rbac.yaml
+# Proxies have no API permissions. The audience of their token is the controller, so the API server rejects it.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -91,7 +91,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -102,8 +102,8 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 ---
-# Source: scalws/templates/rights.yaml
-# The rights of the controllers are those of docs/reference/controller-rights.yaml; a test compares them rule by rule.
+# Source: scalws/templates/rbac.yaml
+# A test checks that these rules match docs/reference/controller-rights.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -114,56 +114,56 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# What routes lead to, certificates, authorities and users (Secrets), authorities and headers (ConfigMaps), labels of namespaces.
+# Backends, certificates, CA bundles, credentials, header ConfigMaps and namespace labels.
 - apiGroups: [""]
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
-# Whether a proxy's pod is there at enrollment, and goes on to be.
+# Verifies that an agent's pod exists, at enrollment and afterwards.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
-# From a pod by its owners to the workload that a ProxyFleet declares.
+# Resolves a pod's owners to the workload that a ProxyFleet declares.
 - apiGroups: [apps]
   resources: [replicasets, deployments, daemonsets, statefulsets]
   verbs: [get]
-# Whose token a proxy presents. It changes nothing.
+# Validates agent tokens.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]
-# The addresses that requests go to.
+# Backend addresses.
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# What is served, and by whom.
+# Ingress configuration.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses, ingressclasses]
   verbs: [list, watch]
-# Which fleets there are.
+# Fleet definitions.
 - apiGroups: [scalws.io]
   resources: [proxyfleets]
   verbs: [list, watch]
-# What the proxies of a fleet run, in its status.
+# Fleet status.
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status]
   verbs: [patch]
-# What is served, and by whom, in the Gateway API.
+# Gateway API configuration.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
-# The addresses of Ingresses of our classes. Their spec cannot be written with this.
+# Publishes Ingress addresses. This does not allow changing the spec.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses/status]
   verbs: [patch]
-# Conditions of Gateways of our classes, and our entries among the parents of routes.
+# Gateway conditions and route parent status.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
   verbs: [patch]
-# Events for the owners of objects. A new leader lists ours once, so that it repeats none.
+# A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, list]
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -180,7 +180,7 @@ roleRef:
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -191,32 +191,32 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# Who leads.
+# Leader election.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [scalws-controller]
   verbs: [get, update]
-# The Lease, if somebody deletes it: a name cannot be asked of what is not there yet.
+# Recreates a deleted Lease. RBAC cannot restrict create by resourceNames.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
-# The authority that signs proxies.
+# The CA that signs agent certificates.
 - apiGroups: [""]
   resources: [secrets]
   resourceNames: [scalws-ca]
   verbs: [get, update]
-# The same, at the first start. The API server cannot be told a name here; no other is ever made.
+# Creates the CA Secret at the first start. RBAC cannot restrict create by resourceNames.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
-# Its certificates, for proxies to trust. They are applied, and that has a name also when nothing is there yet.
+# The CA bundle for agents. With server-side apply, resourceNames restricts create as well.
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [scalws-ca-bundle]
   verbs: [get, create, patch]
 ---
-# Source: scalws/templates/rights.yaml
-# For those who use scalwsctl; bound to nobody. They see the status of objects in all namespaces, and may confirm a held world.
+# Source: scalws/templates/rbac.yaml
+# For users of scalwsctl; not bound by default. It allows reading status in all namespaces and approving a mass deletion.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -227,7 +227,7 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# Where the controllers are, and which of them leads.
+# Finds the controllers and the leader.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [list]
@@ -235,11 +235,11 @@ rules:
   resources: [leases]
   resourceNames: [scalws-controller]
   verbs: [get]
-# The way to the status API. A WebSocket begins as a GET, and newer API servers ask for both.
+# Reaches the status API. The WebSocket starts as a GET, and newer API servers require both verbs.
 - apiGroups: [""]
   resources: [pods/portforward]
   verbs: [get, create]
-# The rest is for `check` and `dump`, and for the commands of kubectl that they suggest.
+# The remaining rules are for `check`, `dump` and the kubectl commands that they suggest.
 - apiGroups: [""]
   resources: [pods, pods/log, services, events]
   verbs: [get, list]
@@ -251,7 +251,7 @@ rules:
   resourceNames: [scalws-ca-bundle]
   verbs: [get]
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -266,7 +266,7 @@ subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
 # Source: scalws/templates/controller.yaml
-# Agents know every replica by this name, those too that are not ready: they say who leads.
+# Agents discover replicas through this headless Service. Unready replicas are included because they redirect agents to the leader.
 apiVersion: v1
 kind: Service
 metadata:
@@ -330,7 +330,7 @@ spec:
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: controller
   strategy:
-    # One at a time, and a new one before an old one goes.
+    # Replace one replica at a time, and start the new one first.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
@@ -342,7 +342,7 @@ spec:
         app.kubernetes.io/component: controller
     spec:
       serviceAccountName: scalws-controller
-      # It gives the Lease back first; 10 s are plenty.
+      # Long enough to release the Lease.
       terminationGracePeriodSeconds: 15
       securityContext:
         runAsNonRoot: true
@@ -380,7 +380,7 @@ spec:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
-        # Ready is who could take over: everything has been listed once.
+        # A replica is ready to take over once it has listed every kind.
         readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5}
         livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
         resources:
@@ -397,7 +397,7 @@ spec:
         - {name: state, mountPath: /var/lib/scalws}
         - {name: run, mountPath: /run/scalws}
       volumes:
-      # Readable statuses. The epoch is on the Lease, and no key is ever in here.
+      # Local state. It never holds keys, and the epoch is stored on the Lease.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
       - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
       topologySpreadConstraints:
@@ -437,7 +437,7 @@ spec:
       app.kubernetes.io/component: proxy
   replicas: 2
   strategy:
-    # A new proxy is ready before an old one goes.
+    # A new proxy is ready before an old one terminates.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
@@ -450,7 +450,7 @@ spec:
     spec:
       serviceAccountName: scalws-default
       automountServiceAccountToken: false
-      # The delay, then the drain, then a little.
+      # The drain delay, the drain timeout and a margin.
       terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
@@ -458,7 +458,7 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-        # Ports below 1024 without a capability. It counts as safe, for the pod's own network only.
+        # Allows ports below 1024 without a capability. This is a safe sysctl.
         sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
       containers:
       - name: scalwsd
@@ -475,7 +475,7 @@ spec:
         ports:
         - {name: http, containerPort: 80}
         - {name: https, containerPort: 443}
-        # It serves on until load balancers have noticed that the pod ends.
+        # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
           limits:
@@ -507,10 +507,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # Ready is a proxy that has its configuration and listens. Being behind, or without a controller, never ends that.
+        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
         readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
         livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
-        # Endpoints go on to change while the proxy finishes.
+        # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
           limits:
@@ -527,9 +527,9 @@ spec:
         - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
       volumes:
-      # Configuration and private keys: never on a disk.
+      # Memory-backed, because it holds private keys.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: 256Mi}}
-      # The leading controller makes it; pods wait for it.
+      # Created by the leader. Pods wait until it exists.
       - {name: ca-bundle, configMap: {name: scalws-ca-bundle}}
       - name: token
         projected:
@@ -554,7 +554,7 @@ spec:
             app.kubernetes.io/component: proxy
 ---
 # Source: scalws/templates/fleet.yaml
-# The class consents to the fleet by naming it. A fleet that no class names receives nothing.
+# A fleet receives configuration only if a class references it.
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
@@ -569,7 +569,7 @@ spec:
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws-system, name: default}
 ---
 # Source: scalws/templates/controller.yaml
-# Without a holder it is free at once; a Lease that is not there is waited for.
+# A Lease without a holder is acquired immediately; a missing one only after a lease duration.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:

@@ -1,4 +1,4 @@
-# Every switch, and names of its own.
+# Every option enabled, with custom names.
 image: {registry: registry.example.com/scalws, tag: "0.1.0", pullSecrets: [{name: pull}]}
 controller:
   watchNamespaces: [shop, blog]

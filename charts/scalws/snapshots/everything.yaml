@@ -1,7 +1,7 @@
 ---
 # Source: scalws/templates/network.yaml
-# Controllers take agents from anywhere, who prove who they are, and probes and scrapes. They reach what they need: the API server, whose
-# address a policy cannot name, and names.
+# Controllers accept probes, scrapes and agents from anywhere; agents authenticate themselves. Egress is unrestricted because a
+# NetworkPolicy cannot select the API server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -22,7 +22,7 @@ spec:
   - ports: [{port: enrollment}, {port: push}, {port: metrics}]
 ---
 # Source: scalws/templates/network.yaml
-# Proxies take requests, probes and scrapes. They reach every pod and whatever routes lead to.
+# Proxies accept requests, probes and scrapes. Egress is unrestricted because backends can be anywhere.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -78,8 +78,8 @@ spec:
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: proxy
 ---
-# Source: scalws/templates/rights.yaml
-# Proxies have no rights at all: their token is for the controllers, and the API server takes it for nothing.
+# Source: scalws/templates/rbac.yaml
+# Proxies have no API permissions. The audience of their token is the controller, so the API server rejects it.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -91,7 +91,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -117,8 +117,8 @@ metadata:
 data:
   scalws.json: "{\"annotations\":{\"list\":[]},\"description\":\"Is anything late, where, and in which stage; then agents, refusals, churn, resources and requests.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Is anything late?\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Age of the oldest change that a proxy has yet to acknowledge.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":0,\"y\":1},\"id\":2,\"targets\":[{\"expr\":\"max(scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"instant\":true,\"legendFormat\":\"age\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the controller seeing a change to a proxy acknowledging it, over the time shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":4,\"y\":1},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__range])))\",\"instant\":true,\"legendFormat\":\"p99\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Push lag, p99\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"They serve all that was published up to a second ago.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":8,\"y\":1},\"id\":4,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The table below names them.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":12,\"y\":1},\"id\":5,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state!=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"not current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies not current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Exactly one controller leads. Without one nothing is published, and nothing is known of proxies.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1},{\"color\":\"orange\",\"value\":2}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":16,\"y\":1},\"id\":6,\"targets\":[{\"expr\":\"sum(scalws_controller_leader)\",\"instant\":true,\"legendFormat\":\"leaders\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Leaders\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"1 while a world that shrank too much waits for scalwsctl confirm.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":20,\"y\":1},\"id\":7,\"targets\":[{\"expr\":\"max(scalws_controller_updates_paused and scalws_controller_leader == 1)\",\"instant\":true,\"legendFormat\":\"held\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Changes held\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Seen to acknowledged. Gaps are times without a change.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":5},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99 {{fleet}} {{lane}}\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50 {{fleet}} {{lane}}\",\"refId\":\"B\"}],\"title\":\"Push lag by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"What never arrives is in no histogram; it climbs here.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":5},\"id\":9,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet, lane) (scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}} {{lane}}\",\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Where the time of a change goes. Quantiles do not add up.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":5},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, stage, le) (rate(scalws_controller_push_stage_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}} {{stage}}\",\"refId\":\"A\"}],\"title\":\"Stages, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":13},\"id\":11,\"panels\":[],\"title\":\"Agents\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Now; at most 20 of a fleet, and no data when there is none. scalwsctl agents says why.\",\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":10,\"x\":0,\"y\":14},\"id\":12,\"targets\":[{\"expr\":\"max by (fleet, agent, node, state) (scalws_controller_agent_stuck{fleet=~\\\"$fleet\\\"})\",\"format\":\"table\",\"instant\":true,\"range\":false,\"refId\":\"A\"}],\"title\":\"Which proxies are not current\",\"transformations\":[{\"id\":\"organize\",\"options\":{\"excludeByName\":{\"Time\":true,\"Value\":true},\"renameByName\":{\"agent\":\"pod\"}}}],\"type\":\"table\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"As the leader judges them.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"short\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"current\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"lagging\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"not_live\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"orange\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"refused\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"absent\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"dark-red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"outdated\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"purple\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":10,\"y\":14},\"id\":13,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (state) (scalws_controller_agents{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{state}}\",\"refId\":\"A\"}],\"title\":\"Agents by state\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Agents that come, go, or are told to come later because too many came at once.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":17,\"y\":14},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalws_controller_connects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"connected\",\"refId\":\"A\"},{\"expr\":\"sum by (reason) (rate(scalws_controller_disconnects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"disconnected: {{reason}}\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalws_controller_admission_refusals_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"not admitted\",\"refId\":\"C\"}],\"title\":\"Streams\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":22},\"id\":15,\"panels\":[],\"title\":\"Refusals\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"What the controller cannot serve as written, in all fleets. scalwsctl status names the objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":23},\"id\":16,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (reason) (scalws_controller_findings)\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Findings about objects\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Pushes that a proxy refused, and times that controller and agent had to compare what they have.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":23},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalws_controller_refusals_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"refused: {{code}}\",\"refId\":\"A\"},{\"expr\":\"sum by (lane) (rate(scalws_controller_resyncs_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"resync: {{lane}}\",\"refId\":\"B\"}],\"title\":\"Refusals and resyncs\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Loaded by a proxy and not served, at the proxy with the most.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":23},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet) (scalwsd_resources_not_live{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Resources not live\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":31},\"id\":19,\"panels\":[],\"title\":\"Churn\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Changes of objects in all fleets, and pushes to agents. Full pushes are for new agents.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":32},\"id\":20,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max(rate(scalws_controller_changes_total[$__rate_interval]))\",\"legendFormat\":\"changes\",\"refId\":\"A\"},{\"expr\":\"sum by (lane, mode) (rate(scalws_controller_pushes_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{lane}} {{mode}}\",\"refId\":\"B\"}],\"title\":\"Changes and pushes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"It should follow the change, not the cluster.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":32},\"id\":21,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_size_bytes_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Size of a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources or member sets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":32},\"id\":22,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_items_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Items in a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"What waits in the controllers.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":40},\"id\":23,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (queue) (scalws_controller_queue_depth)\",\"legendFormat\":\"{{queue}}\",\"refId\":\"A\"},{\"expr\":\"max(scalws_controller_status_queue_depth)\",\"legendFormat\":\"status writes\",\"refId\":\"B\"}],\"title\":\"Queues\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Until a status or Event is at the API server. Pushes never wait for it.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":40},\"id\":24,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_status_lag_seconds_bucket[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"}],\"title\":\"Status lag, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Writes to the API server.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":40},\"id\":25,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (kind, result) (rate(scalws_controller_status_writes_total[$__rate_interval]))\",\"legendFormat\":\"{{kind}} {{result}}\",\"refId\":\"A\"}],\"title\":\"Status writes\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":48},\"id\":26,\"panels\":[],\"title\":\"Resources\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":0,\"y\":49},\"id\":27,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(process_cpu_seconds_total[$__rate_interval]) and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident. It grows with the objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":6,\"y\":49},\"id\":28,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"process_resident_memory_bytes and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller memory\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects of the cluster; resources and member sets of the chosen fleets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":12,\"y\":49},\"id\":29,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (kind) (scalws_controller_objects)\",\"legendFormat\":\"{{kind}}\",\"refId\":\"A\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_resources{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"resources\",\"refId\":\"B\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_member_sets{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"member sets\",\"refId\":\"C\"}],\"title\":\"Objects and what they become\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Of the first to end, between controllers and agents. Each is renewed at half of its life.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":18,\"y\":49},\"id\":30,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"min(scalws_controller_certificate_expiration_timestamp_seconds > 0) - time()\",\"legendFormat\":\"controllers\",\"refId\":\"A\"},{\"expr\":\"min(scalws_agent_certificate_expiration_timestamp_seconds{fleet=~\\\"$fleet\\\"} > 0) - time()\",\"legendFormat\":\"agents\",\"refId\":\"B\"}],\"title\":\"Certificates: time left\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":57},\"id\":31,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By class of status.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"2xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"3xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"blue\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"4xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"5xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":58},\"id\":32,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The share of 5xx, those of backends included.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":58},\"id\":33,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\", code=\\\"5xx\\\"}[$__rate_interval])) / sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Errors\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the head of a request to the end of its answer.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":58},\"id\":34,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"B\"}],\"title\":\"Latency\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Connections of clients, and requests under way.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":66},\"id\":35,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(scalwsd_connections_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"connections\",\"refId\":\"A\"},{\"expr\":\"sum(scalwsd_requests_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"Open now\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Towards backends and clients.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":66},\"id\":36,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_upstream_connect_errors_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"backend not reached\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_upstream_responses_aborted_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"answer cut\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalwsd_handshakes_failed_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"TLS handshake\",\"refId\":\"C\"}],\"title\":\"Failures\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalws_controller_generation, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS\",\"uid\":\"scalws\"}"
 ---
-# Source: scalws/templates/rights.yaml
-# The rights of the controllers are those of docs/reference/controller-rights.yaml; a test compares them rule by rule.
+# Source: scalws/templates/rbac.yaml
+# A test checks that these rules match docs/reference/controller-rights.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -129,56 +129,56 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# What routes lead to, certificates, authorities and users (Secrets), authorities and headers (ConfigMaps), labels of namespaces.
+# Backends, certificates, CA bundles, credentials, header ConfigMaps and namespace labels.
 - apiGroups: [""]
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
-# Whether a proxy's pod is there at enrollment, and goes on to be.
+# Verifies that an agent's pod exists, at enrollment and afterwards.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
-# From a pod by its owners to the workload that a ProxyFleet declares.
+# Resolves a pod's owners to the workload that a ProxyFleet declares.
 - apiGroups: [apps]
   resources: [replicasets, deployments, daemonsets, statefulsets]
   verbs: [get]
-# Whose token a proxy presents. It changes nothing.
+# Validates agent tokens.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]
-# The addresses that requests go to.
+# Backend addresses.
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# What is served, and by whom.
+# Ingress configuration.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses, ingressclasses]
   verbs: [list, watch]
-# Which fleets there are.
+# Fleet definitions.
 - apiGroups: [scalws.io]
   resources: [proxyfleets]
   verbs: [list, watch]
-# What the proxies of a fleet run, in its status.
+# Fleet status.
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status]
   verbs: [patch]
-# What is served, and by whom, in the Gateway API.
+# Gateway API configuration.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
-# The addresses of Ingresses of our classes. Their spec cannot be written with this.
+# Publishes Ingress addresses. This does not allow changing the spec.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses/status]
   verbs: [patch]
-# Conditions of Gateways of our classes, and our entries among the parents of routes.
+# Gateway conditions and route parent status.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
   verbs: [patch]
-# Events for the owners of objects. A new leader lists ours once, so that it repeats none.
+# A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, list]
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -195,7 +195,7 @@ roleRef:
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -206,32 +206,32 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# Who leads.
+# Leader election.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [scalws-controller]
   verbs: [get, update]
-# The Lease, if somebody deletes it: a name cannot be asked of what is not there yet.
+# Recreates a deleted Lease. RBAC cannot restrict create by resourceNames.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
-# The authority that signs proxies.
+# The CA that signs agent certificates.
 - apiGroups: [""]
   resources: [secrets]
   resourceNames: [scalws-ca]
   verbs: [get, update]
-# The same, at the first start. The API server cannot be told a name here; no other is ever made.
+# Creates the CA Secret at the first start. RBAC cannot restrict create by resourceNames.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
-# Its certificates, for proxies to trust. They are applied, and that has a name also when nothing is there yet.
+# The CA bundle for agents. With server-side apply, resourceNames restricts create as well.
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [scalws-ca-bundle]
   verbs: [get, create, patch]
 ---
-# Source: scalws/templates/rights.yaml
-# For those who use scalwsctl; bound to nobody. They see the status of objects in all namespaces, and may confirm a held world.
+# Source: scalws/templates/rbac.yaml
+# For users of scalwsctl; not bound by default. It allows reading status in all namespaces and approving a mass deletion.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -242,7 +242,7 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
 rules:
-# Where the controllers are, and which of them leads.
+# Finds the controllers and the leader.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [list]
@@ -250,11 +250,11 @@ rules:
   resources: [leases]
   resourceNames: [scalws-controller]
   verbs: [get]
-# The way to the status API. A WebSocket begins as a GET, and newer API servers ask for both.
+# Reaches the status API. The WebSocket starts as a GET, and newer API servers require both verbs.
 - apiGroups: [""]
   resources: [pods/portforward]
   verbs: [get, create]
-# The rest is for `check` and `dump`, and for the commands of kubectl that they suggest.
+# The remaining rules are for `check`, `dump` and the kubectl commands that they suggest.
 - apiGroups: [""]
   resources: [pods, pods/log, services, events]
   verbs: [get, list]
@@ -266,7 +266,7 @@ rules:
   resourceNames: [scalws-ca-bundle]
   verbs: [get]
 ---
-# Source: scalws/templates/rights.yaml
+# Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -281,7 +281,7 @@ subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
 # Source: scalws/templates/controller.yaml
-# Agents know every replica by this name, those too that are not ready: they say who leads.
+# Agents discover replicas through this headless Service. Unready replicas are included because they redirect agents to the leader.
 apiVersion: v1
 kind: Service
 metadata:
@@ -347,7 +347,7 @@ spec:
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: controller
   strategy:
-    # One at a time, and a new one before an old one goes.
+    # Replace one replica at a time, and start the new one first.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
@@ -359,7 +359,7 @@ spec:
         app.kubernetes.io/component: controller
     spec:
       serviceAccountName: scalws-controller
-      # It gives the Lease back first; 10 s are plenty.
+      # Long enough to release the Lease.
       terminationGracePeriodSeconds: 15
       securityContext:
         runAsNonRoot: true
@@ -407,7 +407,7 @@ spec:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
-        # Ready is who could take over: everything has been listed once.
+        # A replica is ready to take over once it has listed every kind.
         readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5}
         livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
         resources:
@@ -424,7 +424,7 @@ spec:
         - {name: state, mountPath: /var/lib/scalws}
         - {name: run, mountPath: /run/scalws}
       volumes:
-      # Readable statuses. The epoch is on the Lease, and no key is ever in here.
+      # Local state. It never holds keys, and the epoch is stored on the Lease.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
       - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
       topologySpreadConstraints:
@@ -468,7 +468,7 @@ spec:
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: proxy
   strategy:
-    # A new proxy is ready before an old one goes.
+    # A new proxy is ready before an old one terminates.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
@@ -481,7 +481,7 @@ spec:
     spec:
       serviceAccountName: scalws-edge
       automountServiceAccountToken: false
-      # The delay, then the drain, then a little.
+      # The drain delay, the drain timeout and a margin.
       terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
@@ -489,7 +489,7 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-        # Ports below 1024 without a capability. It counts as safe, for the pod's own network only.
+        # Allows ports below 1024 without a capability. This is a safe sysctl.
         sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
       imagePullSecrets:
         - name: pull
@@ -508,7 +508,7 @@ spec:
         ports:
         - {name: http, containerPort: 8080}
         - {name: https, containerPort: 8443}
-        # It serves on until load balancers have noticed that the pod ends.
+        # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
           limits:
@@ -540,10 +540,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # Ready is a proxy that has its configuration and listens. Being behind, or without a controller, never ends that.
+        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
         readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
         livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
-        # Endpoints go on to change while the proxy finishes.
+        # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
           limits:
@@ -560,9 +560,9 @@ spec:
         - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
       volumes:
-      # Configuration and private keys: never on a disk.
+      # Memory-backed, because it holds private keys.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: 256Mi}}
-      # The leading controller makes it; pods wait for it.
+      # Created by the leader. Pods wait until it exists.
       - {name: ca-bundle, configMap: {name: scalws-ca-bundle}}
       - name: token
         projected:
@@ -610,7 +610,7 @@ spec:
       target: {type: Utilization, averageUtilization: 70}
 ---
 # Source: scalws/templates/fleet.yaml
-# The class consents to the fleet by naming it. A fleet that no class names receives nothing.
+# A fleet receives configuration only if a class references it.
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
@@ -625,7 +625,7 @@ spec:
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws-system, name: edge}
 ---
 # Source: scalws/templates/controller.yaml
-# Without a holder it is free at once; a Lease that is not there is waited for.
+# A Lease without a holder is acquired immediately; a missing one only after a lease duration.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:
@@ -653,7 +653,7 @@ spec:
       app.kubernetes.io/name: scalws
       app.kubernetes.io/instance: scalws
       app.kubernetes.io/component: proxy
-  # The agent answers for scalwsd too. The labels are those that the controller knows a proxy by.
+  # The agent also exposes the metrics of scalwsd. The labels match those that the controller uses for a proxy.
   podMetricsEndpoints:
   - port: metrics
     interval: 15s

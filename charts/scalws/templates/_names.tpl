@@ -1,4 +1,4 @@
-{{/* The name that all objects begin with: that of the release. */}}
+{{/* The prefix of all object names. */}}
 {{- define "scalws.name" -}}
 {{- .Release.Name | trunc 40 | trimSuffix "-" -}}
 {{- end -}}
@@ -8,7 +8,7 @@
 {{- printf "%s-%s" (include "scalws.name" .) .Values.fleet.name -}}
 {{- end -}}
 
-{{/* The name that the objects of the controllers begin with, and their namespace: of this release, or of the one that serves it. */}}
+{{/* The name prefix and namespace of the controllers, which may belong to another release. */}}
 {{- define "scalws.controllers" -}}
 {{- if .Values.controller.enabled }}{{ include "scalws.name" . }}{{ else }}{{ .Values.controller.release.name | trunc 40 | trimSuffix "-" }}{{ end -}}
 {{- end -}}
@@ -16,7 +16,7 @@
 {{- if .Values.controller.enabled }}{{ .Release.Namespace }}{{ else }}{{ .Values.controller.release.namespace }}{{ end -}}
 {{- end -}}
 
-{{/* The IngressClass, which is for the whole cluster. */}}
+{{/* The name of the IngressClass, which is cluster-scoped. */}}
 {{- define "scalws.class" -}}
 {{- .Values.fleet.ingressClass.name | default .Release.Name -}}
 {{- end -}}
@@ -44,7 +44,7 @@ app.kubernetes.io/component: proxy
 {{- printf "%s/%s:%s" .root.Values.image.registry .name (coalesce .tag .root.Values.image.tag .root.Chart.AppVersion) -}}
 {{- end -}}
 
-{{/* What Pod Security "restricted" asks of a container. */}}
+{{/* The container settings that the "restricted" Pod Security Standard requires. */}}
 {{- define "scalws.containerSecurity" -}}
 allowPrivilegeEscalation: false
 capabilities: {drop: [ALL]}

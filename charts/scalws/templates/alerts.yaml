@@ -1,5 +1,5 @@
 {{- if .Values.prometheusRule.enabled -}}
-{{- if not .Values.controller.enabled }}{{ fail "prometheusRule.enabled is for the release with the controllers, whose rules cover every fleet" }}{{ end -}}
+{{- if not .Values.controller.enabled }}{{ fail "prometheusRule.enabled requires controller.enabled; the rules of that release cover every fleet" }}{{ end -}}
 {{- $group := first (.Files.Get "monitoring/alerts.yaml" | fromYaml).groups -}}
 {{- $unknown := .Values.prometheusRule.without -}}
 apiVersion: monitoring.coreos.com/v1
@@ -16,5 +16,5 @@ spec:
     {{- if not (has .alert $.Values.prometheusRule.without) }}{{ list . | toYaml | nindent 4 }}{{ end }}
     {{- $unknown = without $unknown .alert }}
     {{- end }}
-{{- with $unknown }}{{ fail (printf "prometheusRule.without: %v is not among the alerts of monitoring/alerts.yaml" .) }}{{ end }}
+{{- with $unknown }}{{ fail (printf "prometheusRule.without: %v is not an alert in monitoring/alerts.yaml" .) }}{{ end }}
 {{- end }}

@@ -10,7 +10,7 @@ spec:
   selector:
     matchLabels: {{- include "scalws.controllerSelector" . | nindent 6 }}
   strategy:
-    # One at a time, and a new one before an old one goes.
+    # Replace one replica at a time, and start the new one first.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
@@ -18,7 +18,7 @@ spec:
         app.kubernetes.io/component: controller
     spec:
       serviceAccountName: {{ include "scalws.name" . }}-controller
-      # It gives the Lease back first; 10 s are plenty.
+      # Long enough to release the Lease.
       terminationGracePeriodSeconds: 15
       securityContext:
         runAsNonRoot: true
@@ -59,7 +59,7 @@ spec:
         - --gateway-api=false
         {{- end }}
         {{- with .Values.controller.watchNamespaces }}
-        {{- /* The fleet is declared in that of the release. */}}
+        {{- /* The ProxyFleet is in the release namespace. */}}
         {{- range append . $.Release.Namespace | uniq }}
         - --namespace={{ . }}
         {{- end }}
@@ -78,7 +78,7 @@ spec:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
-        # Ready is who could take over: everything has been listed once.
+        # A replica is ready to take over once it has listed every kind.
         readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5}
         livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
         resources: {{- toYaml .Values.controller.resources | nindent 10 }}
@@ -87,7 +87,7 @@ spec:
         - {name: state, mountPath: /var/lib/scalws}
         - {name: run, mountPath: /run/scalws}
       volumes:
-      # Readable statuses. The epoch is on the Lease, and no key is ever in here.
+      # Local state. It never holds keys, and the epoch is stored on the Lease.
       - {name: state, emptyDir: {sizeLimit: 256Mi}}
       - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
       topologySpreadConstraints:
@@ -115,7 +115,7 @@ spec:
   selector:
     matchLabels: {{- include "scalws.controllerSelector" . | nindent 6 }}
 ---
-# Agents know every replica by this name, those too that are not ready: they say who leads.
+# Agents discover replicas through this headless Service. Unready replicas are included because they redirect agents to the leader.
 apiVersion: v1
 kind: Service
 metadata:
@@ -131,7 +131,7 @@ spec:
   - {name: push, port: 9444, targetPort: push}
   - {name: metrics, port: 9445, targetPort: metrics}
 ---
-# Without a holder it is free at once; a Lease that is not there is waited for.
+# A Lease without a holder is acquired immediately; a missing one only after a lease duration.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:

@@ -1,5 +1,5 @@
 {{- if .Values.grafanaDashboard.enabled -}}
-{{- if not .Values.controller.enabled }}{{ fail "grafanaDashboard.enabled is for the release with the controllers, whose dashboard shows every fleet" }}{{ end -}}
+{{- if not .Values.controller.enabled }}{{ fail "grafanaDashboard.enabled requires controller.enabled; the dashboard of that release shows every fleet" }}{{ end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:

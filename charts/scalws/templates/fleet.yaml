@@ -1,6 +1,6 @@
 {{- $name := include "scalws.proxies" . -}}
 {{- if and .Values.fleet.autoscaling.enabled (ne .Values.fleet.kind "Deployment") -}}
-{{- fail "fleet.autoscaling.enabled is for fleet.kind Deployment; a DaemonSet has one proxy on each node" -}}
+{{- fail "fleet.autoscaling.enabled requires fleet.kind Deployment; a DaemonSet has one proxy on each node" -}}
 {{- end -}}
 apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
@@ -16,10 +16,10 @@ spec:
   listeners:
   - {name: http, port: {{ .Values.fleet.ports.http }}, protocol: HTTP}
   - {name: https, port: {{ .Values.fleet.ports.https }}, protocol: HTTPS}
-  {{- /* Redirects lead to the port of the Service, not to that of the pod. */}}
+  {{- /* Redirects must use the Service port, not the container port. */}}
   ingress: {{- mergeOverwrite (dict "publicPorts" (deepCopy .Values.fleet.service.ports)) (.Values.fleet.ingress | default dict) | toYaml | nindent 4 }}
 ---
-# The class consents to the fleet by naming it. A fleet that no class names receives nothing.
+# A fleet receives configuration only if a class references it.
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
@@ -46,7 +46,7 @@ spec:
   replicas: {{ .Values.fleet.replicas }}
   {{- end }}
   strategy:
-    # A new proxy is ready before an old one goes.
+    # A new proxy is ready before an old one terminates.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   {{- else }}
   updateStrategy:
@@ -59,7 +59,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
-      # The delay, then the drain, then a little.
+      # The drain delay, the drain timeout and a margin.
       terminationGracePeriodSeconds: {{ add .Values.fleet.drain.delaySeconds .Values.fleet.drain.timeoutSeconds 10 }}
       securityContext:
         runAsNonRoot: true
@@ -67,7 +67,7 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-        # Ports below 1024 without a capability. It counts as safe, for the pod's own network only.
+        # Allows ports below 1024 without a capability. This is a safe sysctl.
         sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
@@ -87,7 +87,7 @@ spec:
         ports:
         - {name: http, containerPort: {{ .Values.fleet.ports.http }}}
         - {name: https, containerPort: {{ .Values.fleet.ports.https }}}
-        # It serves on until load balancers have noticed that the pod ends.
+        # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
         resources: {{- toYaml .Values.fleet.resources.scalwsd | nindent 10 }}
         securityContext: {{- include "scalws.containerSecurity" . | nindent 10 }}
@@ -111,10 +111,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         ports:
         - {name: metrics, containerPort: 9446}
-        # Ready is a proxy that has its configuration and listens. Being behind, or without a controller, never ends that.
+        # Ready once the proxy has a configuration and listens. Lagging or losing the controller never makes it unready.
         readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2}
         livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
-        # Endpoints go on to change while the proxy finishes.
+        # Keep applying endpoint changes while the proxy drains.
         lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
         resources: {{- toYaml .Values.fleet.resources.agent | nindent 10 }}
         securityContext: {{- include "scalws.containerSecurity" . | nindent 10 }}
@@ -123,9 +123,9 @@ spec:
         - {name: ca-bundle, mountPath: /etc/scalws/ca-bundle, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/scalws.io, readOnly: true}
       volumes:
-      # Configuration and private keys: never on a disk.
+      # Memory-backed, because it holds private keys.
       - {name: volume, emptyDir: {medium: Memory, sizeLimit: {{ .Values.fleet.volumeSize }}}}
-      # The leading controller makes it; pods wait for it.
+      # Created by the leader. Pods wait until it exists.
       - {name: ca-bundle, configMap: {name: {{ include "scalws.controllers" . }}-ca-bundle}}
       - name: token
         projected:

@@ -22,7 +22,7 @@ metadata:
 spec:
   selector:
     matchLabels: {{- include "scalws.proxySelector" . | nindent 6 }}
-  # The agent answers for scalwsd too. The labels are those that the controller knows a proxy by.
+  # The agent also exposes the metrics of scalwsd. The labels match those that the controller uses for a proxy.
   podMetricsEndpoints:
   - port: metrics
     interval: {{ .Values.serviceMonitor.interval }}

@@ -1,7 +1,7 @@
 {{- if .Values.networkPolicies.enabled -}}
 {{- if .Values.controller.enabled -}}
-# Controllers take agents from anywhere, who prove who they are, and probes and scrapes. They reach what they need: the API server, whose
-# address a policy cannot name, and names.
+# Controllers accept probes, scrapes and agents from anywhere; agents authenticate themselves. Egress is unrestricted because a
+# NetworkPolicy cannot select the API server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -15,7 +15,7 @@ spec:
   - ports: [{port: enrollment}, {port: push}, {port: metrics}]
 ---
 {{ end -}}
-# Proxies take requests, probes and scrapes. They reach every pod and whatever routes lead to.
+# Proxies accept requests, probes and scrapes. Egress is unrestricted because backends can be anywhere.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

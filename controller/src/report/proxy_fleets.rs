@@ -38,8 +38,8 @@ impl Report {
             let figures = self.fleets.get(&name).map(|fleet| fleet.figures(self.reviewed_us)).unwrap_or_default();
             let of_draft = draft.conditions.iter().map(|c| condition(c.kind, c.status, c.reason, &c.message));
             let of_trust = self.ca_bundles.get(&*name.namespace).map(|told| match told {
-                Ok(()) => condition("TrustPublished", true, "Published", "proxies are told whom to trust"),
-                Err(why) => condition("TrustPublished", false, "NotPublished", why),
+                Ok(()) => condition("CABundlePublished", true, "Published", "proxies are told whom to trust"),
+                Err(why) => condition("CABundlePublished", false, "NotPublished", why),
             });
             let live = match figures.stuck_agents.first() {
                 Some(first) => condition("Live", false, "AgentsStuck", &format!("{}: {}", first.name, first.message)),

@@ -13,7 +13,7 @@ use translate::objects::{GatewayObject, ProxyFleetStatus};
 use translate::{Condition, NamespacedName};
 
 /// The ProxyFleet condition that must be removed when not reported, because it depends on `--ca-configmap`.
-const OPTIONAL: &str = "TrustPublished";
+const OPTIONAL: &str = "CABundlePublished";
 
 /// This controller's relation to an Ingress.
 #[derive(Clone, Copy, Debug)]

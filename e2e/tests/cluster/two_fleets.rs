@@ -117,7 +117,7 @@ fn apply(plane: &ControlPlane, namespace: &str, objects: &str) -> Result<()> {
 
 /// What a ProxyFleet says of the certificates in its namespace.
 fn condition(plane: &ControlPlane, namespace: &str) -> Result<String> {
-    let of = |field: &str| format!("{{.status.conditions[?(@.type==\"TrustPublished\")].{field}}}");
+    let of = |field: &str| format!("{{.status.conditions[?(@.type==\"CABundlePublished\")].{field}}}");
     let output = format!("--output=jsonpath={} {}", of("status"), of("message"));
     plane.kubectl(&["get", "proxyfleet", "default", "--namespace", namespace, &output])
 }

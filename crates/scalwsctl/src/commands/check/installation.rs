@@ -195,7 +195,7 @@ fn fleets(fleets: &Fetched<Vec<Value>>) -> Vec<Finding> {
             let fix = match text(&condition["type"]) {
                 "Accepted" => "fix its spec",
                 "Consented" => "reference it in spec.parameters of an IngressClass",
-                "TrustPublished" => "grant the controller a Role for that ConfigMap, as the chart does",
+                "CABundlePublished" => "grant the controller a Role for that ConfigMap, as the chart does",
                 // The `agents` check covers agent health.
                 _ => continue,
             };

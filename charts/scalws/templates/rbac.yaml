@@ -1,4 +1,4 @@
-# Proxies have no rights at all: their token is for the controllers, and the API server takes it for nothing.
+# Proxies have no API permissions. The audience of their token is the controller, so the API server rejects it.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -13,58 +13,58 @@ metadata:
   name: {{ include "scalws.name" . }}-controller
   labels: {{- include "scalws.labels" . | nindent 4 }}
 ---
-# The rights of the controllers are those of docs/reference/controller-rights.yaml; a test compares them rule by rule.
+# A test checks that these rules match docs/reference/controller-rights.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ .Release.Namespace }}-{{ include "scalws.name" . }}-controller
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
-# What routes lead to, certificates, authorities and users (Secrets), authorities and headers (ConfigMaps), labels of namespaces.
+# Backends, certificates, CA bundles, credentials, header ConfigMaps and namespace labels.
 - apiGroups: [""]
   resources: [services, secrets, configmaps, namespaces]
   verbs: [list, watch]
-# Whether a proxy's pod is there at enrollment, and goes on to be.
+# Verifies that an agent's pod exists, at enrollment and afterwards.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
-# From a pod by its owners to the workload that a ProxyFleet declares.
+# Resolves a pod's owners to the workload that a ProxyFleet declares.
 - apiGroups: [apps]
   resources: [replicasets, deployments, daemonsets, statefulsets]
   verbs: [get]
-# Whose token a proxy presents. It changes nothing.
+# Validates agent tokens.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]
-# The addresses that requests go to.
+# Backend addresses.
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# What is served, and by whom.
+# Ingress configuration.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses, ingressclasses]
   verbs: [list, watch]
-# Which fleets there are.
+# Fleet definitions.
 - apiGroups: [scalws.io]
   resources: [proxyfleets]
   verbs: [list, watch]
-# What the proxies of a fleet run, in its status.
+# Fleet status.
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status]
   verbs: [patch]
-# What is served, and by whom, in the Gateway API.
+# Gateway API configuration.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
-# The addresses of Ingresses of our classes. Their spec cannot be written with this.
+# Publishes Ingress addresses. This does not allow changing the spec.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses/status]
   verbs: [patch]
-# Conditions of Gateways of our classes, and our entries among the parents of routes.
+# Gateway conditions and route parent status.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status, tcproutes/status, udproutes/status]
   verbs: [patch]
-# Events for the owners of objects. A new leader lists ours once, so that it repeats none.
+# A new leader lists existing Events once to avoid duplicates.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, list]
@@ -87,25 +87,25 @@ metadata:
   name: {{ include "scalws.name" . }}-controller
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
-# Who leads.
+# Leader election.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [{{ include "scalws.name" . }}-controller]
   verbs: [get, update]
-# The Lease, if somebody deletes it: a name cannot be asked of what is not there yet.
+# Recreates a deleted Lease. RBAC cannot restrict create by resourceNames.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
-# The authority that signs proxies.
+# The CA that signs agent certificates.
 - apiGroups: [""]
   resources: [secrets]
   resourceNames: [{{ include "scalws.name" . }}-ca]
   verbs: [get, update]
-# The same, at the first start. The API server cannot be told a name here; no other is ever made.
+# Creates the CA Secret at the first start. RBAC cannot restrict create by resourceNames.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
-# Its certificates, for proxies to trust. They are applied, and that has a name also when nothing is there yet.
+# The CA bundle for agents. With server-side apply, resourceNames restricts create as well.
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [{{ include "scalws.name" . }}-ca-bundle]
@@ -120,14 +120,14 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "sca
 subjects:
 - {kind: ServiceAccount, name: {{ include "scalws.name" . }}-controller, namespace: {{ .Release.Namespace }}}
 ---
-# For those who use scalwsctl; bound to nobody. They see the status of objects in all namespaces, and may confirm a held world.
+# For users of scalwsctl; not bound by default. It allows reading status in all namespaces and approving a mass deletion.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "scalws.name" . }}-operator
   labels: {{- include "scalws.labels" . | nindent 4 }}
 rules:
-# Where the controllers are, and which of them leads.
+# Finds the controllers and the leader.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [list]
@@ -135,11 +135,11 @@ rules:
   resources: [leases]
   resourceNames: [{{ include "scalws.name" . }}-controller]
   verbs: [get]
-# The way to the status API. A WebSocket begins as a GET, and newer API servers ask for both.
+# Reaches the status API. The WebSocket starts as a GET, and newer API servers require both verbs.
 - apiGroups: [""]
   resources: [pods/portforward]
   verbs: [get, create]
-# The rest is for `check` and `dump`, and for the commands of kubectl that they suggest.
+# The remaining rules are for `check`, `dump` and the kubectl commands that they suggest.
 - apiGroups: [""]
   resources: [pods, pods/log, services, events]
   verbs: [get, list]
@@ -151,7 +151,7 @@ rules:
   resourceNames: [{{ include "scalws.name" . }}-ca-bundle]
   verbs: [get]
 {{- else }}
-# The controllers tell proxies here whom to trust.
+# Lets the controllers publish the CA bundle in this namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
