@@ -22,11 +22,11 @@ pub(crate) fn replace_with(
     durable: bool,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
-    let folder = path.parent().unwrap_or(Path::new("."));
-    fs::create_dir_all(folder)?;
+    let directory = path.parent().unwrap_or(Path::new("."));
+    fs::create_dir_all(directory)?;
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
-    let new = folder.join(name);
+    let new = directory.join(name);
     let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o644).open(&new)?;
     let mut buffer = BufWriter::with_capacity(64 * 1024, file);
     write(&mut buffer)?;
@@ -37,7 +37,7 @@ pub(crate) fn replace_with(
     drop(file);
     fs::rename(&new, path)?;
     if durable {
-        File::open(folder)?.sync_all()?;
+        File::open(directory)?.sync_all()?;
     }
     Ok(())
 }

@@ -17,9 +17,9 @@ use crate::fleets::convert;
 use crate::leader::epoch::Epochs;
 use crate::leader::leadership::Lead;
 use crate::pipeline::Publisher;
-use crate::report::{AgentNews, Refusal};
+use crate::report::{AgentEvent, Rejection};
 use crate::telemetry::metrics::Registry;
-use crate::telemetry::timeline::FleetLine;
+use crate::telemetry::timeline::FleetTimeline;
 
 /// Counts the bytes sent to agents. The series are resolved once, so counting takes no lock.
 #[derive(Debug)]
@@ -55,12 +55,12 @@ impl Sessions {
     }
 
     /// Returns a fleet's timeline, creating it for the first agent so that unused fleets cost no series.
-    fn timeline_of(&self, name: &FleetName) -> Option<Arc<FleetLine>> {
+    fn timeline_of(&self, name: &FleetName) -> Option<Arc<FleetTimeline>> {
         let Publisher { report, timeline, .. } = &self.publisher;
         // The lock keeps the fleet from being deleted in between.
         report.read(|report| {
             if report.fleets().contains_key(name) && timeline.fleet(name).is_none() {
-                timeline.begin_fleet(name);
+                timeline.add_fleet(name);
             }
             timeline.fleet(name)
         })
@@ -93,11 +93,11 @@ impl Sessions {
                     }
                     match counter.raise(reported) {
                         Ok(epoch) => {
-                            tracing::warn!(reported, epoch, "an agent has seen a later epoch; raised ours");
+                            tracing::warn!(reported, epoch, "raised the epoch above one reported by an agent");
                             publisher.raise_epoch(epoch);
                         }
                         Err(error) => {
-                            tracing::error!(%error, repeats = true, "the epoch cannot be raised; agents with a later one are not served")
+                            tracing::error!(%error, repeats = true, "failed to raise the epoch; agents with a higher one get no updates")
                         }
                     }
                 });
@@ -108,17 +108,17 @@ impl Sessions {
 
 /// Identifies a session's agent in the report and the timeline.
 #[derive(Debug)]
-pub struct Place {
+pub struct SessionContext {
     fleet: FleetName,
     agent: String,
     /// `None` while the fleet is unknown before the initial sync.
-    line: Option<Arc<FleetLine>>,
+    timeline: Option<Arc<FleetTimeline>>,
 }
 
 impl SessionHandler for Sessions {
-    type Context = Place;
+    type Context = SessionContext;
 
-    fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<Place>> {
+    fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<SessionContext>> {
         if !self.is_member(agent) {
             return None;
         }
@@ -128,7 +128,7 @@ impl SessionHandler for Sessions {
         Some(Welcome {
             fleet,
             name: agent.clone(),
-            context: Place { line: self.timeline_of(&name), fleet: name, agent },
+            context: SessionContext { timeline: self.timeline_of(&name), fleet: name, agent },
         })
     }
 
@@ -144,45 +144,45 @@ impl SessionHandler for Sessions {
         self.lead.term.holds()
     }
 
-    fn event(&self, agent: &AgentIdentity, place: &Place, session: u64, event: Event) {
-        let Place { fleet, agent: name, line } = place;
-        if let Some(line) = line {
-            line.event(session, name, &event);
+    fn event(&self, agent: &AgentIdentity, context: &SessionContext, session: u64, event: Event) {
+        let SessionContext { fleet, agent: name, timeline } = context;
+        if let Some(timeline) = timeline {
+            timeline.event(session, name, &event);
         }
-        let tell = |news: AgentNews| self.publisher.report.news(fleet, name, news);
+        let record = |event: AgentEvent| self.publisher.report.record(fleet, name, event);
         match event {
             Event::Hello(facts) => {
-                tell(AgentNews::Hello {
+                record(AgentEvent::Hello {
                     session,
                     uid: agent.uid.clone(),
                     scalwsd_version: facts.scalwsd_version.clone(),
                 });
-                tell(AgentNews::Heartbeats { every_ms: self.heartbeat_ms() });
+                record(AgentEvent::Heartbeats { every_ms: self.heartbeat_ms() });
             }
-            Event::HeartbeatReply { proxy_down } => tell(AgentNews::Heard { proxy_down }),
-            Event::MembersStillRefused(sets) => tell(AgentNews::MembersStillRefused(sets)),
+            Event::HeartbeatReply { proxy_down } => record(AgentEvent::HeartbeatReply { proxy_down }),
+            Event::MembersStillRefused(sets) => record(AgentEvent::MembersStillRejected(sets)),
             Event::EpochReported(epoch) => self.raise_epoch(epoch),
             Event::EpochRejected(epoch) => {
-                tracing::error!(agent = name, fleet = %fleet, epoch, repeats = true, "an agent reports an epoch that is not to be believed");
+                tracing::error!(agent = name, fleet = %fleet, epoch, repeats = true, "agent reported an implausible epoch");
             }
-            Event::Welcomed => tell(AgentNews::Welcomed { session }),
+            Event::Welcomed => record(AgentEvent::Welcomed { session }),
             Event::Quarantined { leaves, .. } => {
                 self.publisher.quarantine(fleet, name, &leaves);
             }
             Event::Applied { version, root, not_live, .. } => {
-                tell(AgentNews::Applied { version, root, not_live });
+                record(AgentEvent::Applied { version, root, not_live });
             }
             Event::Refused { version, code, message, transient, .. } => {
-                tell(AgentNews::Refused(Refusal { version, code, message, transient }));
+                record(AgentEvent::Rejected(Rejection { version, code, message, transient }));
             }
             Event::Overdue { version } => overdue(fleet, name, version),
-            Event::MembersCurrent { member_version } => tell(AgentNews::Members { member_version }),
-            Event::MembersRefused { set, message, .. } => tell(AgentNews::MembersRefused { set, message }),
+            Event::MembersCurrent { member_version } => record(AgentEvent::Members { member_version }),
+            Event::MembersRefused { set, message, .. } => record(AgentEvent::MembersRejected { set, message }),
             Event::Closed(close) => {
                 if close == Close::GoAway(OTHER_PROTOCOL) {
-                    tell(AgentNews::Outdated);
+                    record(AgentEvent::Outdated);
                 }
-                tell(AgentNews::Gone { session, why: reason(&close), silent: close == Close::Silent });
+                record(AgentEvent::Disconnected { session, why: reason(&close), silent: close == Close::Silent });
             }
         }
     }
@@ -192,13 +192,13 @@ impl SessionHandler for Sessions {
         self.lead.heartbeat_ms.unwrap_or(limits::HEARTBEAT_MS).clamp(shortest, longest)
     }
 
-    fn push_started(&self, place: &Place, session: u64, push: Push) -> Option<String> {
-        place.line.as_ref()?.pushing(session, push)
+    fn push_started(&self, context: &SessionContext, session: u64, push: Push) -> Option<String> {
+        context.timeline.as_ref()?.pushing(session, push)
     }
 
-    fn measure(&self, place: &Place, session: u64, remark: Measurement) {
-        if let Some(line) = &place.line {
-            line.remark(session, remark);
+    fn measure(&self, context: &SessionContext, session: u64, remark: Measurement) {
+        if let Some(timeline) = &context.timeline {
+            timeline.remark(session, remark);
         }
     }
 
@@ -213,16 +213,16 @@ impl SessionHandler for Sessions {
 }
 
 fn overdue(fleet: &FleetName, name: &str, version: Version) {
-    tracing::warn!(agent = name, fleet = %fleet, %version, repeats = true, "no verdict came in time; starting a resync");
+    tracing::warn!(agent = name, fleet = %fleet, %version, repeats = true, "timed out waiting for an ACK; starting a resync");
 }
 
 fn reason(close: &Close) -> String {
     match close {
-        Close::GoAway(word) => format!("told it {word}"),
-        Close::Revoked => "its pod is gone, or its fleet is not declared or served by a class any more".to_owned(),
-        Close::NoHello => "no Hello came in time".to_owned(),
-        Close::Silent => "it did not answer three heartbeats".to_owned(),
-        Close::Protocol(what) => format!("it broke the protocol: {what}"),
+        Close::GoAway(code) => format!("closed by the controller: {code}"),
+        Close::Revoked => "its pod or fleet was deleted, or no class references the fleet".to_owned(),
+        Close::NoHello => "timed out waiting for Hello".to_owned(),
+        Close::Silent => "missed three heartbeats".to_owned(),
+        Close::Protocol(what) => format!("protocol violation: {what}"),
         other => format!("{other:?}").to_lowercase(),
     }
 }

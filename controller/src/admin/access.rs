@@ -29,14 +29,16 @@ impl Access {
         match self {
             // Prevents DNS rebinding.
             Access::Loopback | Access::SharedLoopback if !is_for_loopback(head) => {
-                Some("the Host has to be localhost or a loopback address")
+                Some("the Host header must be localhost or a loopback address")
             }
             // Browsers send `Origin` with every method except GET and HEAD (Fetch Standard, "Origin header").
-            Access::Loopback if !reads && head.headers.contains_key(header::ORIGIN) => Some("web pages may only read"),
-            Access::Network | Access::SharedLoopback if !reads || is_private => {
-                Some("at this address only the status can be read; use the socket, or loopback in a pod")
+            Access::Loopback if !reads && head.headers.contains_key(header::ORIGIN) => {
+                Some("requests with an Origin header must use GET")
             }
-            Access::Probes => Some("GET /healthz, /readyz and /metrics are what there is"),
+            Access::Network | Access::SharedLoopback if !reads || is_private => {
+                Some("this listener only serves read-only status; use the Unix socket, or loopback in a pod")
+            }
+            Access::Probes => Some("this listener only serves GET /healthz, /readyz and /metrics"),
             Access::Owner | Access::Loopback | Access::SharedLoopback | Access::Network => None,
         }
     }
@@ -55,15 +57,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn foreign_pages_get_nothing_and_the_network_changes_nothing() {
-        for (access, method, path, host, origin, answered) in [
+    fn each_listener_allows_only_its_own_requests() {
+        for (access, method, path, host, origin, allowed) in [
             (Access::Loopback, "POST", "/v1/confirm", "localhost:9446", false, true),
             (Access::Loopback, "GET", "/v1/status", "[::1]:1", true, true),
             (Access::Loopback, "POST", "/v1/confirm", "127.0.0.1:9446", true, false),
             (Access::Loopback, "GET", "/v1/status", "localhost.example.com", false, false),
             (Access::Network, "GET", "/v1/status", "status.example.com", false, true),
             (Access::Network, "POST", "/v1/confirm", "localhost", false, false),
-            (Access::Network, "GET", "/debug/world", "localhost", false, false),
+            (Access::Network, "GET", "/debug/objects", "localhost", false, false),
             (Access::SharedLoopback, "GET", "/v1/overview", "localhost", false, true),
             (Access::SharedLoopback, "GET", "/v1/overview", "example.com", false, false),
             (Access::SharedLoopback, "POST", "/v1/confirm", "localhost", false, false),
@@ -77,7 +79,7 @@ mod tests {
                 request = request.header("origin", "https://example.com");
             }
             let (head, ()) = request.body(()).unwrap().into_parts();
-            assert_eq!(access.denial(&head).is_none(), answered, "{access:?}: {head:?}");
+            assert_eq!(access.denial(&head).is_none(), allowed, "{access:?}: {head:?}");
         }
     }
 }

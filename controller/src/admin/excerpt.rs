@@ -44,7 +44,7 @@ impl StatusView {
                 waiting.extend(body.references().into_iter().filter(|id| seen.insert(id.clone())).map(|id| (id, true)));
                 excerpt.members.extend(members(fleet, body));
             }
-            let Resource { id, bytes, .. } = shown(loaded);
+            let Resource { id, bytes, .. } = redacted(loaded);
             excerpt.resources.insert(id.to_string(), String::from_utf8_lossy(&bytes).into_owned());
         }
         let sets = excerpt.members.keys().cloned().collect();
@@ -93,7 +93,7 @@ fn members(fleet: &SharedFleet, body: &Body) -> Option<(String, Vec<String>)> {
 }
 
 /// Returns a resource that is safe to expose. A body that cannot be parsed cannot be redacted, so it is dropped.
-fn shown(Loaded { id, origin, claims, state, .. }: Loaded) -> Resource {
+fn redacted(Loaded { id, origin, claims, state, .. }: Loaded) -> Resource {
     let reason = match state {
         State::Live(mut body) => {
             redact(&mut body);

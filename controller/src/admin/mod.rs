@@ -39,7 +39,7 @@ const HOSTS: &str = "/v1/hosts/";
 pub fn bind(path: &Path) -> io::Result<UnixListener> {
     match std::fs::symlink_metadata(path) {
         Ok(metadata) if std::os::unix::fs::FileTypeExt::is_socket(&metadata.file_type()) => std::fs::remove_file(path)?,
-        Ok(_) => return Err(io::Error::new(io::ErrorKind::AlreadyExists, "there is a file that is no socket")),
+        Ok(_) => return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the path exists and is not a socket")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(error),
     }
@@ -91,7 +91,7 @@ where
                 });
             }
             Some(Err(error)) => {
-                tracing::warn!(%error, ?access, repeats = true, "a connection could not be accepted");
+                tracing::warn!(%error, ?access, repeats = true, "failed to accept an admin connection");
                 // Probably out of file descriptors; let other connections close.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }

@@ -10,13 +10,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use http::{Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
-use status::{Excerpts, Failure, Held, Overview, WaitAnswer, WaitRequest};
+use status::{Excerpts, Failure, Overview, Paused, WaitRequest, WaitResponse};
 use translate::{NamespacedName, ObjectId};
 
 use super::access::Access;
-use super::wait::{self, Unanswered};
+use super::wait::{self, WaitError};
 use super::{HOSTS, page};
-use crate::pipeline::{Debug, Scan, Stopped, WorkerHandle};
+use crate::pipeline::{DebugView, Scan, Stopped, WorkerHandle};
 use crate::report::{Report, StatusView};
 use crate::source::cluster::WatchStates;
 use crate::telemetry::metrics::Registry;
@@ -38,7 +38,7 @@ pub struct Api {
     /// The metrics to export.
     pub registry: Arc<Registry>,
     /// The command that error messages suggest for approving a mass deletion.
-    pub confirm_with: String,
+    pub confirm_command: String,
     /// Whether to serve the status page.
     pub page: bool,
 }
@@ -58,8 +58,8 @@ pub(super) fn router(api: Api, access: Access) -> Router {
         .route("/v1/hosts/{*name}", get(host))
         .route("/v1/wait", post(wait))
         .route("/v1/confirm", post(confirm))
-        .route("/debug/world", get(|api| debug(api, Debug::World)))
-        .route("/debug/config", get(|api| debug(api, Debug::Config)))
+        .route("/debug/objects", get(|api| debug(api, DebugView::Objects)))
+        .route("/debug/config", get(|api| debug(api, DebugView::Config)))
         .route("/debug/agents", get(debug_agents))
         .with_state(api)
         .merge(page)
@@ -82,10 +82,10 @@ async fn authorize(State(access): State<Access>, request: Request, next: Next) -
 async fn ready(State(api): State<Api>) -> impl IntoResponse {
     let (code, first) = match api.status.fleets.is_published() {
         true => (StatusCode::OK, "ready\n"),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "the first world was not published yet\n"),
+        false => (StatusCode::SERVICE_UNAVAILABLE, "the initial sync is not complete\n"),
     };
-    let held = api.status.report.read(|report| report.held().map(|why| format!("held: {why}\n")));
-    (code, format!("{first}{}{}", held.unwrap_or_default(), api.watches.troubles()))
+    let paused = api.status.report.read(|report| report.paused().map(|why| format!("paused: {why}\n")));
+    (code, format!("{first}{}{}", paused.unwrap_or_default(), api.watches.troubles()))
 }
 
 async fn metrics(State(api): State<Api>) -> impl IntoResponse {
@@ -93,7 +93,7 @@ async fn metrics(State(api): State<Api>) -> impl IntoResponse {
 }
 
 async fn overview(State(api): State<Api>) -> Response {
-    blocking(move || json(StatusCode::OK, &Overview { doubt: api.watch_error(), ..api.status.overview() })).await
+    blocking(move || json(StatusCode::OK, &Overview { stale_reason: api.watch_error(), ..api.status.overview() })).await
 }
 
 async fn object(State(api): State<Api>, uri: Uri) -> Response {
@@ -124,11 +124,12 @@ async fn host(State(api): State<Api>, uri: Uri) -> Response {
     if !api.status.report.read(Report::leads) {
         return not_leading();
     }
-    let doubt = api.status.report.read(|report| report.held().map(str::to_owned)).or_else(|| api.watch_error());
+    let stale_reason =
+        api.status.report.read(|report| report.paused().map(str::to_owned)).or_else(|| api.watch_error());
     blocking(move || match api.status.fleets.is_published().then(|| api.status.excerpts(&name)) {
-        Some(Some(fleets)) => json(StatusCode::OK, &Excerpts { fleets, doubt }),
+        Some(Some(fleets)) => json(StatusCode::OK, &Excerpts { fleets, stale_reason }),
         Some(None) => failure(StatusCode::SERVICE_UNAVAILABLE, "the host changed while it was being read; try again"),
-        None => failure(StatusCode::SERVICE_UNAVAILABLE, "the first world was not published yet"),
+        None => failure(StatusCode::SERVICE_UNAVAILABLE, "the initial sync is not complete"),
     })
     .await
 }
@@ -142,21 +143,21 @@ async fn wait(State(api): State<Api>, body: Body) -> Response {
         Err(error) => return failure(StatusCode::BAD_REQUEST, error.to_string()),
     };
     match wait::wait(&api.status, &api.worker, &request).await {
-        Ok(answer) => json(if answer.live { StatusCode::OK } else { StatusCode::REQUEST_TIMEOUT }, &answer),
-        Err(Unanswered::Held(message)) => api.held(&message),
-        Err(Unanswered::NotLeading) => not_leading(),
-        Err(Unanswered::Stopping) => Stopped.into_response(),
+        Ok(response) => json(if response.live { StatusCode::OK } else { StatusCode::REQUEST_TIMEOUT }, &response),
+        Err(WaitError::Paused(message)) => api.paused(&message),
+        Err(WaitError::NotLeading) => not_leading(),
+        Err(WaitError::Stopping) => Stopped.into_response(),
     }
 }
 
 async fn confirm(State(api): State<Api>) -> Result<Response, Stopped> {
     Ok(match api.worker.confirm().await? {
         Scan::Published(_) => json(StatusCode::OK, &json!({ "confirmed": true })),
-        Scan::Held(message) => api.held(&message),
+        Scan::Paused(message) => api.paused(&message),
     })
 }
 
-async fn debug(State(api): State<Api>, view: Debug) -> Result<Response, Stopped> {
+async fn debug(State(api): State<Api>, view: DebugView) -> Result<Response, Stopped> {
     Ok(json(StatusCode::OK, &api.worker.debug(view).await?))
 }
 
@@ -195,9 +196,9 @@ impl Api {
         self.watches.troubles().lines().next().map(str::to_owned)
     }
 
-    fn held(&self, message: &str) -> Response {
-        let message = format!("{message}; to approve the deletion: {}", self.confirm_with);
-        json(StatusCode::CONFLICT, &WaitAnswer { held: Some(Held { message }), ..WaitAnswer::default() })
+    fn paused(&self, message: &str) -> Response {
+        let message = format!("{message}; to approve the deletion: {}", self.confirm_command);
+        json(StatusCode::CONFLICT, &WaitResponse { paused: Some(Paused { message }), ..WaitResponse::default() })
     }
 }
 

@@ -6,24 +6,24 @@ use std::time::Duration;
 
 use push::Version;
 use push::rejection::CRASHED;
-use status::{Event, EventType, Lagging, ObjectStatus, WaitAnswer, WaitRequest};
+use status::{Event, EventType, Lagging, ObjectStatus, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 use translate::{FleetName, ObjectId};
 
 use crate::fleets::Target;
 use crate::pipeline::{Scan, WorkerHandle};
-use crate::report::{Agent, Refusal, Report, StatusView, TROUBLES};
+use crate::report::{Agent, MAX_LISTED, Rejection, Report, StatusView};
 
 /// The maximum timeout in milliseconds.
-const LONGEST_MS: u64 = 3_600_000;
+const MAX_TIMEOUT_MS: u64 = 3_600_000;
 /// Checks take at most 1/N of the time, because each of thousands of ACKs triggers one.
-const SHARE: u32 = 20;
+const IDLE_FACTOR: u32 = 20;
 
 /// Why this replica cannot complete a wait.
 #[derive(Clone, Debug)]
-pub(super) enum Unanswered {
+pub(super) enum WaitError {
     /// The mass-deletion guard paused updates for this reason.
-    Held(String),
+    Paused(String),
     /// The agents are connected to another replica.
     NotLeading,
     /// The process is shutting down.
@@ -35,57 +35,57 @@ pub(super) async fn wait(
     status: &StatusView,
     worker: &WorkerHandle,
     request: &WaitRequest,
-) -> Result<WaitAnswer, Unanswered> {
-    let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.min(LONGEST_MS));
+) -> Result<WaitResponse, WaitError> {
+    let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.min(MAX_TIMEOUT_MS));
     let mut changed = status.report.subscribe();
     let scan = tokio::select! {
         biased;
-        () = async { while status.report.read(Report::leads) && changed.changed().await.is_ok() {} } => return Err(Unanswered::NotLeading),
+        () = async { while status.report.read(Report::leads) && changed.changed().await.is_ok() {} } => return Err(WaitError::NotLeading),
         scan = tokio::time::timeout_at(deadline, worker.rescan()) => scan,
     };
     // Wait for all fleets regardless of filters: a fleet that an object just left may still serve it.
     let targets = match scan {
         Ok(Ok(Scan::Published(targets))) => targets,
-        Ok(Ok(Scan::Held(why))) => return Err(Unanswered::Held(why)),
-        Ok(Err(_)) => return Err(Unanswered::Stopping),
+        Ok(Ok(Scan::Paused(why))) => return Err(WaitError::Paused(why)),
+        Ok(Err(_)) => return Err(WaitError::Stopping),
         Err(_) => {
             let lagging =
                 vec![Lagging { agent: "controller".to_owned(), why: "the source is still being read".to_owned() }];
-            return Ok(WaitAnswer { lagging, ..WaitAnswer::default() });
+            return Ok(WaitResponse { lagging, ..WaitResponse::default() });
         }
     };
-    let serving = aside(status, request, serving).await?;
+    let serving = scan_objects(status, request, serving).await?;
     loop {
         changed.mark_unchanged();
         let began = Instant::now();
-        let answer = status.report.read(|report| {
-            report.leads().then(|| of_agents(report, &targets, &serving, request, status.report.now_us()))
+        let response = status.report.read(|report| {
+            report.leads().then(|| check_agents(report, &targets, &serving, request, status.report.now_us()))
         });
-        let answer = answer.ok_or(Unanswered::NotLeading)?;
-        if answer.live || began >= deadline {
-            return aside(status, request, |status, request| with_objects(answer, status, request)).await;
+        let response = response.ok_or(WaitError::NotLeading)?;
+        if response.live || began >= deadline {
+            return scan_objects(status, request, |status, request| with_objects(response, status, request)).await;
         }
-        let rest = began.elapsed() * SHARE;
+        let rest = began.elapsed() * IDLE_FACTOR;
         if rest > Duration::from_millis(1) {
             tokio::time::sleep_until(deadline.min(began + rest)).await;
         }
         if let Ok(Err(_)) = tokio::time::timeout_at(deadline, changed.changed()).await {
-            return Err(Unanswered::Stopping);
+            return Err(WaitError::Stopping);
         }
     }
 }
 
 /// Runs a scan of all objects on the blocking pool, so that it cannot delay sessions.
-async fn aside<T: Send + 'static>(
+async fn scan_objects<T: Send + 'static>(
     status: &StatusView,
     request: &WaitRequest,
     work: impl FnOnce(&StatusView, &WaitRequest) -> T + Send + 'static,
-) -> Result<T, Unanswered> {
+) -> Result<T, WaitError> {
     let (status, request) = (status.clone(), request.clone());
-    tokio::task::spawn_blocking(move || work(&status, &request)).await.map_err(|_| Unanswered::Stopping)
+    tokio::task::spawn_blocking(move || work(&status, &request)).await.map_err(|_| WaitError::Stopping)
 }
 
-fn is_asked(request: &WaitRequest, object: &ObjectId) -> bool {
+fn is_selected(request: &WaitRequest, object: &ObjectId) -> bool {
     request.namespace.as_deref().is_none_or(|namespace| *namespace == *object.key().namespace)
         && (request.kinds.is_empty() || request.kinds.iter().any(|kind| kind == object.kind()))
 }
@@ -100,7 +100,7 @@ fn serving(status: &StatusView, request: &WaitRequest) -> BTreeSet<FleetName> {
         report
             .fleets_of(object)
             .iter()
-            .filter(|_| is_asked(request, object))
+            .filter(|_| is_selected(request, object))
             .filter(is_wanted)
             .cloned()
             .collect::<Vec<_>>()
@@ -109,97 +109,101 @@ fn serving(status: &StatusView, request: &WaitRequest) -> BTreeSet<FleetName> {
 }
 
 /// Lists the agents that have not reached their fleet's target.
-fn of_agents(
+fn check_agents(
     report: &Report,
     targets: &[Target],
     serving: &BTreeSet<FleetName>,
     request: &WaitRequest,
     now_us: u64,
-) -> WaitAnswer {
-    let mut answer = WaitAnswer::default();
+) -> WaitResponse {
+    let mut response = WaitResponse::default();
     let mut unseen: BTreeSet<&String> = request.agents.iter().collect();
-    let mut asked = 0;
+    let mut awaited = 0;
     for target in targets {
         let Some(fleet) = report.fleets().get(&target.fleet) else { continue };
-        answer.generations.insert(target.fleet.to_string(), target.version.generation);
-        let before = asked;
+        response.generations.insert(target.fleet.to_string(), target.version.generation);
+        let before = awaited;
         for (name, agent) in &fleet.agents {
             if unseen.remove(name) || request.agents.is_empty() && agent.is_awaited() {
-                asked += 1;
-                let lack =
-                    agent.out_of_touch(now_us).map(str::to_owned).or_else(|| lacks(agent, target, fleet.version));
-                answer.lagging.extend(lack.map(|why| Lagging { agent: name.clone(), why }));
+                awaited += 1;
+                let reason = agent
+                    .unavailable_reason(now_us)
+                    .map(str::to_owned)
+                    .or_else(|| lag_reason(agent, target, fleet.version));
+                response.lagging.extend(reason.map(|why| Lagging { agent: name.clone(), why }));
             } else if request.agents.is_empty() {
-                answer.left_out.push(name.clone());
+                response.left_out.push(name.clone());
             }
         }
-        if asked == before && request.agents.is_empty() && serving.contains(&target.fleet) {
-            answer.lagging.push(Lagging { agent: target.fleet.to_string(), why: "the fleet has no proxy".to_owned() });
+        if awaited == before && request.agents.is_empty() && serving.contains(&target.fleet) {
+            response
+                .lagging
+                .push(Lagging { agent: target.fleet.to_string(), why: "the fleet has no proxy".to_owned() });
         }
     }
-    let missing = request.replicas.saturating_sub(asked + unseen.len());
-    answer
-        .lagging
-        .extend(unseen.into_iter().map(|name| Lagging { agent: name.clone(), why: "it never connected".to_owned() }));
+    let missing = request.replicas.saturating_sub(awaited + unseen.len());
+    response.lagging.extend(
+        unseen.into_iter().map(|name| Lagging { agent: name.clone(), why: "the agent never connected".to_owned() }),
+    );
     if missing > 0 {
         let why = format!("{missing} of {} agents never connected", request.replicas);
-        answer.lagging.push(Lagging { agent: "(unknown)".to_owned(), why });
+        response.lagging.push(Lagging { agent: "(unknown)".to_owned(), why });
     }
-    WaitAnswer { live: answer.lagging.is_empty(), ..answer }
+    WaitResponse { live: response.lagging.is_empty(), ..response }
 }
 
 /// Adds the objects that waiting cannot make live.
-fn with_objects(mut answer: WaitAnswer, status: &StatusView, request: &WaitRequest) -> WaitAnswer {
-    let verdicts = status.report.read(Report::has_verdicts);
-    let looks = status.objects(|report, object| {
-        if !is_asked(request, object) || !report.is_ours(object) {
+fn with_objects(mut response: WaitResponse, status: &StatusView, request: &WaitRequest) -> WaitResponse {
+    let any_rejections = status.report.read(Report::has_rejections);
+    let scan = status.objects(|report, object| {
+        if !is_selected(request, object) || !report.is_ours(object) {
             return;
         }
-        answer.objects += 1;
-        if report.is_unserved(object, &status.fleets, verdicts) {
-            answer.unserved += 1;
-            if answer.troubles.len() < TROUBLES {
-                answer.troubles.push(report.object_status(object, &status.fleets, status.report.now_us()));
+        response.objects += 1;
+        if report.is_unserved(object, &status.fleets, any_rejections) {
+            response.unserved += 1;
+            if response.troubles.len() < MAX_LISTED {
+                response.troubles.push(report.object_status(object, &status.fleets, status.report.now_us()));
             }
         }
     });
-    looks.for_each(drop);
+    scan.for_each(drop);
     // Either may affect the selected objects.
-    let others: Vec<_> = status.report.read(|report| report.unreadable_files().chain(refusing(report)).collect());
-    answer.objects += others.len();
-    answer.unserved += others.len();
-    answer.troubles.extend(others);
-    answer.troubles.truncate(TROUBLES);
-    answer
+    let others: Vec<_> =
+        status.report.read(|report| report.unreadable_files().chain(rejecting_fleets(report)).collect());
+    response.objects += others.len();
+    response.unserved += others.len();
+    response.troubles.extend(others);
+    response.troubles.truncate(MAX_LISTED);
+    response
 }
 
 /// Returns the fleets in which an agent rejected a generation. It may still serve deleted objects, which have no
 /// status.
-fn refusing(report: &Report) -> impl Iterator<Item = ObjectStatus> {
+fn rejecting_fleets(report: &Report) -> impl Iterator<Item = ObjectStatus> {
     report.fleets().iter().filter_map(|(fleet_name, fleet)| {
         let mut connected = fleet.agents.iter().filter(|(_, agent)| agent.connected);
-        let (name, refusal) = connected.find_map(|(name, agent)| Some((name, agent.refused.as_ref()?)))?;
-        let message = format!("{name} refused generation {}: {}", refusal.version.generation, refusal.message);
+        let (name, rejection) = connected.find_map(|(name, agent)| Some((name, agent.refused.as_ref()?)))?;
+        let message = format!("{name} rejected generation {}: {}", rejection.version.generation, rejection.message);
         let events = vec![Event { kind: EventType::Warning, reason: "NotLive".to_owned(), message }];
         Some(ObjectStatus { reference: format!("ProxyFleet/{fleet_name}"), events, ..ObjectStatus::default() })
     })
 }
 
 /// Returns why a responsive agent has not reached `target`. `published` is the fleet's current version.
-fn lacks(agent: &Agent, target: &Target, published: Version) -> Option<String> {
+fn lag_reason(agent: &Agent, target: &Target, published: Version) -> Option<String> {
     // After a crash the resource is quarantined in a newer generation, so keep waiting for that one.
-    let is_mended = |refusal: &Refusal| refusal.code == CRASHED && refusal.version < published;
-    let refused_for_good = agent
-        .refused
-        .as_ref()
-        .is_some_and(|refusal| !refusal.transient && refusal.version >= target.version && !is_mended(refusal));
+    let is_superseded = |rejection: &Rejection| rejection.code == CRASHED && rejection.version < published;
+    let rejected_permanently = agent.refused.as_ref().is_some_and(|rejection| {
+        !rejection.transient && rejection.version >= target.version && !is_superseded(rejection)
+    });
     let applied = agent.applied.unwrap_or_default();
-    if applied < target.version && !refused_for_good {
-        let refusal = agent.refused.as_ref().map_or(String::new(), |r| format!(" (refused: {})", r.message));
-        return Some(format!("it runs {applied} of {}{refusal}", target.version));
+    if applied < target.version && !rejected_permanently {
+        let rejection = agent.refused.as_ref().map_or(String::new(), |r| format!(" (rejected: {})", r.message));
+        return Some(format!("the proxy runs {applied} of {}{rejection}", target.version));
     }
     if agent.member_version < target.member_version {
-        return Some("it does not have every member set yet".to_owned());
+        return Some("the proxy does not have every member set yet".to_owned());
     }
     agent.closed_listener().map(|entry| format!("{} is not open: {}", entry.resource, entry.message))
 }
@@ -217,51 +221,54 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_with_the_target_or_later_lacks_nothing() {
-        assert_eq!(lacks(&live(), &target(), Version::new(3, 7)), None);
-        assert_eq!(lacks(&Agent { applied: Some(Version::new(4, 1)), ..live() }, &target(), Version::new(3, 7)), None);
+    fn an_agent_at_or_past_the_target_is_not_lagging() {
+        assert_eq!(lag_reason(&live(), &target(), Version::new(3, 7)), None);
+        assert_eq!(
+            lag_reason(&Agent { applied: Some(Version::new(4, 1)), ..live() }, &target(), Version::new(3, 7)),
+            None
+        );
     }
 
     #[test]
     fn each_missing_part_is_named() {
         let cases: [(Agent, &str); 3] = [
-            (Agent { applied: Some(Version::new(3, 6)), ..live() }, "it runs 3.6 of 3.7"),
-            (Agent { applied: Some(Version::new(2, 9)), ..live() }, "it runs 2.9 of 3.7"),
+            (Agent { applied: Some(Version::new(3, 6)), ..live() }, "the proxy runs 3.6 of 3.7"),
+            (Agent { applied: Some(Version::new(2, 9)), ..live() }, "the proxy runs 2.9 of 3.7"),
             (Agent { member_version: 3, ..live() }, "member set"),
         ];
         for (agent, expected) in cases {
-            let why = lacks(&agent, &target(), Version::new(3, 7)).unwrap();
+            let why = lag_reason(&agent, &target(), Version::new(3, 7)).unwrap();
             assert!(why.contains(expected), "{why}");
         }
     }
 
     #[test]
-    fn a_refusal_for_good_ends_the_wait_and_a_transient_one_does_not() {
-        let refusal = |transient| Refusal {
+    fn only_a_permanent_rejection_completes_the_wait() {
+        let rejection = |transient| Rejection {
             version: Version::new(3, 7),
             code: "broken".to_owned(),
             message: "broken tree".to_owned(),
             transient,
         };
-        let agent = Agent { applied: Some(Version::new(3, 6)), refused: Some(refusal(false)), ..live() };
-        assert_eq!(lacks(&agent, &target(), Version::new(3, 7)), None);
-        let agent = Agent { refused: Some(refusal(true)), ..agent };
-        assert!(lacks(&agent, &target(), Version::new(3, 7)).unwrap().contains("broken tree"));
+        let agent = Agent { applied: Some(Version::new(3, 6)), refused: Some(rejection(false)), ..live() };
+        assert_eq!(lag_reason(&agent, &target(), Version::new(3, 7)), None);
+        let agent = Agent { refused: Some(rejection(true)), ..agent };
+        assert!(lag_reason(&agent, &target(), Version::new(3, 7)).unwrap().contains("broken tree"));
     }
 
     #[test]
-    fn what_killed_a_proxy_is_waited_for_until_it_is_taken_out() {
-        let refusal = Refusal {
+    fn after_a_crash_the_wait_continues_until_the_quarantine_is_applied() {
+        let rejection = Rejection {
             version: Version::new(3, 7),
             code: CRASHED.to_owned(),
             message: "it died".to_owned(),
             transient: false,
         };
-        let agent = Agent { applied: Some(Version::new(3, 6)), refused: Some(refusal), ..live() };
-        assert!(lacks(&agent, &target(), Version::new(3, 8)).unwrap().contains("it died"));
-        assert_eq!(lacks(&agent, &target(), Version::new(3, 7)), None, "nothing better is on its way");
+        let agent = Agent { applied: Some(Version::new(3, 6)), refused: Some(rejection), ..live() };
+        assert!(lag_reason(&agent, &target(), Version::new(3, 8)).unwrap().contains("it died"));
+        assert_eq!(lag_reason(&agent, &target(), Version::new(3, 7)), None, "nothing better is on its way");
         let agent = Agent { applied: Some(Version::new(3, 8)), ..agent };
-        assert_eq!(lacks(&agent, &target(), Version::new(3, 8)), None);
+        assert_eq!(lag_reason(&agent, &target(), Version::new(3, 8)), None);
     }
 
     #[test]
@@ -272,7 +279,7 @@ mod tests {
             message: "m".to_owned(),
         };
         let with = |code: &str| Agent { not_live: [("listener/tcp/80".to_owned(), entry(code))].into(), ..live() };
-        assert!(lacks(&with("port_taken"), &target(), Version::new(3, 7)).unwrap().contains("not open"));
-        assert_eq!(lacks(&with("unsupported"), &target(), Version::new(3, 7)), None);
+        assert!(lag_reason(&with("port_taken"), &target(), Version::new(3, 7)).unwrap().contains("not open"));
+        assert_eq!(lag_reason(&with("unsupported"), &target(), Version::new(3, 7)), None);
     }
 }

@@ -236,7 +236,7 @@ async fn hand_over(
     role.send_replace(Role::NotLeader { leader_address: None, retry_ms: 0 });
     let mut news = report.subscribe();
     let gone =
-        async { while report.read(crate::report::Report::is_anyone_connected) && news.changed().await.is_ok() {} };
+        async { while report.read(crate::report::Report::has_connected_agents) && news.changed().await.is_ok() {} };
     // Who does not go by itself loses its connection with this process.
     let _ = tokio::time::timeout(FAREWELL, gone).await;
 }

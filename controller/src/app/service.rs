@@ -17,7 +17,7 @@ use super::metrics::{self, TaskMetrics};
 use crate::args::{Args, SourceKind};
 use crate::auth::Membership;
 use crate::ca::server_certificate;
-use crate::deletion_guard::Memory;
+use crate::deletion_guard::SavedCounts;
 use crate::leader::leadership::Lead;
 use crate::pipeline::{Publisher, Worker, WorkerHandle};
 use crate::report::ProxyPod;
@@ -35,7 +35,7 @@ pub(crate) struct Service {
     /// The pipeline.
     pub(crate) worker: WorkerHandle,
     worker_end: oneshot::Receiver<std::io::Result<()>>,
-    memory: Memory,
+    saved_counts: SavedCounts,
     socket: UnixListener,
     probes: Option<TcpListener>,
     status: Option<TcpListener>,
@@ -61,8 +61,8 @@ impl Service {
         }
         let source = open_source(args, &metrics.watches).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
-        let memory = Memory::new(&args.state, run);
-        let (worker, handle) = Worker::new(source, settings, memory.clone(), args.allow_empty, publisher.clone())
+        let saved_counts = SavedCounts::new(&args.state, run);
+        let (worker, handle) = Worker::new(source, settings, saved_counts.clone(), args.allow_empty, publisher.clone())
             .context("no descriptor for the pipeline")?;
         let (worker_ended, worker_end) = oneshot::channel();
         std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
@@ -84,7 +84,7 @@ impl Service {
             registry,
             worker: handle,
             worker_end,
-            memory,
+            saved_counts,
             socket,
             probes,
             status,
@@ -105,7 +105,8 @@ impl Service {
         membership: Option<Membership>,
         ended: impl Future<Output = anyhow::Result<&'static str>>,
     ) -> anyhow::Result<()> {
-        let Service { publisher, metrics, registry, worker, worker_end, memory, socket, probes, status, args } = self;
+        let Service { publisher, metrics, registry, worker, worker_end, saved_counts, socket, probes, status, args } =
+            self;
         let (enroll_tls, push_tls) = server_certificate::slots(&authority.load(), &metrics.server_expiry)?;
         let api = admin::Api {
             status: publisher.status(),
@@ -113,7 +114,7 @@ impl Service {
             registry: Arc::new(registry),
             worker,
             page: args.status_page,
-            confirm_with: match args.supervised {
+            confirm_command: match args.supervised {
                 true => format!("scalwsctl confirm --state {}", args.state.display()),
                 false => "scalwsctl confirm".to_owned(),
             },
@@ -140,7 +141,8 @@ impl Service {
             stop.clone().cancelled_owned(),
         );
         let status_file = args.supervised.then(|| args.state.join("status").join("objects.json"));
-        let statuses = status_writer::state_files::run(publisher.status(), status_file, memory, metrics.state_failures);
+        let statuses =
+            status_writer::state_files::run(publisher.status(), status_file, saved_counts, metrics.state_failures);
         let why = tokio::select! {
             ended = ended => ended,
             end = worker_end => match end {
@@ -151,7 +153,7 @@ impl Service {
             end = enrollment => Err(end.err().map_or_else(|| anyhow!("enrollment ended"), anyhow::Error::from)),
             end = push => Err(end.err().map_or_else(|| anyhow!("the push ended"), anyhow::Error::from)),
             () = admin::serve(socket, api) => Err(anyhow!("the local API ended")),
-            never = publisher.report.keep_reviewing() => match never {},
+            never = publisher.report.check_health_periodically() => match never {},
             Some(()) = asked => Err(anyhow!("the listener for the status ended")),
             Some(()) = probed => Err(anyhow!("the listener for probes ended")),
             () = statuses => Err(anyhow!("the status writer ended")),

@@ -1,9 +1,9 @@
 //! Keeps an incomplete list or a missing directory from deleting most of the configuration.
 
-mod gate;
-mod gates;
-mod memory;
+mod all_kinds;
+mod kind;
+mod saved_counts;
 
-pub use gate::{Before, EQUAL_LIST_AFTER_MS, GUARDED_FROM, Gate};
-pub use gates::Gates;
-pub use memory::Memory;
+pub use all_kinds::DeletionGuard;
+pub use kind::{Baseline, EQUAL_LIST_AFTER_MS, GUARDED_FROM, KindGuard};
+pub use saved_counts::SavedCounts;

@@ -35,8 +35,8 @@ impl Declared {
     }
 
     /// Collects the declarations in a cluster state.
-    pub fn of(world: &World) -> Declared {
-        Declared::new(world.fleets(), &world.fleets_named_by_classes())
+    pub fn of(state: &World) -> Declared {
+        Declared::new(state.fleets(), &state.fleets_named_by_classes())
     }
 
     /// Returns whether objects of this kind affect the declarations.
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_class_consents_to_a_fleet_and_declares_none() {
+    fn a_class_reference_does_not_declare_a_fleet() {
         let [edge, idle, dream] = ["edge", "idle", "dream"].map(|name| FleetName::new("proxies", name));
         let workload = Workload { kind: WorkloadKind::DaemonSet, name: "edge".to_owned() };
         let fleets = [(edge.clone(), Some(workload.clone())), (idle.clone(), None)];

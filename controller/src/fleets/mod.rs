@@ -33,7 +33,7 @@ pub struct Target {
 
 /// An immutable snapshot of the set of fleets.
 #[derive(Clone, Debug)]
-struct Present {
+struct Snapshot {
     epoch: u64,
     fleets: BTreeMap<FleetName, SharedFleet>,
     /// The last generation of fleets deleted in this epoch. A recreated fleet continues from there.
@@ -43,7 +43,7 @@ struct Present {
 /// The set of fleets. Lookups are lock-free; the publisher serializes changes with the report lock.
 #[derive(Debug)]
 pub struct Fleets {
-    present: ArcSwap<Present>,
+    current: ArcSwap<Snapshot>,
     /// Shared by all fleets, so that it bounds the controller's total load.
     pub(crate) admission: Arc<Admission>,
     /// Parks agents of unknown fleets until the initial sync. They then reconnect.
@@ -54,29 +54,29 @@ pub struct Fleets {
 impl Fleets {
     /// Creates empty fleets in `epoch`.
     pub(crate) fn new(names: impl IntoIterator<Item = FleetName>, epoch: u64) -> Fleets {
-        let present = Present { epoch, fleets: BTreeMap::new(), ended: BTreeMap::new() };
+        let current = Snapshot { epoch, fleets: BTreeMap::new(), ended: BTreeMap::new() };
         let admission = Arc::new(Admission::default());
         let unknown = SharedFleet::new(Fleet::new(epoch).with_admission(Arc::clone(&admission)));
         let fleets =
-            Fleets { present: ArcSwap::from_pointee(present), admission, unknown, declared: watch::Sender::default() };
-        names.into_iter().for_each(|name| drop(fleets.begin(&name)));
+            Fleets { current: ArcSwap::from_pointee(current), admission, unknown, declared: watch::Sender::default() };
+        names.into_iter().for_each(|name| drop(fleets.create(&name)));
         fleets
     }
 
-    fn change(&self, change: impl FnOnce(&mut Present)) {
-        let mut present = Present::clone(&self.present.load());
-        change(&mut present);
-        self.present.store(Arc::new(present));
+    fn change(&self, change: impl FnOnce(&mut Snapshot)) {
+        let mut current = Snapshot::clone(&self.current.load());
+        change(&mut current);
+        self.current.store(Arc::new(current));
     }
 
     /// Returns a fleet by name.
     pub fn get(&self, name: &FleetName) -> Option<SharedFleet> {
-        self.present.load().fleets.get(name).cloned()
+        self.current.load().fleets.get(name).cloned()
     }
 
     /// Returns all fleets, sorted by name.
     pub(crate) fn all(&self) -> Vec<(FleetName, SharedFleet)> {
-        self.present.load().fleets.iter().map(|(name, fleet)| (name.clone(), fleet.clone())).collect()
+        self.current.load().fleets.iter().map(|(name, fleet)| (name.clone(), fleet.clone())).collect()
     }
 
     /// Returns the placeholder for unknown fleets, or `None` after the initial sync.
@@ -86,7 +86,7 @@ impl Fleets {
     }
 
     /// Completes the initial sync and disconnects the parked agents.
-    pub(crate) fn all_are_known(&self) {
+    pub(crate) fn finish_initial_sync(&self) {
         let ends = self.unknown.with(|fleet| {
             let ends = !fleet.is_ended();
             fleet.end();
@@ -169,7 +169,7 @@ impl Fleets {
 
     /// Returns the current epoch.
     pub fn epoch(&self) -> u64 {
-        self.present.load().epoch
+        self.current.load().epoch
     }
 
     /// Moves all fleets to `epoch` if it is higher than the current one.
@@ -177,35 +177,35 @@ impl Fleets {
         if epoch <= self.epoch() {
             return;
         }
-        self.change(|present| {
-            present.epoch = epoch;
-            present.ended.clear();
+        self.change(|current| {
+            current.epoch = epoch;
+            current.ended.clear();
         });
-        for fleet in self.present.load().fleets.values() {
+        for fleet in self.current.load().fleets.values() {
             fleet.raise_epoch(epoch);
         }
     }
 
     /// Adds an empty fleet in the current epoch.
-    pub(crate) fn begin(&self, name: &FleetName) -> SharedFleet {
-        let present = self.present.load();
-        let generation = present.ended.get(name).copied().unwrap_or(0);
-        let fleet = Fleet::new(present.epoch).after_generation(generation).with_admission(Arc::clone(&self.admission));
+    pub(crate) fn create(&self, name: &FleetName) -> SharedFleet {
+        let current = self.current.load();
+        let generation = current.ended.get(name).copied().unwrap_or(0);
+        let fleet = Fleet::new(current.epoch).after_generation(generation).with_admission(Arc::clone(&self.admission));
         let fleet = SharedFleet::new(fleet);
-        self.change(|present| drop(present.fleets.insert(name.clone(), fleet.clone())));
+        self.change(|current| drop(current.fleets.insert(name.clone(), fleet.clone())));
         fleet
     }
 
     /// Removes a fleet and returns whether it existed. Its agents are disconnected and keep their configuration.
-    pub(crate) fn end(&self, name: &FleetName) -> bool {
+    pub(crate) fn remove(&self, name: &FleetName) -> bool {
         let Some(fleet) = self.get(name) else { return false };
         let version = fleet.with(|fleet| {
             fleet.end();
             fleet.version()
         });
-        self.change(|present| {
-            present.fleets.remove(name);
-            present.ended.insert(name.clone(), version.generation);
+        self.change(|current| {
+            current.fleets.remove(name);
+            current.ended.insert(name.clone(), version.generation);
         });
         fleet.wake();
         true
@@ -226,33 +226,33 @@ mod tests {
     }
 
     #[test]
-    fn a_fleet_that_comes_again_goes_on_from_its_last_generation() {
+    fn a_recreated_fleet_continues_from_its_last_generation() {
         let name = FleetName::new("edge", "one");
         let fleets = Fleets::new([name.clone()], 7);
         let first = fleets.get(&name).unwrap();
         publish(&first, "{}");
         assert_eq!(publish(&first, "{\"a\":1}"), Version::new(7, 2));
-        assert!(fleets.end(&name) && !fleets.end(&name));
+        assert!(fleets.remove(&name) && !fleets.remove(&name));
         assert!(fleets.get(&name).is_none() && first.with(|fleet| fleet.is_ended()));
-        let second = fleets.begin(&name);
+        let second = fleets.create(&name);
         assert_eq!(publish(&second, "{}"), Version::new(7, 3), "its agents take nothing older than they have");
-        fleets.end(&name);
+        fleets.remove(&name);
         fleets.raise_epoch(8);
-        assert_eq!(publish(&fleets.begin(&name), "{}"), Version::new(8, 1), "an epoch counts anew");
+        assert_eq!(publish(&fleets.create(&name), "{}"), Version::new(8, 1), "generations restart in a new epoch");
     }
 
     #[test]
-    fn a_new_fleet_enters_the_present_epoch() {
+    fn a_new_fleet_starts_in_the_current_epoch() {
         let fleets = Fleets::new([FleetName::new("edge", "one")], 0);
         fleets.raise_epoch(3);
         fleets.raise_epoch(2);
         assert_eq!(fleets.epoch(), 3);
-        assert_eq!(fleets.begin(&FleetName::new("edge", "two")).with(|fleet| fleet.epoch()), 3);
+        assert_eq!(fleets.create(&FleetName::new("edge", "two")).with(|fleet| fleet.epoch()), 3);
         assert!(fleets.all().iter().all(|(_, fleet)| fleet.with(|fleet| fleet.epoch()) == 3));
     }
 
     #[test]
-    fn all_fleets_share_the_places_for_agents_that_are_brought_up() {
+    fn all_fleets_share_the_admission_limit() {
         let names = ["a", "b"].map(|name| FleetName::new("scalws", name));
         let fleets = Fleets::new(names.clone(), 1);
         let [a, b] = names.map(|name| fleets.get(&name).unwrap().with(|fleet| Arc::clone(fleet.admission())));

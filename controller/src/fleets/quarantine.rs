@@ -10,7 +10,7 @@ use push::fleet::{Fleet, FleetChange, Item};
 pub const CODE: &str = "Quarantined";
 
 /// Replaces the quarantined resources in a change with their disabled form.
-pub fn withhold_in(change: &mut FleetChange, fleet: &Fleet) {
+pub fn disable_in(change: &mut FleetChange, fleet: &Fleet) {
     if !fleet.quarantines() {
         return;
     }
@@ -45,7 +45,7 @@ pub fn quarantine(fleet: &mut Fleet, leaves: &[Digest]) -> FleetChange {
             None => change.removes.push(key),
         }
     }
-    withhold_in(&mut change, fleet);
+    disable_in(&mut change, fleet);
     change
 }
 
@@ -69,7 +69,7 @@ fn disabled(key: &Key, body: bytes::Bytes) -> Option<Item> {
     let resource = Resource { id: id(key)?, bytes: body, secrets: Vec::new() };
     let reason = Disabled {
         code: CODE.to_owned(),
-        message: "it stopped a proxy; change the object it comes from to have it tried again".to_owned(),
+        message: "the resource crashed a proxy; change its source object to retry".to_owned(),
     };
     let new = Envelope::disable(&resource, reason).ok()?;
     (new.bytes != resource.bytes).then(|| super::convert::item(new))

@@ -136,9 +136,9 @@ pub async fn watch_over_agents(
     let mut until: Option<Instant> = None;
     loop {
         let leads = *role.borrow_and_update() == Role::Leading;
-        let (connected, cut_off) = report.read(|report| (report.is_anyone_connected(), report.is_cut_off()));
+        let (connected, cut_off) = report.read(|report| (report.has_connected_agents(), report.is_partitioned()));
         // Agents of a fleet that ended are known no more, and nobody misses them.
-        had_agents = leads && (connected || had_agents && report.read(Report::knows_an_agent));
+        had_agents = leads && (connected || had_agents && report.read(Report::has_agents));
         let patience = if cut_off { Duration::ZERO } else { patience };
         until = (had_agents && !connected).then(|| until.unwrap_or_else(|| Instant::now() + patience));
         tokio::select! {
@@ -159,7 +159,7 @@ mod tests {
     use translate::{Delta, FleetDelta, FleetName};
 
     use super::*;
-    use crate::report::AgentNews;
+    use crate::report::AgentEvent;
 
     /// Nothing here takes this long, and what must not happen would have happened.
     const LIMIT: Duration = Duration::from_millis(500);
@@ -179,9 +179,9 @@ mod tests {
         ));
         let stepped_down = async || tokio::time::timeout(LIMIT, step_down.notified()).await.is_ok();
         let comes = async |fleet: &FleetName| {
-            let hello = AgentNews::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
-            publisher.report.news(fleet, "a", hello);
-            publisher.report.news(fleet, "a", AgentNews::Welcomed { session: 1 });
+            let hello = AgentEvent::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
+            publisher.report.record(fleet, "a", hello);
+            publisher.report.record(fleet, "a", AgentEvent::Welcomed { session: 1 });
             // The watcher is the only other task.
             tokio::task::yield_now().await;
         };
@@ -192,7 +192,11 @@ mod tests {
         assert!(!stepped_down().await, "nobody else would have more agents");
 
         comes(&names[1]).await;
-        publisher.report.news(&names[1], "a", AgentNews::Gone { session: 1, why: "lost".to_owned(), silent: false });
+        publisher.report.record(
+            &names[1],
+            "a",
+            AgentEvent::Disconnected { session: 1, why: "lost".to_owned(), silent: false },
+        );
         assert!(stepped_down().await, "another one may reach them");
         assert!(!stepped_down().await, "once is enough");
         watching.abort();

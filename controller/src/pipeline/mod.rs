@@ -7,4 +7,4 @@ mod worker;
 
 pub use publisher::Publisher;
 pub use translator::{Outcome, Translator};
-pub use worker::{Debug, Scan, Stopped, Worker, WorkerHandle};
+pub use worker::{DebugView, Scan, Stopped, Worker, WorkerHandle};

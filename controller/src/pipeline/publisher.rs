@@ -13,10 +13,10 @@ use push::server_session::measure::Position;
 use translate::{Change, Delta, FleetName, ObjectId};
 
 use crate::fleets::{Fleets, convert, quarantine};
-use crate::report::certificates::{self, Dates};
+use crate::report::certificates::{self, Validity};
 use crate::report::{self, FleetReport, Report, SharedReport, StatusView};
 use crate::telemetry::metrics::Registry;
-use crate::telemetry::timeline::{Passage, Timeline};
+use crate::telemetry::timeline::{BatchTimer, Timeline};
 
 /// The write handle for the desired state. Every change is made under the report lock.
 ///
@@ -40,8 +40,8 @@ impl Publisher {
         let (fleets, timeline) = (Arc::new(Fleets::new(names, epoch)), Arc::new(Timeline::new(registry)));
         let mut report = Report::default();
         for (name, _) in fleets.all() {
-            timeline.begin_fleet(&name);
-            report.begin_fleet(&name, push::Version::new(epoch, 0));
+            timeline.add_fleet(&name);
+            report.add_fleet(&name, push::Version::new(epoch, 0));
         }
         let mut counter = |name, help| registry.add(name, &[], help, Counter::default());
         let changes = counter("changes", "Object changes applied");
@@ -81,59 +81,59 @@ impl Publisher {
     }
 
     /// Like [`Publisher::publish`], and records the publication in `timer`.
-    pub fn publish_timed(&self, mut delta: Delta, mut passage: Option<&mut Passage<'_>>) {
+    pub fn publish_timed(&self, mut delta: Delta, mut timer: Option<&mut BatchTimer<'_>>) {
         let certificates = certificates::changed(&delta);
         self.report.update(|report| {
             // ACKs need this lock, so none is recorded before its publication.
-            let mut steps = Vec::new();
+            let mut publications = Vec::new();
             for (name, fleet_delta) in std::mem::take(&mut delta.fleets) {
                 if fleet_delta.ended {
-                    if self.fleets.end(&name) {
-                        tracing::warn!(fleet = %name, "the fleet is none any more; its agents keep what they run");
-                        report.end_fleet(&name);
-                        self.timeline.end_fleet(&name);
+                    if self.fleets.remove(&name) {
+                        tracing::warn!(fleet = %name, "fleet removed; its proxies keep their configuration");
+                        report.remove_fleet(&name);
+                        self.timeline.remove_fleet(&name);
                     }
                     continue;
                 }
                 let fleet = self.fleets.get(&name).unwrap_or_else(|| {
-                    tracing::info!(fleet = %name, "a new fleet");
-                    let fleet = self.fleets.begin(&name);
-                    report.begin_fleet(&name, fleet.with(|fleet| fleet.version()));
+                    tracing::info!(fleet = %name, "fleet added");
+                    let fleet = self.fleets.create(&name);
+                    report.add_fleet(&name, fleet.with(|fleet| fleet.version()));
                     fleet
                 });
                 let puts = fleet_delta.puts.iter().map(|resource| resource.id.clone());
                 let ids: Vec<ResourceId> = puts.chain(fleet_delta.removes.iter().cloned()).collect();
-                let moved = |to| passage.iter_mut().for_each(|passage| passage.published(&name, to));
-                let step = self.step(&fleet, convert::change(fleet_delta), moved);
-                steps.push((name, ids, step));
+                let moved = |to| timer.iter_mut().for_each(|timer| timer.published(&name, to));
+                let publication = self.publish_to(&fleet, convert::change(fleet_delta), moved);
+                publications.push((name, ids, publication));
             }
             let redrafted = report.translated(&delta);
-            for (name, ids, step) in steps {
+            for (name, ids, publication) in publications {
                 let objects = report.objects_of(&name, &ids);
-                note(report, &name, step, objects);
+                record(report, &name, publication, objects);
             }
             report.redrafted(redrafted);
             // Publish empty fleets too, so that their agents become ready.
             for (name, fleet) in self.fleets.all() {
                 if !fleet.with(|fleet| fleet.is_published()) {
-                    note(report, &name, self.step(&fleet, FleetChange::default(), |_| ()), BTreeSet::new());
+                    record(report, &name, self.publish_to(&fleet, FleetChange::default(), |_| ()), BTreeSet::new());
                 }
             }
-            self.fleets.all_are_known();
+            self.fleets.finish_initial_sync();
         });
         // Parse certificates outside the lock, after the sessions were woken.
         let dates: Vec<_> =
-            certificates.into_iter().map(|(key, put)| (key, put.as_ref().and_then(Dates::of))).collect();
+            certificates.into_iter().map(|(key, put)| (key, put.as_ref().and_then(Validity::of))).collect();
         if !dates.is_empty() {
             self.report.update(|report| report.set_certificates(dates, Timestamp::now().as_second()));
         }
     }
 
     /// Publishes to one fleet. Calls `moved` for each changed lane before any session can see it.
-    fn step(&self, fleet: &SharedFleet, mut change: FleetChange, moved: impl FnMut(Position)) -> Step {
+    fn publish_to(&self, fleet: &SharedFleet, mut change: FleetChange, moved: impl FnMut(Position)) -> Publication {
         let touched = change.puts.iter().map(|item| &item.key).chain(&change.removes).cloned().collect();
         let (published, quarantined) = fleet.with(|fleet| {
-            quarantine::withhold_in(&mut change, fleet);
+            quarantine::disable_in(&mut change, fleet);
             // Avoid decoding bodies unless something is quarantined.
             let quarantined = if fleet.quarantines() { quarantine::origins(&change) } else { BTreeMap::new() };
             let lanes = |fleet: &Fleet| {
@@ -145,7 +145,7 @@ impl Publisher {
             (published, quarantined)
         });
         fleet.wake();
-        Step { at_us: self.report.now_us(), published, touched, quarantined }
+        Publication { at_us: self.report.now_us(), published, touched, quarantined }
     }
 
     /// Disables the resources that crashed an agent's proxy. Returns whether the desired state changed.
@@ -161,12 +161,12 @@ impl Publisher {
             }
             let keys: Vec<String> = change.puts.iter().map(|item| item.key.to_string()).collect();
             tracing::error!(
-                fleet = %name, resources = keys.join(" "), "these stopped a proxy; they answer 503 until their objects change"
+                fleet = %name, resources = keys.join(" "), "quarantined resources that crashed a proxy"
             );
-            note(report, name, self.step(&fleet, change, |_| ()), BTreeSet::new());
-            report.touch_users(name, &keys);
+            record(report, name, self.publish_to(&fleet, change, |_| ()), BTreeSet::new());
+            report.mark_users_dirty(name, &keys);
             if let Some(fleet) = report.fleet_mut(name) {
-                fleet.stopped.extend(keys.into_iter().map(|key| (key, agent.to_owned())));
+                fleet.crashed_on.extend(keys.into_iter().map(|key| (key, agent.to_owned())));
             }
             true
         })
@@ -174,17 +174,17 @@ impl Publisher {
 }
 
 /// A publication that is not yet recorded in the report.
-struct Step {
+struct Publication {
     at_us: u64,
     published: Published,
     touched: Vec<Key>,
     quarantined: BTreeMap<String, BTreeSet<ObjectRef>>,
 }
 
-fn note(report: &mut Report, name: &FleetName, step: Step, objects: BTreeSet<ObjectId>) {
-    let Step { at_us, published, touched, quarantined } = step;
+fn record(report: &mut Report, name: &FleetName, publication: Publication, objects: BTreeSet<ObjectId>) {
+    let Publication { at_us, published, touched, quarantined } = publication;
     if !published.missing_secrets.is_empty() {
-        tracing::error!(fleet = %name, secrets = ?published.missing_secrets, "resources name secrets that nobody gave");
+        tracing::error!(fleet = %name, secrets = ?published.missing_secrets, "resources reference missing secrets");
     }
     // The fleet exists, because deleting it needs this lock.
     let Some(fleet) = report.fleet_mut(name) else { return };
@@ -192,8 +192,8 @@ fn note(report: &mut Report, name: &FleetName, step: Step, objects: BTreeSet<Obj
         touched.iter().for_each(|resource| drop(fleet.quarantined.remove(&resource.to_string())));
     }
     fleet.quarantined.extend(quarantined);
-    let FleetReport { quarantined, stopped, .. } = fleet;
-    stopped.retain(|resource, _| quarantined.contains_key(resource));
+    let FleetReport { quarantined, crashed_on, .. } = fleet;
+    crashed_on.retain(|resource, _| quarantined.contains_key(resource));
     report.published(name, &published, at_us, objects);
     tracing::debug!(fleet = %name, version = %published.version, root = %published.root.short(), "published");
 }

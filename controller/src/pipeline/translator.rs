@@ -50,7 +50,7 @@ impl Translator {
         if let Some(delta) = self.attempt(changes.clone()) {
             return Outcome { deltas: vec![delta], applied: changes, faults: Vec::new() };
         }
-        tracing::error!(changes = changes.len(), "the translation failed; taking the changes one by one");
+        tracing::error!(changes = changes.len(), "translation panicked; retrying the changes one at a time");
         self.rebuild(before.as_ref());
         let mut outcome = Outcome::default();
         for change in changes {
@@ -62,7 +62,7 @@ impl Translator {
             }
             self.rebuild(before.as_ref());
             if let Some(reference) = change.object_id() {
-                tracing::error!(object = %reference, "the translation fails on this change; it is left out");
+                tracing::error!(object = %reference, "translation panicked; skipping this change");
                 outcome.faults.push(reference);
             }
         }
@@ -74,15 +74,15 @@ impl Translator {
 
     /// Returns the current versions of the changed objects, or `None` if the cluster state is empty.
     fn before(&self, changes: &[Change]) -> Option<Before> {
-        let world = self.engine.world();
-        if world.is_empty() {
+        let state = self.engine.world();
+        if state.is_empty() {
             return None;
         }
         let before = changes
             .iter()
             .filter_map(Change::object_id)
             .map(|id| {
-                let object = world.object(&id).cloned();
+                let object = state.object(&id).cloned();
                 (id, object)
             })
             .collect();
@@ -106,10 +106,10 @@ impl Translator {
     /// delta is already published and can be dropped. An empty state is not applied, because its delta (the listeners)
     /// may not be published yet.
     fn rebuild(&mut self, before: Option<&Before>) {
-        let world = self.engine.world();
-        let mut engine = Engine::new(world.settings().clone());
+        let state = self.engine.world();
+        let mut engine = Engine::new(state.settings().clone());
         if let Some(before) = before {
-            let untouched = world.iter().filter(|object| !before.contains_key(&object.id()));
+            let untouched = state.iter().filter(|object| !before.contains_key(&object.id()));
             let objects = untouched.chain(before.values().flatten());
             engine.apply(objects.map(|object| Change::Put(Arc::clone(object))).collect());
         }
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_world_that_breaks_the_engine_still_brings_what_every_fleet_has() {
+    fn a_panic_in_the_initial_sync_still_publishes_the_listeners() {
         for changes in [vec![map("bad")], vec![map("bad"), ingress("a", "a.example")]] {
             let mut translator = Translator::new(Settings::local(80, 443));
             translator.poison = Some("bad");
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_breaks_the_engine_is_left_out_and_the_others_go_on() {
+    fn a_change_that_panics_is_skipped() {
         let mut translator = Translator::new(Settings::local(80, 443));
         translator.poison = Some("bad");
         let mut seen = Translation::default();

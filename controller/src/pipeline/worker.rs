@@ -15,7 +15,7 @@ use translate::{Change, ObjectId, Settings};
 
 use super::publisher::Publisher;
 use super::translator::Translator;
-use crate::deletion_guard::{Gates, Memory};
+use crate::deletion_guard::{DeletionGuard, SavedCounts};
 use crate::fleets::Target;
 use crate::fleets::declared::Declared;
 use crate::report::Report;
@@ -23,7 +23,7 @@ use crate::source::cluster::Stored;
 use crate::source::{Batch, Seen, Source};
 
 /// The maximum number of objects updated per acquisition of the report lock.
-const PART: usize = 256;
+const CHUNK: usize = 256;
 
 /// The result of a rescan.
 #[derive(Clone, Debug)]
@@ -31,14 +31,14 @@ pub enum Scan {
     /// These versions include everything that the scan found.
     Published(Vec<Target>),
     /// The mass-deletion guard paused updates for this reason.
-    Held(String),
+    Paused(String),
 }
 
 /// A debug endpoint that the pipeline thread serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Debug {
+pub enum DebugView {
     /// The active objects and the ignored kinds.
-    World,
+    Objects,
     /// The published resources of each fleet.
     Config,
 }
@@ -49,7 +49,7 @@ enum Command {
     Rescan(oneshot::Sender<Scan>),
     CatchUp(oneshot::Sender<Result<(), String>>),
     Confirm(oneshot::Sender<Scan>),
-    Debug(Debug, oneshot::Sender<Value>),
+    Debug(DebugView, oneshot::Sender<Value>),
 }
 
 /// The pipeline thread has exited because the process is shutting down.
@@ -65,11 +65,11 @@ pub struct WorkerHandle {
 }
 
 impl WorkerHandle {
-    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, Stopped> {
-        let (answer, answered) = oneshot::channel();
-        self.commands.send(command(answer)).map_err(|_| Stopped)?;
+    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, Stopped> {
+        let (reply, receiver) = oneshot::channel();
+        self.commands.send(command(reply)).map_err(|_| Stopped)?;
         rustix::io::write(&self.wake, &1u64.to_ne_bytes()).map_err(|_| Stopped)?;
-        answered.await.map_err(|_| Stopped)
+        receiver.await.map_err(|_| Stopped)
     }
 
     /// Rereads the whole source and publishes the result.
@@ -77,7 +77,7 @@ impl WorkerHandle {
     /// # Errors
     /// Fails during shutdown.
     pub async fn rescan(&self) -> Result<Scan, Stopped> {
-        self.ask(Command::Rescan).await
+        self.request(Command::Rescan).await
     }
 
     /// Waits until the source's current state is published, except for paused deletions.
@@ -85,7 +85,7 @@ impl WorkerHandle {
     /// # Errors
     /// Fails with the reason if the initial sync is paused, or during shutdown.
     pub async fn catch_up(&self) -> Result<(), String> {
-        self.ask(Command::CatchUp).await.map_err(|error| error.to_string())?
+        self.request(Command::CatchUp).await.map_err(|error| error.to_string())?
     }
 
     /// Approves and publishes paused deletions.
@@ -93,21 +93,21 @@ impl WorkerHandle {
     /// # Errors
     /// Fails during shutdown.
     pub async fn confirm(&self) -> Result<Scan, Stopped> {
-        self.ask(Command::Confirm).await
+        self.request(Command::Confirm).await
     }
 
     /// Returns a debug view as JSON.
     ///
     /// # Errors
     /// Fails during shutdown.
-    pub async fn debug(&self, view: Debug) -> Result<Value, Stopped> {
-        self.ask(|answer| Command::Debug(view, answer)).await
+    pub async fn debug(&self, view: DebugView) -> Result<Value, Stopped> {
+        self.request(|reply| Command::Debug(view, reply)).await
     }
 }
 
 /// A caller that waits for the source's current state to be published.
 #[derive(Debug)]
-enum Waiting {
+enum Waiter {
     Scan(oneshot::Sender<Scan>),
     CatchUp(oneshot::Sender<Result<(), String>>),
 }
@@ -116,17 +116,17 @@ enum Waiting {
 #[derive(Debug)]
 pub struct Worker {
     source: Source,
-    gates: Gates,
-    memory: Memory,
+    guard: DeletionGuard,
+    saved_counts: SavedCounts,
     translator: Translator,
     publisher: Publisher,
     commands: Receiver<Command>,
     wake: Arc<OwnedFd>,
     /// Callers whose rescan has not started.
-    waiting: Vec<Waiting>,
+    waiting: Vec<Waiter>,
     /// Callers whose rescan has started, with its ticket.
-    asked: Vec<(u64, Waiting)>,
-    began: Instant,
+    started: Vec<(u64, Waiter)>,
+    created: Instant,
     published: bool,
     /// Whether the declared fleets have been published once.
     declared: bool,
@@ -140,7 +140,7 @@ impl Worker {
     pub fn new(
         source: impl Into<Source>,
         settings: Settings,
-        memory: Memory,
+        saved_counts: SavedCounts,
         allow_empty: bool,
         publisher: Publisher,
     ) -> std::io::Result<(Worker, WorkerHandle)> {
@@ -148,16 +148,16 @@ impl Worker {
         let (sender, commands) = mpsc::channel();
         let source = source.into();
         let worker = Worker {
-            gates: Gates::new(&source.parts(), memory.recall(), allow_empty),
+            guard: DeletionGuard::new(&source.parts(), saved_counts.load(), allow_empty),
             source,
-            memory,
+            saved_counts,
             translator: Translator::new(settings),
             publisher,
             commands,
             wake: Arc::clone(&wake),
             waiting: Vec::new(),
-            asked: Vec::new(),
-            began: Instant::now(),
+            started: Vec::new(),
+            created: Instant::now(),
             published: false,
             declared: false,
         };
@@ -170,49 +170,49 @@ impl Worker {
     /// Fails if polling or the source fails.
     pub fn run(mut self) -> std::io::Result<()> {
         let first = self.source.begin(Instant::now());
-        self.take(first, self.began);
+        self.process(first, self.created);
         loop {
             self.wait()?;
             let woke = Instant::now();
             let batches = self.source.step(woke)?;
-            self.take(batches, woke);
+            self.process(batches, woke);
             loop {
                 match self.commands.try_recv() {
-                    Ok(command) => self.obey(command),
+                    Ok(command) => self.handle(command),
                     Err(TryRecvError::Empty) => break,
                     Err(TryRecvError::Disconnected) => return Ok(()),
                 }
             }
             // Let pending deletion events arrive first, or the guard would take them for a suspicious list.
             if !self.waiting.is_empty() && !self.source.is_settling() {
-                let ticket = self.ask(None);
-                self.asked.extend(self.waiting.drain(..).map(|waiting| (ticket, waiting)));
+                let ticket = self.start_rescan(None);
+                self.started.extend(self.waiting.drain(..).map(|waiting| (ticket, waiting)));
             }
-            for part in self.gates.due(self.now_ms()) {
-                self.ask(Some(part));
+            for part in self.guard.due(self.now_ms()) {
+                self.start_rescan(Some(part));
             }
-            self.answer();
+            self.reply();
         }
     }
 
     /// Starts a rescan of one part or of all, and returns its ticket.
-    fn ask(&mut self, part: Option<&str>) -> u64 {
-        let asked = Instant::now();
-        let (batch, ticket) = self.source.ask(asked, part);
-        self.take(batch, asked);
+    fn start_rescan(&mut self, part: Option<&str>) -> u64 {
+        let started = Instant::now();
+        let (batch, ticket) = self.source.ask(started, part);
+        self.process(batch, started);
         ticket
     }
 
     /// Replies to the callers whose rescan is complete.
-    fn answer(&mut self) {
+    fn reply(&mut self) {
         let seen = self.source.seen();
-        for (_, waiting) in self.asked.extract_if(.., |(ticket, _)| *ticket <= seen).collect::<Vec<_>>() {
+        for (_, waiting) in self.started.extract_if(.., |(ticket, _)| *ticket <= seen).collect::<Vec<_>>() {
             // The caller may have timed out.
             match waiting {
-                Waiting::Scan(answer) => drop(answer.send(self.outcome())),
-                Waiting::CatchUp(answer) => drop(answer.send(match self.gates.is_open() {
+                Waiter::Scan(reply) => drop(reply.send(self.outcome())),
+                Waiter::CatchUp(reply) => drop(reply.send(match self.guard.is_open() {
                     true => Ok(()),
-                    false => Err(self.gates.held().unwrap_or_else(|| "the first world is not there yet".to_owned())),
+                    false => Err(self.guard.paused().unwrap_or_else(|| "the initial sync is not complete".to_owned())),
                 })),
             }
         }
@@ -220,7 +220,7 @@ impl Worker {
 
     fn wait(&self) -> std::io::Result<()> {
         let now = Instant::now();
-        let list_again = self.gates.list_again_at().map(|ms| self.began + Duration::from_millis(ms));
+        let list_again = self.guard.list_again_at().map(|ms| self.created + Duration::from_millis(ms));
         let at = [self.source.wake_at(), list_again].into_iter().flatten().min();
         let timeout = at.map(|at| {
             let left = at.saturating_duration_since(now);
@@ -239,38 +239,38 @@ impl Worker {
         }
     }
 
-    fn obey(&mut self, command: Command) {
+    fn handle(&mut self, command: Command) {
         match command {
-            Command::Rescan(answer) => self.waiting.push(Waiting::Scan(answer)),
-            Command::CatchUp(answer) => self.waiting.push(Waiting::CatchUp(answer)),
-            Command::Confirm(answer) => {
-                let passed = self.gates.confirm();
+            Command::Rescan(reply) => self.waiting.push(Waiter::Scan(reply)),
+            Command::CatchUp(reply) => self.waiting.push(Waiter::CatchUp(reply)),
+            Command::Confirm(reply) => {
+                let passed = self.guard.confirm();
                 self.publish(passed, Seen::at(Instant::now()));
-                let _ = answer.send(self.outcome());
+                let _ = reply.send(self.outcome());
             }
-            Command::Debug(view, answer) => {
-                let _ = answer.send(match view {
-                    Debug::World => self.world(),
-                    Debug::Config => self.publisher.fleets.debug_config(),
+            Command::Debug(view, reply) => {
+                let _ = reply.send(match view {
+                    DebugView::Objects => self.debug_objects(),
+                    DebugView::Config => self.publisher.fleets.debug_config(),
                 });
             }
         }
     }
 
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.created.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Passes batches through the mass-deletion guard and publishes them together.
-    fn take(&mut self, batches: impl IntoIterator<Item = Batch>, asked: Instant) {
+    fn process(&mut self, batches: impl IntoIterator<Item = Batch>, started: Instant) {
         let now = self.now_ms();
         let (mut passed, mut versions) = (Vec::new(), Vec::new());
-        let mut oldest = Seen::at(asked);
+        let mut oldest = Seen::at(started);
         for Batch { part, observed, listed, findings, stored, seen } in batches {
             versions.extend(stored);
             let before = passed.len();
-            passed.extend(self.gates.observed(part, observed));
-            passed.extend(listed.map(|listing| self.gates.listed(now, part, listing)).unwrap_or_default());
+            passed.extend(self.guard.observed(part, observed));
+            passed.extend(listed.map(|listing| self.guard.listed(now, part, listing)).unwrap_or_default());
             if let Some(seen) = seen.filter(|_| passed.len() > before) {
                 oldest = oldest.with(seen);
             }
@@ -279,18 +279,18 @@ impl Worker {
             }
         }
         self.publish(passed, oldest);
-        let world = self.translator.world();
-        for part in versions.chunks(PART) {
+        let state = self.translator.world();
+        for part in versions.chunks(CHUNK) {
             self.publisher
                 .report
-                .update(|report| part.iter().for_each(|(object, new)| report.set_stored(object, new.clone(), world)));
+                .update(|report| part.iter().for_each(|(object, new)| report.set_stored(object, new.clone(), state)));
         }
     }
 
     /// Translates and publishes changes. The initial state is published even if it is empty.
     fn publish(&mut self, passed: Vec<Change>, seen: Seen) {
-        self.publisher.report.update(|report| report.set_held(self.gates.held()));
-        if !self.gates.is_open() || (passed.is_empty() && self.published) {
+        self.publisher.report.update(|report| report.set_paused(self.guard.paused()));
+        if !self.guard.is_open() || (passed.is_empty() && self.published) {
             return;
         }
         // Push lag is meaningless for the initial sync and on a follower.
@@ -298,16 +298,15 @@ impl Worker {
         if !self.published {
             self.published = true;
             // Save first, so that the counts survive a crash right after publishing.
-            if let Err(error) = self.memory.note(&self.gates.objects()) {
-                tracing::warn!(%error, repeats = true, "cannot remember how much is in force");
+            if let Err(error) = self.saved_counts.save(&self.guard.objects()) {
+                tracing::warn!(%error, repeats = true, "failed to save the object counts");
             }
         }
         let outcome = self.translator.apply(passed);
-        let mut passage =
-            timed.then(|| self.publisher.timeline.translated(seen.at, seen.after_write, &outcome.applied));
+        let mut timer = timed.then(|| self.publisher.timeline.translated(seen.at, seen.after_write, &outcome.applied));
         self.publisher.changed(&outcome.applied, &outcome.faults);
         for delta in outcome.deltas {
-            self.publisher.publish_timed(delta, passage.as_mut());
+            self.publisher.publish_timed(delta, timer.as_mut());
         }
         let changed: Vec<_> = outcome.applied.iter().filter_map(Change::object_id).collect();
         if !self.declared || changed.iter().any(|object| Declared::depends_on(object.kind())) {
@@ -319,30 +318,30 @@ impl Worker {
 
     /// Updates what only status writes depend on. Runs after publishing, so that it does not delay the push.
     fn update_status_inputs(&self, mut changed: Vec<ObjectId>) {
-        let world = self.translator.world();
+        let state = self.translator.world();
         if changed.iter().any(|object| matches!(object.kind(), "ProxyFleet" | "Service")) {
-            let addresses = world.addresses();
+            let addresses = state.addresses();
             self.publisher.report.update(|report| report.set_addresses(addresses));
         }
         if changed.iter().any(|object| matches!(object.kind(), "GatewayClass" | "Gateway")) {
-            let gateways = world.our_gateways();
+            let gateways = state.our_gateways();
             self.publisher.report.update(|report| report.set_gateways(gateways));
         }
         changed.retain(|object| Stored::is_kept_of(object.kind()));
-        for part in changed.chunks(PART) {
-            self.publisher.report.update(|report| part.iter().for_each(|object| report.settle(object, world)));
+        for part in changed.chunks(CHUNK) {
+            self.publisher.report.update(|report| part.iter().for_each(|object| report.mark_published(object, state)));
         }
     }
 
     fn outcome(&self) -> Scan {
-        match self.gates.held() {
-            Some(why) => Scan::Held(why),
+        match self.guard.paused() {
+            Some(why) => Scan::Paused(why),
             None => Scan::Published(self.publisher.fleets.targets()),
         }
     }
 
     /// Lists the active objects without their contents, which may be secret.
-    fn world(&self) -> Value {
+    fn debug_objects(&self) -> Value {
         let objects: Vec<Value> = self
             .translator
             .world()
@@ -357,6 +356,6 @@ impl Worker {
                 })
             })
             .collect();
-        json!({ "objects": objects, "ignored": self.source.ignored(), "held": self.gates.held() })
+        json!({ "objects": objects, "ignored": self.source.ignored(), "paused": self.guard.paused() })
     }
 }

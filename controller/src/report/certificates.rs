@@ -14,17 +14,17 @@ type Key = (FleetName, ResourceId);
 
 /// A certificate's validity period in Unix seconds.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Dates {
+pub(crate) struct Validity {
     not_before: i64,
     not_after: i64,
 }
 
-impl Dates {
+impl Validity {
     /// Parses the validity of a certificate resource's leaf.
-    pub(crate) fn of(resource: &Resource) -> Option<Dates> {
+    pub(crate) fn of(resource: &Resource) -> Option<Validity> {
         let loaded = config::load(resource.id.clone(), &resource.bytes).ok()?;
         let State::Live(Body::Certificate(body)) = loaded.state else { return None };
-        body.leaf().ok().map(|leaf| Dates { not_before: leaf.not_before, not_after: leaf.not_after })
+        body.leaf().ok().map(|leaf| Validity { not_before: leaf.not_before, not_after: leaf.not_after })
     }
 }
 
@@ -42,57 +42,57 @@ pub(crate) fn changed(delta: &Delta) -> Vec<(Key, Option<Resource>)> {
 /// The validity periods of all served certificates.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Certificates {
-    dates: BTreeMap<Key, Dates>,
+    dates: BTreeMap<Key, Validity>,
     /// Indexed by `not_after`, so that a clock tick visits only the certificates that just expired.
-    ends: BTreeMap<i64, BTreeSet<Key>>,
+    by_expiry: BTreeMap<i64, BTreeSet<Key>>,
     /// The wall clock at the last tick, in Unix seconds.
     now_s: i64,
 }
 
 impl Certificates {
-    fn set(&mut self, key: &Key, dates: Option<Dates>) {
+    fn set(&mut self, key: &Key, dates: Option<Validity>) {
         if let Some(old) = self.dates.remove(key)
-            && let Some(keys) = self.ends.get_mut(&old.not_after)
+            && let Some(keys) = self.by_expiry.get_mut(&old.not_after)
             && keys.remove(key)
             && keys.is_empty()
         {
-            self.ends.remove(&old.not_after);
+            self.by_expiry.remove(&old.not_after);
         }
         if let Some(dates) = dates {
             self.dates.insert(key.clone(), dates);
-            self.ends.entry(dates.not_after).or_default().insert(key.clone());
+            self.by_expiry.entry(dates.not_after).or_default().insert(key.clone());
         }
     }
 
-    pub(crate) fn end_fleet(&mut self, name: &FleetName) {
+    pub(crate) fn remove_fleet(&mut self, name: &FleetName) {
         let gone: Vec<Key> = self.dates.keys().filter(|(fleet, _)| fleet == name).cloned().collect();
         gone.iter().for_each(|key| self.set(key, None));
     }
 
-    fn state(&self, dates: Dates) -> Expiry {
+    fn state(&self, dates: Validity) -> Expiry {
         Expiry::at(self.now_s, dates.not_before, dates.not_after)
     }
 }
 
 impl Report {
     /// Records published (`Some`) and removed (`None`) certificates.
-    pub(crate) fn set_certificates(&mut self, changed: Vec<(Key, Option<Dates>)>, now_s: i64) {
-        self.set_calendar(now_s);
+    pub(crate) fn set_certificates(&mut self, changed: Vec<(Key, Option<Validity>)>, now_s: i64) {
+        self.set_wall_clock(now_s);
         for (key, dates) in changed {
             self.certificates.set(&key, dates);
             if dates.is_some_and(|dates| self.certificates.state(dates) == Expiry::Expired) {
-                self.touch_users(&key.0, &[key.1.to_string()]);
+                self.mark_users_dirty(&key.0, &[key.1.to_string()]);
             }
             self.revision += 1;
         }
     }
 
     /// Sets the wall clock in Unix seconds. It may move backward.
-    pub(crate) fn set_calendar(&mut self, now_s: i64) {
+    pub(crate) fn set_wall_clock(&mut self, now_s: i64) {
         let before = std::mem::replace(&mut self.certificates.now_s, now_s);
-        let passed = self.certificates.ends.range(before.min(now_s)..before.max(now_s));
+        let passed = self.certificates.by_expiry.range(before.min(now_s)..before.max(now_s));
         for (fleet, id) in passed.flat_map(|(_, keys)| keys).cloned().collect::<Vec<_>>() {
-            self.touch_users(&fleet, &[id.to_string()]);
+            self.mark_users_dirty(&fleet, &[id.to_string()]);
             self.revision += 1;
         }
     }
@@ -116,7 +116,7 @@ impl Report {
 
     /// Returns the objects that are served with an expired certificate.
     pub(crate) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
-        let expired = self.certificates.ends.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
+        let expired = self.certificates.by_expiry.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
         expired.flat_map(|(fleet, id)| self.users(fleet, id))
     }
 
@@ -127,13 +127,13 @@ impl Report {
 
     /// Returns up to `count` certificates on each side of now, so that long-expired ones cannot crowd out the next to
     /// expire.
-    pub(crate) fn nearest_ends(&self, count: usize) -> Vec<(Key, i64)> {
+    pub(crate) fn nearest_expiries(&self, count: usize) -> Vec<(Key, i64)> {
         fn each((end, keys): (&i64, &BTreeSet<Key>)) -> impl Iterator<Item = (Key, i64)> {
             keys.iter().map(|key| (key.clone(), *end))
         }
-        let Certificates { ends, now_s, .. } = &self.certificates;
-        let past = ends.range(..*now_s).rev().flat_map(each).take(count);
-        past.chain(ends.range(*now_s..).flat_map(each).take(count)).collect()
+        let Certificates { by_expiry, now_s, .. } = &self.certificates;
+        let past = by_expiry.range(..*now_s).rev().flat_map(each).take(count);
+        past.chain(by_expiry.range(*now_s..).flat_map(each).take(count)).collect()
     }
 }
 
@@ -145,13 +145,13 @@ mod tests {
 
     use super::*;
 
-    fn ending(name: &str, not_after: i64) -> (Key, Option<Dates>) {
+    fn ending(name: &str, not_after: i64) -> (Key, Option<Validity>) {
         let id = ResourceId { kind: Kind::Certificate, name: config::Name::from_wire(format!("a/{name}")) };
-        ((FleetName::new("a", "fleet"), id), Some(Dates { not_before: 0, not_after }))
+        ((FleetName::new("a", "fleet"), id), Some(Validity { not_before: 0, not_after }))
     }
 
     #[test]
-    fn time_alone_brings_the_warning_and_a_renewal_takes_it_away() {
+    fn expiry_raises_a_warning_and_renewal_clears_it() {
         let object = ObjectId::new("Ingress", NamespacedName::new("a", "web"));
         let (findings, conditions, fleets, uncertified) = Default::default();
         let resources = vec![ending("tls", 0).0];
@@ -162,9 +162,9 @@ mod tests {
 
         report.set_certificates(vec![ending("tls", 60)], 0);
         let revision = report.revision();
-        report.set_calendar(60);
+        report.set_wall_clock(60);
         assert_eq!(seen(&report), (0, 0, revision), "it is valid in its last second");
-        report.set_calendar(61);
+        report.set_wall_clock(61);
         assert_eq!(seen(&report), (1, 1, revision + 1));
         assert!(report.events(&object)[0].message.contains("Secret a/tls expired at 1970-01-01T00:01:00Z"));
         report.set_certificates(vec![ending("tls", 600)], 62);
@@ -172,11 +172,11 @@ mod tests {
     }
 
     #[test]
-    fn those_nearest_to_now_are_named_until_their_fleet_ends() {
+    fn nearest_expiries_are_listed_until_the_fleet_is_removed() {
         let mut report = Report::default();
         report.set_certificates((1..100).map(|end| ending(&end.to_string(), end)).collect(), 50);
-        assert_eq!(report.nearest_ends(2).iter().map(|(_, end)| *end).collect::<Vec<_>>(), [49, 48, 50, 51]);
-        report.end_fleet(&FleetName::new("a", "fleet"));
-        assert!(report.certificates.ends.is_empty() && report.certificates.dates.is_empty());
+        assert_eq!(report.nearest_expiries(2).iter().map(|(_, end)| *end).collect::<Vec<_>>(), [49, 48, 50, 51]);
+        report.remove_fleet(&FleetName::new("a", "fleet"));
+        assert!(report.certificates.by_expiry.is_empty() && report.certificates.dates.is_empty());
     }
 }

@@ -12,7 +12,7 @@ use status::{
 use translate::{BackendRef, FleetName, NamespacedName, ObjectId, Severity, reasons};
 
 use super::liveness::backend_status;
-use super::{FleetReport, Report, TROUBLES};
+use super::{FleetReport, MAX_LISTED, Report};
 use crate::fleets::Fleets;
 
 impl Report {
@@ -24,7 +24,7 @@ impl Report {
         });
         Document {
             fleets: self.fleet_statuses(now_us),
-            held: self.held.clone(),
+            paused: self.paused.clone(),
             files: files.collect(),
             ..Document::default()
         }
@@ -34,9 +34,9 @@ impl Report {
     pub fn overview(&self, now_us: u64) -> (Overview, Vec<ObjectId>) {
         let mut others: BTreeSet<ObjectId> = self.faults.iter().chain(self.files_about.keys()).cloned().collect();
         for (name, fleet) in &self.fleets {
-            let listed = fleet.agents.values().flat_map(|agent| agent.not_live.keys().take(TROUBLES));
-            let dead: BTreeSet<&String> = listed.chain(fleet.quarantined.keys()).collect();
-            others.extend(dead.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
+            let listed = fleet.agents.values().flat_map(|agent| agent.not_live.keys().take(MAX_LISTED));
+            let failed: BTreeSet<&String> = listed.chain(fleet.quarantined.keys()).collect();
+            others.extend(failed.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
         }
         others.extend(self.users_of_expired().cloned());
         let warned = || self.warned.union(&others).filter(|object| !self.is_foreign(object));
@@ -47,14 +47,14 @@ impl Report {
                 Some(Role::NotLeader { leader_address, .. }) => leader_address.clone(),
                 _ => None,
             },
-            held: self.held.clone(),
+            paused: self.paused.clone(),
             fleets: self.fleet_statuses(now_us),
-            doubt: None,
+            stale_reason: None,
             objects: self.drafts.len(),
             troubled: warned().count() + self.unreadable_files().count(),
-            troubles: self.unreadable_files().take(TROUBLES).collect(),
+            troubles: self.unreadable_files().take(MAX_LISTED).collect(),
         };
-        let first = warned().take(TROUBLES - overview.troubles.len()).cloned().collect();
+        let first = warned().take(MAX_LISTED - overview.troubles.len()).cloned().collect();
         (overview, first)
     }
 
@@ -65,9 +65,9 @@ impl Report {
                 name: name.clone(),
                 node: agent.node().to_owned(),
                 state: fleet.state_of(agent, now_us),
-                why: fleet.trouble_of(agent, now_us),
+                why: fleet.stuck_reason(agent, now_us),
                 applied: fleet.applied_by(agent),
-                refused: self.refusals(fleet_name, agent),
+                refused: self.rejections(fleet_name, agent),
                 connected: agent.connected,
                 scalwsd: agent.scalwsd_version.clone(),
                 lag_us: agent.lag_us,
@@ -93,7 +93,7 @@ impl Report {
         let listed = super::LISTED_KINDS.into_iter().flat_map(|kind| {
             let first = ObjectId::new(kind, NamespacedName::default());
             let from = Bound::Excluded(after.map_or(&first, |after| after.max(&first)).clone());
-            let objects = self.in_force.range((from, Bound::Unbounded)).map(|(object, _)| object);
+            let objects = self.active.range((from, Bound::Unbounded)).map(|(object, _)| object);
             objects.take_while(move |object| object.kind() == kind).take(count)
         });
         let drafts = self.drafts.range::<ObjectId, _>(range).map(|(object, _)| object);
@@ -162,12 +162,12 @@ impl Report {
     /// Returns how much of an object is in the configuration, excluding quarantined resources.
     pub(crate) fn served(&self, object: &ObjectId) -> Served {
         let Some(draft) = self.drafts.get(object) else {
-            return if self.in_force.contains_key(object) { Served::NotOurs } else { Served::Refused };
+            return if self.active.contains_key(object) { Served::NotOurs } else { Served::Refused };
         };
-        let is_dead = |(fleet, id): &(FleetName, config::ResourceId)| {
+        let is_quarantined = |(fleet, id): &(FleetName, config::ResourceId)| {
             self.fleets.get(fleet).is_some_and(|fleet| fleet.is_quarantined(id))
         };
-        let is_hurt = draft.resources.iter().any(is_dead);
+        let has_quarantined = draft.resources.iter().any(is_quarantined);
         let mut routes = draft.resources.iter().filter(|(_, id)| id.kind == config::Kind::Fragment);
         // The routes exist, but clients that verify certificates cannot reach them.
         let lacks_certificate = draft.findings.iter().any(|finding| {
@@ -176,8 +176,8 @@ impl Report {
         });
         match draft.served {
             translate::Served::Refused => Served::Refused,
-            _ if is_hurt && routes.all(is_dead) => Served::Refused,
-            translate::Served::Full if !is_hurt && !lacks_certificate => Served::Full,
+            _ if has_quarantined && routes.all(is_quarantined) => Served::Refused,
+            translate::Served::Full if !has_quarantined && !lacks_certificate => Served::Full,
             _ => Served::Partly,
         }
     }

@@ -39,18 +39,17 @@ impl Report {
             events.push(Event { kind, reason: finding.reason.to_owned(), message });
         }
         if self.faults.contains(object) {
-            let in_force = self.in_force.contains_key(object);
-            let (reason, stays) = match in_force {
-                true => (FAULT, "the version before stays in force"),
-                false => (REJECTED, "nothing of it is served"),
+            let active = self.active.contains_key(object);
+            let (reason, stays) = match active {
+                true => (FAULT, "the previous version stays active"),
+                false => (REJECTED, "the object is not served"),
             };
-            let message =
-                format!("a fault of the controller: it cannot translate this version, so {stays}; please report it");
+            let message = format!("internal error while translating this version; {stays}; please report this bug");
             events.push(Event { kind: EventType::Warning, reason: reason.to_owned(), message });
         }
         if object.kind() == "ProxyFleet"
             && let Some(Err(why)) =
-                self.subjects.addresses.get(&FleetName::new(&object.key().namespace, &object.key().name))
+                self.status_targets.addresses.get(&FleetName::new(&object.key().namespace, &object.key().name))
         {
             let message = format!("spec.serviceName: {why}");
             events.push(Event { kind: EventType::Normal, reason: NO_ADDRESS.to_owned(), message });
@@ -65,14 +64,14 @@ impl Report {
 
     /// Returns Events for errors in the object's manifests. The object is rejected if no earlier version is active.
     fn file_events(&self, object: &ObjectId) -> Vec<Event> {
-        let in_force = self.in_force.contains_key(object);
+        let active = self.active.contains_key(object);
         let files = self.files_about.get(object).into_iter().flatten();
         files
             .flat_map(|path| self.files.get(path).into_iter().flatten().map(move |finding| (path, finding)))
             .filter(|(_, finding)| finding.object.as_ref().is_some_and(|about| ObjectId::from(about) == *object))
             .map(|(path, finding)| {
-                let reason = if in_force { finding.reason } else { REJECTED };
-                let stays = if in_force { "; the last good version stays in force" } else { "" };
+                let reason = if active { finding.reason } else { REJECTED };
+                let stays = if active { "; the last valid version stays active" } else { "" };
                 let place = match finding.document {
                     0 => path.clone(),
                     document => format!("{path}, document {document} at line {}", finding.line),

@@ -8,7 +8,7 @@ use super::{Agent, FleetReport, Report};
 /// How long an agent may take to acknowledge a publication or a heartbeat and still be current.
 pub(crate) const GRACE_US: u64 = 1_000_000;
 /// How long a disconnected agent without a known pod stays in the report.
-const MISSED_US: u64 = 3_600_000_000;
+const ABSENT_RETENTION_US: u64 = 3_600_000_000;
 
 impl Agent {
     /// Returns whether a wait includes this agent. Without a stream or a ready pod, no Service routes to it.
@@ -17,15 +17,15 @@ impl Agent {
     }
 
     /// Returns why the agent's last reported state cannot be relied on, if so.
-    pub fn out_of_touch(&self, now_us: u64) -> Option<&'static str> {
+    pub fn unavailable_reason(&self, now_us: u64) -> Option<&'static str> {
         if self.outdated {
-            Some("it speaks no version of the protocol that the controller does; upgrade the older of the two")
+            Some("the agent and the controller have no protocol version in common; upgrade the older one")
         } else if !self.connected {
-            Some("it is not connected")
+            Some("the agent is not connected")
         } else if self.is_silent(now_us) {
-            Some("it does not answer heartbeats")
+            Some("the agent does not respond to heartbeats")
         } else {
-            self.proxy_down.then_some("its scalwsd does not serve: it is starting, has ended or hangs")
+            self.proxy_down.then_some("scalwsd is not serving: it is starting, has exited or is unresponsive")
         }
     }
 
@@ -41,28 +41,31 @@ impl FleetReport {
     }
 
     /// Returns the time of the agent's oldest unacknowledged publication in a lane, or of its Hello if later.
-    fn owed_since_us(&self, agent: &Agent, lane: Lane) -> Option<u64> {
+    fn pending_since_us(&self, agent: &Agent, lane: Lane) -> Option<u64> {
         let since = match lane {
             Lane::Configuration => {
-                agent.owes_generation_us.or_else(|| self.generations.reached(self.applied_by(agent) + 1))
+                agent.generation_pending_since_us.or_else(|| self.generations.reached(self.applied_by(agent) + 1))
             }
-            Lane::Members => agent.owes_members_us.or_else(|| self.member_versions.reached(agent.member_version + 1)),
+            Lane::Members => {
+                agent.members_pending_since_us.or_else(|| self.member_versions.reached(agent.member_version + 1))
+            }
             Lane::Session => None,
         };
-        since.map(|since| since.max(agent.came_us))
+        since.map(|since| since.max(agent.connected_us))
     }
 
     /// Returns the age of the agent's oldest unacknowledged publication.
     pub(crate) fn behind_us(&self, agent: &Agent, now_us: u64) -> Option<u64> {
-        let owed = [Lane::Configuration, Lane::Members].into_iter().filter_map(|lane| self.owed_since_us(agent, lane));
-        owed.min().map(|since| now_us.saturating_sub(since))
+        let pending =
+            [Lane::Configuration, Lane::Members].into_iter().filter_map(|lane| self.pending_since_us(agent, lane));
+        pending.min().map(|since| now_us.saturating_sub(since))
     }
 
     /// Returns the age in microseconds of a lane's oldest unacknowledged publication, or 0.
     pub fn oldest_unacknowledged_us(&self, lane: Lane, now_us: u64) -> u64 {
         let awaited = self.agents.values().filter(|agent| agent.is_awaited());
         awaited
-            .filter_map(|agent| self.owed_since_us(agent, lane))
+            .filter_map(|agent| self.pending_since_us(agent, lane))
             .min()
             .map_or(0, |since| now_us.saturating_sub(since))
     }
@@ -86,19 +89,19 @@ impl FleetReport {
 
     /// Returns why an agent is not current, or "". The text contains no times, so it does not cause repeated status
     /// writes.
-    pub(crate) fn trouble_of(&self, agent: &Agent, now_us: u64) -> String {
-        if let Some(why) = agent.out_of_touch(now_us) {
+    pub(crate) fn stuck_reason(&self, agent: &Agent, now_us: u64) -> String {
+        if let Some(why) = agent.unavailable_reason(now_us) {
             return why.to_owned();
         }
-        if let Some(refusal) = &agent.refused {
-            return format!("it refused the configuration: {} ({})", refusal.message, refusal.code);
+        if let Some(rejection) = &agent.refused {
+            return format!("the agent rejected the configuration: {} ({})", rejection.message, rejection.code);
         }
         if let Some((set, message)) = agent.refused_sets.first_key_value() {
-            return format!("it refused the endpoints of {set}: {message}");
+            return format!("the agent rejected the endpoints of {set}: {message}");
         }
         if self.state_of(agent, now_us) == AgentState::Lagging {
             let what = if agent.applied == Some(self.version) { "endpoints" } else { "configuration" };
-            return format!("it has not acknowledged the newest {what}");
+            return format!("the agent has not acknowledged the newest {what}");
         }
         agent.not_live.values().next().map(super::liveness::not_live).unwrap_or_default()
     }
@@ -106,8 +109,8 @@ impl FleetReport {
 
 impl Report {
     /// Reevaluates all agents. Must be called periodically, because timeouts and lag produce no event.
-    pub fn review(&mut self, now_us: u64) {
-        self.reviewed_us = now_us;
+    pub fn check_health(&mut self, now_us: u64) {
+        self.checked_us = now_us;
         if !self.leads() {
             return;
         }
@@ -115,19 +118,19 @@ impl Report {
             let mut agents = std::mem::take(&mut fleet.agents);
             agents.retain(|name, agent| {
                 // The fleet's history is bounded, so a lagging agent keeps its own timestamp.
-                agent.owes_generation_us = fleet.owed_since_us(agent, Lane::Configuration);
-                agent.owes_members_us = fleet.owed_since_us(agent, Lane::Members);
+                agent.generation_pending_since_us = fleet.pending_since_us(agent, Lane::Configuration);
+                agent.members_pending_since_us = fleet.pending_since_us(agent, Lane::Members);
                 let state = fleet.state_of(agent, now_us);
                 let is_stuck = state != AgentState::Current;
-                if is_stuck && agent.reviewed.0 == AgentState::Current {
-                    let (node, why) = (agent.node(), fleet.trouble_of(agent, now_us));
+                if is_stuck && agent.last_health.0 == AgentState::Current {
+                    let (node, why) = (agent.node(), fleet.stuck_reason(agent, now_us));
                     tracing::warn!(fleet = %fleet_name, agent = name, node, state = state.as_str(), why, "agent is not current");
-                } else if !is_stuck && agent.reviewed.0 != state {
+                } else if !is_stuck && agent.last_health.0 != state {
                     tracing::info!(fleet = %fleet_name, agent = name, node = agent.node(), "agent is current");
                 }
-                let reviewed = (state, fleet.behind_us(agent, now_us).map_or(0, rounded_seconds));
-                let stays = agent.connected || agent.pod.is_some() || now_us.saturating_sub(agent.last_seen_us) < MISSED_US;
-                self.revision += u64::from(std::mem::replace(&mut agent.reviewed, reviewed) != reviewed || !stays);
+                let last_health = (state, fleet.behind_us(agent, now_us).map_or(0, rounded_seconds));
+                let stays = agent.connected || agent.pod.is_some() || now_us.saturating_sub(agent.last_seen_us) < ABSENT_RETENTION_US;
+                self.revision += u64::from(std::mem::replace(&mut agent.last_health, last_health) != last_health || !stays);
                 stays
             });
             fleet.agents = agents;
@@ -150,7 +153,7 @@ mod tests {
     use translate::FleetName;
 
     use super::*;
-    use crate::report::{AgentNews, ProxyPod};
+    use crate::report::{AgentEvent, ProxyPod};
 
     const SECOND: u64 = 1_000_000;
     const ROOT: Digest = Digest([0; 32]);
@@ -166,18 +169,18 @@ mod tests {
         report.published(&fleet(), &published, now_us, BTreeSet::new());
     }
 
-    fn applied(generation: u64) -> AgentNews {
-        AgentNews::Applied { version: Version::new(1, generation), root: ROOT, not_live: Vec::new() }
+    fn applied(generation: u64) -> AgentEvent {
+        AgentEvent::Applied { version: Version::new(1, generation), root: ROOT, not_live: Vec::new() }
     }
 
     /// Returns a report in which agent `a` has applied generation 1.
     fn current() -> Report {
         let mut report = Report::default();
-        report.begin_fleet(&fleet(), Version::new(1, 0));
+        report.add_fleet(&fleet(), Version::new(1, 0));
         publish(&mut report, 1, 0);
-        report.news(&fleet(), "a", 0, AgentNews::Welcomed { session: 1 });
-        report.news(&fleet(), "a", 0, applied(1));
-        report.review(0);
+        report.record(&fleet(), "a", 0, AgentEvent::Welcomed { session: 1 });
+        report.record(&fleet(), "a", 0, applied(1));
+        report.check_health(0);
         report
     }
 
@@ -186,26 +189,26 @@ mod tests {
     }
 
     #[test]
-    fn the_first_heartbeat_without_an_answer_names_an_agent_and_answers_wake_nobody() {
+    fn a_missed_heartbeat_marks_an_agent_absent_and_replies_keep_the_revision() {
         let mut report = current();
-        report.news(&fleet(), "a", 0, AgentNews::Heartbeats { every_ms: 5_000 });
+        report.record(&fleet(), "a", 0, AgentEvent::Heartbeats { every_ms: 5_000 });
         let revision = report.revision();
-        report.news(&fleet(), "a", 5 * SECOND, AgentNews::Heard { proxy_down: false });
-        report.review(11 * SECOND);
+        report.record(&fleet(), "a", 5 * SECOND, AgentEvent::HeartbeatReply { proxy_down: false });
+        report.check_health(11 * SECOND);
         assert_eq!((states(&report, 11 * SECOND), report.revision()), (vec![AgentState::Current], revision));
-        report.review(11 * SECOND + 1);
+        report.check_health(11 * SECOND + 1);
         assert_eq!((states(&report, 11 * SECOND + 1), report.revision()), (vec![AgentState::Absent], revision + 1));
     }
 
     #[test]
-    fn who_is_always_one_step_behind_is_current_and_who_stands_still_ages_however_much_is_published() {
+    fn lag_grows_only_for_an_agent_that_makes_no_progress() {
         let mut report = current();
-        report.news(&fleet(), "b", 0, AgentNews::Welcomed { session: 2 });
+        report.record(&fleet(), "b", 0, AgentEvent::Welcomed { session: 2 });
         for generation in 2..=5_000 {
             let now_us = generation * SECOND / 10;
             publish(&mut report, generation, now_us);
-            report.news(&fleet(), "b", now_us, applied(generation - 1));
-            report.review(now_us);
+            report.record(&fleet(), "b", now_us, applied(generation - 1));
+            report.check_health(now_us);
         }
         assert_eq!(states(&report, 500 * SECOND), [AgentState::Lagging, AgentState::Current]);
         let oldest = report.fleets()[&fleet()].oldest_unacknowledged_us(Lane::Configuration, 500 * SECOND);
@@ -213,14 +216,19 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_is_missed_as_long_as_its_pod_runs_even_if_it_never_came() {
+    fn an_agent_is_absent_while_its_pod_runs_even_if_it_never_connected() {
         let mut report = current();
         report.set_expected_pods(&fleet(), [("never".to_owned(), ProxyPod::default())].into(), 0);
         assert_eq!(states(&report, 0), [AgentState::Current, AgentState::Absent], "a pod that is ending still serves");
-        report.news(&fleet(), "a", 0, AgentNews::Gone { session: 1, why: "ended".to_owned(), silent: false });
+        report.record(
+            &fleet(),
+            "a",
+            0,
+            AgentEvent::Disconnected { session: 1, why: "ended".to_owned(), silent: false },
+        );
         assert_eq!(states(&report, 0), [AgentState::Absent]);
-        report.review(2 * MISSED_US);
-        assert_eq!(states(&report, 2 * MISSED_US), [AgentState::Absent]);
+        report.check_health(2 * ABSENT_RETENTION_US);
+        assert_eq!(states(&report, 2 * ABSENT_RETENTION_US), [AgentState::Absent]);
         report.set_expected_pods(&fleet(), [].into(), 0);
         assert_eq!(states(&report, 0), []);
     }

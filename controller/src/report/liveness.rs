@@ -7,17 +7,17 @@ use std::collections::BTreeSet;
 
 use config::{Kind, PoolName, ResourceId};
 use proxy_api::admin::NotLive;
-use status::{AgentState, AtAgent, BackendStatus, Liveness, Served, Why};
+use status::{AgentLiveness, AgentState, BackendStatus, Liveness, Served, Why};
 use translate::{BackendRef, Draft, FleetName, Members, ObjectId};
 
 use super::{Agent, FleetReport, Report};
 use crate::fleets::Fleets;
 
 /// The maximum number of agents named in an object's status.
-pub(crate) const NAMED: usize = 20;
+pub(crate) const MAX_NAMED_AGENTS: usize = 20;
 
 /// What an agent of one fleet must have applied for an object to be live.
-struct Needs<'a> {
+struct Requirements<'a> {
     name: &'a FleetName,
     fleet: &'a FleetReport,
     resources: Vec<&'a ResourceId>,
@@ -38,59 +38,61 @@ fn pools(draft: &Draft) -> impl Iterator<Item = PoolName> {
     pools.filter_map(|(_, id)| PoolName::from_name(&id.name).ok())
 }
 
-impl Needs<'_> {
+impl Requirements<'_> {
     /// Returns the agent's rejection that affects the object. Waiting does not resolve it.
-    fn refusal(&self, agent: &Agent) -> Option<String> {
-        if let Some(refusal) = agent.refused.as_ref().filter(|_| self.fleet.applied_by(agent) < self.generation) {
+    fn rejection(&self, agent: &Agent) -> Option<String> {
+        if let Some(rejection) = agent.refused.as_ref().filter(|_| self.fleet.applied_by(agent) < self.generation) {
             return Some(format!(
-                "it refused generation {}: {} ({})",
-                refusal.version.generation, refusal.message, refusal.code
+                "the agent rejected generation {}: {} ({})",
+                rejection.version.generation, rejection.message, rejection.code
             ));
         }
         if let Some((set, message)) = self.sets.iter().find_map(|set| agent.refused_sets.get_key_value(set)) {
-            return Some(format!("it refused the endpoints of {set}: {message}"));
+            return Some(format!("the agent rejected the endpoints of {set}: {message}"));
         }
         // Avoids formatting resource names in the common case.
         if agent.not_live.is_empty() {
             return None;
         }
         let own = self.resources.iter().find_map(|id| agent.not_live.get(&id.to_string()));
-        let unlisted = || agent.lists_too_much.then(|| "more is not live there than a verdict can list".to_owned());
-        own.or_else(|| agent.dead_listeners().next()).map(not_live).or_else(unlisted)
+        let unlisted =
+            || agent.not_live_truncated.then(|| "the agent's list of failed resources is truncated".to_owned());
+        own.or_else(|| agent.failed_listeners().next()).map(not_live).or_else(unlisted)
     }
 
     /// Builds the status entry for an agent; the object is live unless a reason is given.
-    fn at(&self, name: &str, agent: &Agent, lack: Option<String>, now_us: u64) -> AtAgent {
-        let since_us = agent.history.reached(self.generation).filter(|_| lack.is_none());
-        AtAgent {
+    fn at(&self, name: &str, agent: &Agent, not_live_reason: Option<String>, now_us: u64) -> AgentLiveness {
+        let since_us = agent.history.reached(self.generation).filter(|_| not_live_reason.is_none());
+        AgentLiveness {
             fleet: self.name.to_string(),
             agent: name.to_owned(),
             node: agent.node().to_owned(),
             state: self.fleet.state_of(agent, now_us),
-            live: lack.is_none(),
-            for_ms: since_us.map(|since| now_us.saturating_sub(since.max(agent.mended_us)) / 1_000),
-            why: lack.unwrap_or_default(),
+            live: not_live_reason.is_none(),
+            for_ms: since_us.map(|since| now_us.saturating_sub(since.max(agent.recovered_us)) / 1_000),
+            why: not_live_reason.unwrap_or_default(),
         }
     }
 
     /// Returns why the object is not live on an agent.
-    fn lack(&self, agent: &Agent, now_us: u64) -> Option<String> {
+    fn not_live_reason(&self, agent: &Agent, now_us: u64) -> Option<String> {
         let applied = self.fleet.applied_by(agent);
-        if let Some(why) = self.disabled.or_else(|| agent.out_of_touch(now_us)) {
+        if let Some(why) = self.disabled.or_else(|| agent.unavailable_reason(now_us)) {
             Some(why.to_owned())
-        } else if let Some(why) = self.refusal(agent) {
+        } else if let Some(why) = self.rejection(agent) {
             Some(why)
         } else if applied < self.generation {
-            Some(format!("it runs generation {applied}, and this version came with generation {}", self.generation))
+            Some(format!("the proxy runs generation {applied}; this version needs generation {}", self.generation))
         } else {
-            (agent.member_version < self.member_version).then(|| "it does not have the newest endpoints".to_owned())
+            (agent.member_version < self.member_version)
+                .then(|| "the proxy does not have the newest endpoints".to_owned())
         }
     }
 }
 
 impl Report {
     /// Returns the object's requirements in each of its fleets.
-    fn needs<'a>(&'a self, object: &'a ObjectId, desired: &'a Fleets) -> impl Iterator<Item = Needs<'a>> {
+    fn requirements<'a>(&'a self, object: &'a ObjectId, desired: &'a Fleets) -> impl Iterator<Item = Requirements<'a>> {
         let drafts = self.drafts.get(object).into_iter();
         drafts.flat_map(|draft| draft.fleets.iter().map(move |name| (draft, name))).filter_map(move |(draft, name)| {
             let fleet = self.fleets.get(name)?;
@@ -100,18 +102,18 @@ impl Report {
             let sets: Vec<_> = pools(draft).map(|pool| translate::set_name(&pool).to_string()).collect();
             let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
             let disabled = if draft.served == translate::Served::Refused {
-                Some("the controller refused it")
+                Some("the controller rejected the object")
             } else if self.is_superseded(object) {
-                Some("its newest version cannot be used, and the one before is served")
+                Some("the newest version is invalid; the previous one is served")
             } else if resources.is_empty() {
-                Some("nothing of it is in the configuration")
+                Some("the object produces no configuration")
             } else {
                 resources
                     .iter()
                     .any(|id| fleet.is_quarantined(id))
-                    .then_some("it stopped a proxy, and all answer it with 503")
+                    .then_some("the object crashed a proxy and is quarantined; it returns 503")
             };
-            Some(Needs { name, fleet, resources, generation, sets, member_version, disabled })
+            Some(Requirements { name, fleet, resources, generation, sets, member_version, disabled })
         })
     }
 
@@ -121,12 +123,12 @@ impl Report {
             return None;
         }
         let mut liveness = Liveness::default();
-        for needs in self.needs(object, desired) {
-            for (name, agent) in &needs.fleet.agents {
+        for requirements in self.requirements(object, desired) {
+            for (name, agent) in &requirements.fleet.agents {
                 liveness.of += 1;
-                if needs.lack(agent, now_us).is_none() {
+                if requirements.not_live_reason(agent, now_us).is_none() {
                     liveness.live += 1;
-                } else if liveness.lagging.len() < NAMED {
+                } else if liveness.lagging.len() < MAX_NAMED_AGENTS {
                     liveness.lagging.push(name.clone());
                 }
             }
@@ -143,22 +145,24 @@ impl Report {
         sets: Vec<String>,
         desired: &Fleets,
         now_us: u64,
-    ) -> Vec<AtAgent> {
+    ) -> Vec<AgentLiveness> {
         let Some(fleet) = self.fleets.get(name) else { return Vec::new() };
         let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
         let resources = resources.iter().collect();
-        let needs = Needs { name, fleet, resources, generation, sets, member_version, disabled: None };
+        let requirements = Requirements { name, fleet, resources, generation, sets, member_version, disabled: None };
         let agents = fleet.agents.iter().map(|(name, agent)| {
             // A lagging agent may have all these resources and still serve a deleted route.
             let is_behind = matches!(fleet.state_of(agent, now_us), AgentState::Lagging | AgentState::Refused);
-            let lack = needs.lack(agent, now_us).or_else(|| is_behind.then(|| fleet.trouble_of(agent, now_us)));
-            needs.at(name, agent, lack, now_us)
+            let not_live_reason = requirements
+                .not_live_reason(agent, now_us)
+                .or_else(|| is_behind.then(|| fleet.stuck_reason(agent, now_us)));
+            requirements.at(name, agent, not_live_reason, now_us)
         });
         agents.collect()
     }
 
     /// Returns whether the latest version of an object is completely in the configuration.
-    pub(crate) fn is_whole(&self, object: &ObjectId) -> bool {
+    pub(crate) fn is_fully_served(&self, object: &ObjectId) -> bool {
         self.served(object) == Served::Full && !self.is_superseded(object)
     }
 
@@ -168,15 +172,15 @@ impl Report {
     }
 
     /// Returns whether waiting cannot make an object live everywhere. `any_rejections` is [`Report::has_rejections`].
-    pub(crate) fn is_unserved(&self, object: &ObjectId, desired: &Fleets, verdicts: bool) -> bool {
-        let is_refused = |needs: Needs<'_>| {
-            needs.fleet.agents.values().any(|agent| agent.connected && needs.refusal(agent).is_some())
+    pub(crate) fn is_unserved(&self, object: &ObjectId, desired: &Fleets, any_rejections: bool) -> bool {
+        let is_refused = |requirements: Requirements<'_>| {
+            requirements.fleet.agents.values().any(|agent| agent.connected && requirements.rejection(agent).is_some())
         };
-        !self.is_whole(object) || verdicts && self.needs(object, desired).any(is_refused)
+        !self.is_fully_served(object) || any_rejections && self.requirements(object, desired).any(is_refused)
     }
 
     /// Names an unreadable manifest that may hold a newer version of the object or its backends.
-    fn unreadable_beside(&self, object: &ObjectId) -> Option<String> {
+    fn unreadable_dependency(&self, object: &ObjectId) -> Option<String> {
         let is_backend = |other: &&ObjectId| {
             matches!(other.kind(), "Service" | "EndpointSlice") && other.key().namespace == object.key().namespace
         };
@@ -185,28 +189,30 @@ impl Report {
     }
 
     /// Returns where an object is live and why not, or `None` if it has no status.
-    pub fn why(&self, object: &ObjectId, unfollowed: Option<String>, desired: &Fleets, now_us: u64) -> Option<Why> {
-        let is_listed = self.in_force.contains_key(object) && super::LISTED_KINDS.contains(&object.kind());
+    pub fn why(&self, object: &ObjectId, watch_error: Option<String>, desired: &Fleets, now_us: u64) -> Option<Why> {
+        let is_listed = self.active.contains_key(object) && super::LISTED_KINDS.contains(&object.kind());
         if !is_listed && !self.is_ours(object) {
             return None;
         }
         let mut agents = Vec::new();
-        for needs in self.needs(object, desired) {
-            agents.extend(
-                needs.fleet.agents.iter().map(|(name, agent)| needs.at(name, agent, needs.lack(agent, now_us), now_us)),
-            );
+        for requirements in self.requirements(object, desired) {
+            agents.extend(requirements.fleet.agents.iter().map(|(name, agent)| {
+                requirements.at(name, agent, requirements.not_live_reason(agent, now_us), now_us)
+            }));
         }
         agents.sort_by_key(|agent| agent.live);
         let backends = self.drafts.get(object).into_iter().flat_map(|draft| pools(draft)).filter_map(|pool| {
             let backend = BackendRef { namespace: pool.namespace, service: pool.service, port: pool.port };
             Some(backend_status(&backend, self.backends.get(&backend)?))
         });
-        let doubt = self.held.clone().or(unfollowed).or_else(|| self.unreadable_beside(object));
+        let stale_reason = self.paused.clone().or(watch_error).or_else(|| self.unreadable_dependency(object));
         Some(Why {
             object: self.object_status(object, desired, now_us),
-            generation: self.in_force.get(object).copied().unwrap_or(0),
-            live: doubt.is_none() && self.is_whole(object) && agents.first().is_some_and(|worst| worst.live),
-            doubt,
+            generation: self.active.get(object).copied().unwrap_or(0),
+            live: stale_reason.is_none()
+                && self.is_fully_served(object)
+                && agents.first().is_some_and(|worst| worst.live),
+            stale_reason,
             agents,
             backends: backends.collect(),
         })

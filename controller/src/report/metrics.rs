@@ -11,7 +11,7 @@ use crate::telemetry::metrics::{Registry, Series, seconds};
 use crate::telemetry::timeline::Lane;
 
 /// The maximum number of `agent_stuck` series per fleet.
-const NAMED: usize = 20;
+const MAX_NAMED_AGENTS: usize = 20;
 /// The maximum number of expiry series on each side of now.
 const MAX_EXPIRY_SERIES: usize = 50;
 
@@ -33,28 +33,28 @@ struct Gauges {
     member_sets: Series<Count, 1>,
     objects: Series<Count, 1>,
     findings: Series<Count, 1>,
-    held: Count,
+    paused: Count,
     certificates: Series<Count, 1>,
-    certificate_ends: Series<Gauge, 2>,
+    certificate_expiries: Series<Gauge, 2>,
 }
 
 impl Gauges {
     fn new(registry: &mut Registry) -> Gauges {
         let new = Count::default;
         Gauges {
-            oldest: registry.series("oldest_unacknowledged_seconds", ["fleet", "lane"], "Age of the oldest publication that a connected agent has not acknowledged; 0 without one. On the leader only", Gauge::default),
-            agents: registry.series("agents", ["fleet", "state"], &format!("Agents by state: `{}`. On the leader only", AgentState::ALL.map(AgentState::as_str).join("`, `")), new),
-            stuck: registry.series("agent_stuck", ["fleet", "agent", "node", "state"], &format!("1 for an agent that is not current; at most {NAMED} of a fleet. On the leader only"), new),
+            oldest: registry.series("oldest_unacknowledged_seconds", ["fleet", "lane"], "Age of the oldest publication that a connected agent has not acknowledged; 0 if there is none. Leader only", Gauge::default),
+            agents: registry.series("agents", ["fleet", "state"], &format!("Agents by state: `{}`. Leader only", AgentState::ALL.map(AgentState::as_str).join("`, `")), new),
+            stuck: registry.series("agent_stuck", ["fleet", "agent", "node", "state"], &format!("1 for an agent that is not current; at most {MAX_NAMED_AGENTS} per fleet. Leader only"), new),
             leader: registry.add("leader", &[], "1 while this replica is the leader. If the sum over all replicas stays 0, no changes are being pushed", new()),
             generation: registry.series("generation", ["fleet"], "Generation of the desired configuration in its epoch", new),
             epoch: registry.series("epoch", ["fleet"], "Epoch of the desired configuration; each new leader raises it", new),
             resources: registry.series("resources", ["fleet"], "Resources of the desired configuration", new),
-            member_sets: registry.series("member_sets", ["fleet"], "Member sets that are desired", new),
-            objects: registry.series("objects", ["kind"], "Objects in force", new),
-            findings: registry.series("findings", ["reason"], "Findings about objects and files that hold now", new),
-            held: registry.add("updates_paused", &[], "1 while the shrink guard holds the world back, or a part of it", new()),
+            member_sets: registry.series("member_sets", ["fleet"], "Member sets in the desired state", new),
+            objects: registry.series("objects", ["kind"], "Active objects", new),
+            findings: registry.series("findings", ["reason"], "Current findings on objects and files", new),
+            paused: registry.add("updates_paused", &[], "1 while the mass-deletion guard has paused updates", new()),
             certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for each fleet, by state: `valid`, `expiring`, `expired`", new),
-            certificate_ends: registry.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("When a certificate from a Secret ends; of the {MAX_EXPIRY_SERIES} that end next and the {MAX_EXPIRY_SERIES} that expired last"), Gauge::default),
+            certificate_expiries: registry.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("Unix time at which a served certificate expires, for the {MAX_EXPIRY_SERIES} that expire next and the {MAX_EXPIRY_SERIES} that expired last"), Gauge::default),
         }
     }
 
@@ -67,11 +67,11 @@ impl Gauges {
         for (kind, count) in report.read(|report| report.objects_by_kind().clone()) {
             self.objects.of([&kind]).set(count as u64);
         }
-        let (findings, held) = report.read(|report| (report.findings_by_reason(), report.held().is_some()));
+        let (findings, paused) = report.read(|report| (report.findings_by_reason(), report.paused().is_some()));
         for (reason, count) in findings {
             self.findings.of([reason]).set(count as u64);
         }
-        self.held.set(held.into());
+        self.paused.set(paused.into());
         self.update_certificates(report);
         for target in fleets.targets() {
             let (name, Some(fleet)) = (target.fleet.to_string(), fleets.get(&target.fleet)) else { continue };
@@ -97,9 +97,9 @@ impl Gauges {
         for state in Expiry::ALL {
             self.certificates.of([state.as_str()]).set(report.read(|report| report.count_certificates(state)) as u64);
         }
-        self.certificate_ends.clear();
-        for ((fleet, id), end) in report.read(|report| report.nearest_ends(MAX_EXPIRY_SERIES)) {
-            self.certificate_ends.of([&fleet.to_string(), id.name.as_str()]).set(end);
+        self.certificate_expiries.clear();
+        for ((fleet, id), end) in report.read(|report| report.nearest_expiries(MAX_EXPIRY_SERIES)) {
+            self.certificate_expiries.of([&fleet.to_string(), id.name.as_str()]).set(end);
         }
     }
 
@@ -128,12 +128,12 @@ impl Gauges {
             let agents = fleet.agents.iter().filter(|agent| agent.state == state);
             self.agents.of([&fleet.name, state.as_str()]).set(agents.clone().count() as u64);
             if state != AgentState::Current {
-                stuck.extend(agents.take(NAMED).enumerate());
+                stuck.extend(agents.take(MAX_NAMED_AGENTS).enumerate());
             }
         }
         // Interleave the states, so that many absent agents cannot hide one that rejects pushes.
         stuck.sort_by_key(|(turn, _)| *turn);
-        for (_, agent) in stuck.iter().take(NAMED) {
+        for (_, agent) in stuck.iter().take(MAX_NAMED_AGENTS) {
             self.stuck.of([&fleet.name, &agent.name, &agent.node, agent.state.as_str()]).set(1);
         }
     }
@@ -146,14 +146,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn few_agents_are_named_and_one_of_each_state_is_among_them() {
+    fn stuck_agent_series_are_bounded_and_cover_every_state() {
         let states = std::iter::repeat_n(AgentState::Absent, 100).chain([AgentState::Refused, AgentState::Current]);
         let agent = |(number, state)| AgentStatus { name: format!("pod-{number}"), state, ..AgentStatus::default() };
         let mut registry = Registry::default();
         Gauges::new(&mut registry)
             .count(&FleetStatus { agents: states.enumerate().map(agent).collect(), ..FleetStatus::default() });
         let text = registry.text();
-        assert_eq!(text.matches("agent_stuck{").count(), NAMED);
+        assert_eq!(text.matches("agent_stuck{").count(), MAX_NAMED_AGENTS);
         assert!(text.contains("pod-100") && !text.contains("pod-101"), "{text}");
     }
 }

@@ -9,13 +9,13 @@ mod document;
 pub(crate) mod events;
 mod health;
 mod liveness;
-mod marks;
 pub(crate) mod metrics;
-mod objects;
+mod object_log;
 mod proxy_fleets;
 mod rejections;
 mod shared;
-pub(crate) mod subjects;
+pub(crate) mod status_targets;
+mod version_times;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -27,16 +27,16 @@ use push::server_session::Role;
 use translate::few::Set;
 use translate::{BackendRef, Change, Delta, Draft, FleetName, Members, ObjectId};
 
-pub use agents::{Agent, AgentNews, ExpectedPods, ProxyPod, Refusal};
-use marks::Marks;
+pub use agents::{Agent, AgentEvent, ExpectedPods, ProxyPod, Rejection};
 pub use shared::SharedReport;
+use version_times::VersionTimes;
 pub use view::StatusView;
 
 /// The result of publishing the CA bundle's ConfigMap, by namespace.
 pub(crate) type CaBundleStatus = BTreeMap<String, Result<(), String>>;
 
 /// The maximum number of failing objects in a response, and of rejections per agent.
-pub(crate) const TROUBLES: usize = 100;
+pub(crate) const MAX_LISTED: usize = 100;
 
 /// Kinds that the status document lists even if they belong to another controller.
 const LISTED_KINDS: [&str; 7] = ["Ingress", "Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
@@ -52,17 +52,17 @@ pub struct FleetReport {
     pub member_version: u64,
     /// The agents by name.
     pub agents: BTreeMap<String, Agent>,
-    standing: agents::Standing,
+    applied_counts: agents::AppliedCounts,
     /// Resources that crashed a proxy, by `kind/name`, with their source objects.
     pub quarantined: BTreeMap<String, BTreeSet<ObjectRef>>,
     /// The agent whose proxy each quarantined resource crashed.
-    pub stopped: BTreeMap<String, String>,
+    pub crashed_on: BTreeMap<String, String>,
     /// The objects changed by each generation that some agent has not applied yet.
-    waiting: BTreeMap<u64, Waiting>,
+    waiting: BTreeMap<u64, PendingGeneration>,
     /// When the generations of this epoch were published.
-    generations: Marks<{ objects::GENERATIONS }>,
+    generations: VersionTimes<{ object_log::GENERATIONS }>,
     /// When the member versions were published.
-    member_versions: Marks<{ objects::GENERATIONS }>,
+    member_versions: VersionTimes<{ object_log::GENERATIONS }>,
     /// The generation in which each object's draft last changed. Its resources may not show this: it can lose one, or
     /// win a path because another object was deleted.
     redrafted: HashMap<ObjectId, u64>,
@@ -78,7 +78,7 @@ impl FleetReport {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Waiting {
+struct PendingGeneration {
     published_at_us: u64,
     objects: BTreeSet<ObjectId>,
 }
@@ -90,9 +90,9 @@ pub struct Report {
     /// Objects that have a warning or are not fully served.
     warned: BTreeSet<ObjectId>,
     /// All active objects, with the `metadata.generation` that their drafts describe.
-    in_force: BTreeMap<ObjectId, i64>,
+    active: BTreeMap<ObjectId, i64>,
     /// Generations of objects whose translation is not published yet.
-    coming: Vec<(ObjectId, i64)>,
+    unpublished: Vec<(ObjectId, i64)>,
     objects_by_kind: BTreeMap<String, usize>,
     /// Objects whose last change made the translation panic.
     pub(crate) faults: BTreeSet<ObjectId>,
@@ -109,13 +109,13 @@ pub struct Report {
     /// This replica's role, or `None` without leader election.
     role: Option<Role>,
     /// The time of the last [`Report::check_health`].
-    reviewed_us: u64,
+    checked_us: u64,
     ca_bundles: CaBundleStatus,
     /// The status writer's view of the API server.
-    pub(crate) subjects: subjects::Subjects,
-    held: Option<String>,
+    pub(crate) status_targets: status_targets::StatusTargets,
+    paused: Option<String>,
     /// Whether the last stream to close did so because heartbeats timed out.
-    lost_in_silence: bool,
+    last_disconnect_timed_out: bool,
     revision: u64,
 }
 
@@ -136,7 +136,7 @@ impl Report {
             self.fleets
                 .values_mut()
                 .flat_map(|fleet| fleet.agents.values_mut())
-                .for_each(|agent| agent.came_us = now_us);
+                .for_each(|agent| agent.connected_us = now_us);
         }
         self.role = Some(role);
         self.revision += 1;
@@ -155,8 +155,8 @@ impl Report {
     }
 
     /// Returns why the mass-deletion guard has paused updates, if it has.
-    pub fn held(&self) -> Option<&str> {
-        self.held.as_deref()
+    pub fn paused(&self) -> Option<&str> {
+        self.paused.as_deref()
     }
 
     /// Returns the fleets by name.
@@ -165,18 +165,18 @@ impl Report {
     }
 
     /// Returns whether any agent is connected.
-    pub fn is_anyone_connected(&self) -> bool {
-        self.fleets.values().any(|fleet| !fleet.standing.is_empty())
+    pub fn has_connected_agents(&self) -> bool {
+        self.fleets.values().any(|fleet| !fleet.applied_counts.is_empty())
     }
 
     /// Returns whether any existing fleet has an agent, connected or not.
-    pub fn knows_an_agent(&self) -> bool {
+    pub fn has_agents(&self) -> bool {
         self.fleets.values().any(|fleet| !fleet.agents.is_empty())
     }
 
     /// Returns whether no agent is connected and the last one timed out, which suggests a network partition.
-    pub fn is_cut_off(&self) -> bool {
-        self.lost_in_silence && !self.is_anyone_connected()
+    pub fn is_partitioned(&self) -> bool {
+        self.last_disconnect_timed_out && !self.has_connected_agents()
     }
 
     /// Returns the number of active objects of each kind.
@@ -196,15 +196,15 @@ impl Report {
     }
 
     /// Records why updates are paused, or that they resumed.
-    pub fn set_held(&mut self, held: Option<String>) {
-        if self.held == held {
+    pub fn set_paused(&mut self, paused: Option<String>) {
+        if self.paused == paused {
             return;
         }
-        match &held {
-            Some(why) => tracing::warn!(why, "the world is held"),
-            None => tracing::info!("the world is not held any more"),
+        match &paused {
+            Some(why) => tracing::warn!(why, "mass deletion detected; updates paused"),
+            None => tracing::info!("updates resumed"),
         }
-        self.held = held;
+        self.paused = paused;
         self.revision += 1;
     }
 
@@ -213,7 +213,7 @@ impl Report {
         for change in changes {
             let Some(id) = change.object_id() else { continue };
             self.faults.remove(&id);
-            self.subjects.changes(&id);
+            self.status_targets.changes(&id);
             if !self.objects_by_kind.contains_key(id.kind()) {
                 self.objects_by_kind.insert(id.kind().to_owned(), 0);
             }
@@ -222,14 +222,14 @@ impl Report {
                 if id.kind() == "ProxyFleet" {
                     self.proxy_fleets.insert(id.clone());
                 }
-                self.coming.push((id.clone(), object.metadata().generation));
-                self.in_force.entry(id).or_insert_with(|| {
+                self.unpublished.push((id.clone(), object.metadata().generation));
+                self.active.entry(id).or_insert_with(|| {
                     *count += 1;
                     0
                 });
             } else {
                 self.proxy_fleets.remove(&id);
-                *count -= usize::from(self.in_force.remove(&id).is_some());
+                *count -= usize::from(self.active.remove(&id).is_some());
             }
             self.revision += 1;
         }
@@ -239,20 +239,20 @@ impl Report {
     /// Records a translation result. Returns the objects whose draft was replaced or removed, for
     /// [`Report::redrafted`].
     pub fn translated(&mut self, delta: &Delta) -> Vec<ObjectId> {
-        for (object, generation) in std::mem::take(&mut self.coming) {
-            self.in_force.entry(object).and_modify(|known| *known = generation);
+        for (object, generation) in std::mem::take(&mut self.unpublished) {
+            self.active.entry(object).and_modify(|known| *known = generation);
             self.revision += 1;
         }
-        let is_few = delta.drafts.len() <= objects::TALK;
+        let is_few = delta.drafts.len() <= object_log::MAX_LOGGED_OBJECTS;
         let mut redrafted = Vec::new();
         for (reference, draft) in &delta.drafts {
             let old = match draft {
                 Some(draft) => self.drafts.insert(reference.clone(), Arc::clone(draft)),
                 None => self.drafts.remove(reference),
             };
-            self.subjects.touch(reference);
+            self.status_targets.mark_dirty(reference);
             self.relink(reference, old.as_deref(), draft.as_deref());
-            if draft.as_deref().is_some_and(objects::has_warning) {
+            if draft.as_deref().is_some_and(object_log::has_warning) {
                 self.warned.insert(reference.clone());
             } else {
                 self.warned.remove(reference);
@@ -260,7 +260,7 @@ impl Report {
             redrafted.extend(old.is_some().then(|| reference.clone()));
             // All replicas get the same result, so only the leader logs it.
             if is_few && self.leads() {
-                objects::log_draft(reference, old.as_deref(), draft.as_deref());
+                object_log::log_draft(reference, old.as_deref(), draft.as_deref());
             }
         }
         if !is_few {
@@ -332,14 +332,14 @@ impl Report {
             for finding in &findings {
                 if !old.contains(finding) {
                     let FileFinding { document, line, reason, message, .. } = finding;
-                    tracing::warn!(file = %path, document, line, reason, why = message, "a manifest cannot be used");
+                    tracing::warn!(file = %path, document, line, reason, why = message, "invalid manifest");
                 }
                 if let Some(object) = &finding.object {
                     self.files_about.entry(object.into()).or_default().insert(path.clone());
                 }
             }
             if findings.is_empty() {
-                tracing::info!(file = %path, "the file has no findings any more");
+                tracing::info!(file = %path, "manifest errors resolved");
                 self.files.remove(&path);
             } else {
                 self.files.insert(path, findings);
@@ -349,18 +349,18 @@ impl Report {
     }
 
     /// Adds a fleet without agents.
-    pub fn begin_fleet(&mut self, name: &FleetName, version: push::Version) {
+    pub fn add_fleet(&mut self, name: &FleetName, version: push::Version) {
         self.revision += 1;
         self.fleets.insert(name.clone(), FleetReport { version, ..FleetReport::default() });
     }
 
     /// Removes a fleet. Later events from its agents are ignored.
-    pub fn end_fleet(&mut self, name: &FleetName) {
+    pub fn remove_fleet(&mut self, name: &FleetName) {
         self.revision += 1;
         self.fleets.remove(name);
-        self.certificates.end_fleet(name);
+        self.certificates.remove_fleet(name);
         // Its agents are disconnected on purpose, which must not look like a network partition.
-        self.lost_in_silence = false;
+        self.last_disconnect_timed_out = false;
     }
 
     /// Returns a fleet for modification and increments the revision.
@@ -383,16 +383,16 @@ impl Report {
             // Generations restart in each epoch.
             fleet.waiting.clear();
             fleet.redrafted.clear();
-            fleet.generations = Marks::default();
+            fleet.generations = VersionTimes::default();
         }
-        fleet.generations.note(published.version.generation, now_us);
-        fleet.member_versions.note(published.member_version, now_us);
+        fleet.generations.insert(published.version.generation, now_us);
+        fleet.member_versions.insert(published.member_version, now_us);
         fleet.version = published.version;
         fleet.root = published.root.short();
         fleet.member_version = published.member_version;
         if grew && !objects.is_empty() {
-            fleet.waiting.insert(published.version.generation, Waiting { published_at_us: now_us, objects });
-            while fleet.waiting.len() > objects::GENERATIONS {
+            fleet.waiting.insert(published.version.generation, PendingGeneration { published_at_us: now_us, objects });
+            while fleet.waiting.len() > object_log::GENERATIONS {
                 fleet.waiting.pop_first();
             }
         }

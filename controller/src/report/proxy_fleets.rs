@@ -10,13 +10,13 @@ use super::health::rounded_seconds;
 use super::{Agent, CaBundleStatus, FleetReport, Report};
 
 /// The maximum length of `status.stuckAgents`.
-const NAMED: usize = 20;
+const MAX_NAMED_AGENTS: usize = 20;
 
 impl Report {
     /// Records the result of publishing the CA bundle.
-    pub(crate) fn set_ca_bundles(&mut self, told: CaBundleStatus) {
-        if self.ca_bundles != told {
-            self.ca_bundles = told;
+    pub(crate) fn set_ca_bundles(&mut self, result: CaBundleStatus) {
+        if self.ca_bundles != result {
+            self.ca_bundles = result;
             self.revision += 1;
         }
     }
@@ -24,7 +24,7 @@ impl Report {
     /// Returns the status of every ProxyFleet as of the last health check, without `lastTransitionTime`.
     pub fn proxy_fleets(&self) -> Vec<(FleetName, ProxyFleetStatus)> {
         let statuses = self.proxy_fleets.iter().filter_map(|id| {
-            let (draft, observed_generation) = (self.drafts.get(id)?, *self.in_force.get(id)?);
+            let (draft, observed_generation) = (self.drafts.get(id)?, *self.active.get(id)?);
             let name = FleetName::new(&id.key().namespace, &id.key().name);
             let condition = |kind: &str, status, reason: &str, message: &str| FleetCondition {
                 kind: kind.to_owned(),
@@ -35,19 +35,22 @@ impl Report {
                 last_transition_time: String::new(),
             };
             // An invalid ProxyFleet has no agents and no generation.
-            let figures = self.fleets.get(&name).map(|fleet| fleet.figures(self.reviewed_us)).unwrap_or_default();
+            let agent_summary =
+                self.fleets.get(&name).map(|fleet| fleet.agent_summary(self.checked_us)).unwrap_or_default();
             let of_draft = draft.conditions.iter().map(|c| condition(c.kind, c.status, c.reason, &c.message));
-            let of_trust = self.ca_bundles.get(&*name.namespace).map(|told| match told {
-                Ok(()) => condition("CABundlePublished", true, "Published", "proxies are told whom to trust"),
+            let of_bundle = self.ca_bundles.get(&*name.namespace).map(|result| match result {
+                Ok(()) => condition("CABundlePublished", true, "Published", "the CA bundle ConfigMap is up to date"),
                 Err(why) => condition("CABundlePublished", false, "NotPublished", why),
             });
-            let live = match figures.stuck_agents.first() {
+            let live = match agent_summary.stuck_agents.first() {
                 Some(first) => condition("Live", false, "AgentsStuck", &format!("{}: {}", first.name, first.message)),
-                None if figures.agents == 0 => condition("Live", false, "NoAgents", "no pod of its workload runs"),
-                None => condition("Live", true, "AgentsCurrent", "every proxy serves what is published"),
+                None if agent_summary.agents == 0 => {
+                    condition("Live", false, "NoAgents", "the workload has no running pods")
+                }
+                None => condition("Live", true, "AgentsCurrent", "all proxies serve the current configuration"),
             };
-            let conditions = of_draft.chain(of_trust).chain([live]).collect();
-            Some((name, ProxyFleetStatus { observed_generation, conditions, ..figures }))
+            let conditions = of_draft.chain(of_bundle).chain([live]).collect();
+            Some((name, ProxyFleetStatus { observed_generation, conditions, ..agent_summary }))
         });
         statuses.collect()
     }
@@ -55,9 +58,9 @@ impl Report {
 
 impl FleetReport {
     /// Returns the status fields that derive from the agents.
-    fn figures(&self, now_us: u64) -> ProxyFleetStatus {
-        let in_touch = || self.agents.values().filter(|agent| agent.out_of_touch(now_us).is_none());
-        let not_live: BTreeSet<_> = in_touch().flat_map(|agent| agent.not_live.keys()).collect();
+    fn agent_summary(&self, now_us: u64) -> ProxyFleetStatus {
+        let responsive = || self.agents.values().filter(|agent| agent.unavailable_reason(now_us).is_none());
+        let not_live: BTreeSet<_> = responsive().flat_map(|agent| agent.not_live.keys()).collect();
         let lag_ms = |agent: &Agent| {
             let waits_ms = self.behind_us(agent, now_us).map_or(0, rounded_seconds) * 1_000;
             waits_ms.max(agent.lag_us.unwrap_or(0).div_ceil(1_000))
@@ -66,15 +69,15 @@ impl FleetReport {
         let states = self.agents.iter().map(|(name, agent)| (self.state_of(agent, now_us), name, agent));
         let mut stuck: Vec<_> = states.filter(|(state, ..)| *state != AgentState::Current).collect();
         stuck.sort_by_key(|(state, ..)| *state);
-        let named = stuck.iter().take(NAMED).map(|(state, name, agent)| StuckAgent {
+        let named = stuck.iter().take(MAX_NAMED_AGENTS).map(|(state, name, agent)| StuckAgent {
             name: (*name).clone(),
             node: agent.node().to_owned(),
             state: state.as_str().to_owned(),
-            message: self.trouble_of(agent, now_us),
+            message: self.stuck_reason(agent, now_us),
         });
         ProxyFleetStatus {
             agents: signed(self.agents.len()),
-            current: signed(in_touch().filter(|agent| agent.applied == Some(self.version)).count()),
+            current: signed(responsive().filter(|agent| agent.applied == Some(self.version)).count()),
             generation: signed(self.version.generation),
             lag_seconds: u32::try_from(lag_ms).map_or(f64::MAX, |ms| f64::from(ms) / 1_000.0),
             not_live: signed(not_live.len()),

@@ -12,23 +12,23 @@ use status::{Event, EventType, RefusedStatus};
 use translate::{FleetName, ObjectId, Served};
 
 use super::events::{NOT_LIVE, QUARANTINED};
-use super::{Agent, Refusal, Report, TROUBLES};
+use super::{Agent, MAX_LISTED, Rejection, Report};
 
 /// The maximum number of objects listed for a rejected resource.
-const USERS: usize = 10;
+const MAX_USERS: usize = 10;
 
 impl Agent {
     /// Records a NACK. The agent keeps its previous generation.
-    pub(super) fn record_rejection(&mut self, fleet: &FleetName, agent: &str, refusal: Refusal) {
+    pub(super) fn record_rejection(&mut self, fleet: &FleetName, agent: &str, rejection: Rejection) {
         tracing::warn!(
-            agent, %fleet, version = %refusal.version, code = %refusal.code, transient = refusal.transient,
-            repeats = refusal.transient, why = refusal.message, "agent refused a generation"
+            agent, %fleet, version = %rejection.version, code = %rejection.code, transient = rejection.transient,
+            repeats = rejection.transient, why = rejection.message, "agent rejected a generation"
         );
-        self.refused = Some(refusal);
+        self.refused = Some(rejection);
     }
 
     pub(super) fn record_rejected_set(&mut self, fleet: &FleetName, agent: &str, set: String, message: String) {
-        tracing::warn!(agent, %fleet, set, why = message, "agent refused a member set");
+        tracing::warn!(agent, %fleet, set, why = message, "agent rejected a member set");
         if self.refused_sets.len() < limits::NOT_LIVE {
             self.refused_sets.insert(set, message);
         }
@@ -37,18 +37,18 @@ impl Agent {
 
 impl Report {
     /// Returns an agent's rejections for the status API.
-    pub(super) fn refusals(&self, fleet: &FleetName, agent: &Agent) -> Vec<RefusedStatus> {
+    pub(super) fn rejections(&self, fleet: &FleetName, agent: &Agent) -> Vec<RefusedStatus> {
         let refused = |resource: String, code: &str, message| RefusedStatus {
-            objects: self.users_of(fleet, &resource).take(USERS).map(ToString::to_string).collect(),
+            objects: self.users_of(fleet, &resource).take(MAX_USERS).map(ToString::to_string).collect(),
             resource,
             code: code.to_owned(),
             message,
         };
-        let whole = agent.refused.iter().map(|refusal| {
+        let whole = agent.refused.iter().map(|rejection| {
             refused(
                 "*".to_owned(),
-                &refusal.code,
-                format!("generation {}: {}", refusal.version.generation, refusal.message),
+                &rejection.code,
+                format!("generation {}: {}", rejection.version.generation, rejection.message),
             )
         });
         let resources =
@@ -57,7 +57,7 @@ impl Report {
             .refused_sets
             .iter()
             .map(|(set, message)| refused(format!("members/{set}"), "members", message.clone()));
-        whole.chain(resources).chain(sets).take(TROUBLES).collect()
+        whole.chain(resources).chain(sets).take(MAX_LISTED).collect()
     }
 
     /// Returns Events for the object's resources that proxies cannot serve, excluding failures of the proxy's
@@ -77,20 +77,22 @@ impl Report {
             }
             let resource = id.to_string();
             if fleet.quarantined.contains_key(&resource) {
-                let whose = fleet.stopped.get(&resource).map(|agent| format!(" ({agent})")).unwrap_or_default();
+                let whose = fleet.crashed_on.get(&resource).map(|agent| format!(" ({agent})")).unwrap_or_default();
                 events.push(warning(
                     QUARANTINED,
-                    format!("{resource} stopped a proxy{whose} and all answer it with 503 until the object changes"),
+                    format!("{resource} crashed a proxy{whose} and returns 503 until the object changes"),
                 ));
                 continue;
             }
-            let verdicts = fleet.agents.iter().filter_map(|(name, agent)| Some((name, agent.not_live.get(&resource)?)));
-            for (agent, entry) in
-                verdicts.filter(|(_, entry)| !codes::is_environment(&entry.code)).take(super::liveness::NAMED)
+            let rejections =
+                fleet.agents.iter().filter_map(|(name, agent)| Some((name, agent.not_live.get(&resource)?)));
+            for (agent, entry) in rejections
+                .filter(|(_, entry)| !codes::is_environment(&entry.code))
+                .take(super::liveness::MAX_NAMED_AGENTS)
             {
                 events.push(warning(
                     NOT_LIVE,
-                    format!("{resource} is not live at {agent}: {} ({})", entry.message, entry.code),
+                    format!("{resource} is not live on {agent}: {} ({})", entry.message, entry.code),
                 ));
             }
         }
@@ -98,7 +100,7 @@ impl Report {
     }
 
     /// Returns whether any agent rejected anything. If not, callers can skip per-object checks.
-    pub(crate) fn has_verdicts(&self) -> bool {
+    pub(crate) fn has_rejections(&self) -> bool {
         let mut agents = self.fleets.values().flat_map(|fleet| fleet.agents.values());
         agents.any(|agent| agent.refused.is_some() || !agent.refused_sets.is_empty() || !agent.not_live.is_empty())
     }
@@ -108,8 +110,11 @@ impl Report {
         let Some(agent) = self.fleets.get(name).and_then(|fleet| fleet.agents.get(agent_name)) else { return };
         for (resource, entry) in &agent.not_live {
             if old.get(resource) != Some(entry) {
-                let objects: Vec<String> =
-                    self.users_of(name, resource).take(super::objects::TALK).map(ToString::to_string).collect();
+                let objects: Vec<String> = self
+                    .users_of(name, resource)
+                    .take(super::object_log::MAX_LOGGED_OBJECTS)
+                    .map(ToString::to_string)
+                    .collect();
                 tracing::warn!(
                     agent = agent_name, resource, code = %entry.code, objects = objects.join(" "),
                     why = entry.message, "resource is not live"
@@ -118,7 +123,7 @@ impl Report {
         }
         let now: BTreeSet<&String> = agent.not_live.keys().collect();
         for resource in old.keys().filter(|resource| !now.contains(resource)) {
-            tracing::info!(agent = agent_name, resource, "live again, or gone");
+            tracing::info!(agent = agent_name, resource, "resource recovered or was removed");
         }
     }
 }

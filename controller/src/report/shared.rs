@@ -11,7 +11,7 @@ use push::server_session::Role;
 use tokio::sync::watch;
 use translate::FleetName;
 
-use super::{AgentNews, ExpectedPods, Report};
+use super::{AgentEvent, ExpectedPods, Report};
 
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -65,18 +65,18 @@ impl SharedReport {
     }
 
     /// Records an agent event.
-    pub fn news(&self, name: &FleetName, agent: &str, news: AgentNews) {
+    pub fn record(&self, name: &FleetName, agent: &str, event: AgentEvent) {
         let now = self.now_us();
-        self.update(|report| report.news(name, agent, now, news));
+        self.update(|report| report.record(name, agent, now, event));
     }
 
     /// Periodically checks for unresponsive or lagging agents and for expired certificates.
-    pub(crate) async fn keep_reviewing(&self) -> Infallible {
+    pub(crate) async fn check_health_periodically(&self) -> Infallible {
         loop {
             tokio::time::sleep(HEALTH_CHECK_INTERVAL).await;
             self.update(|report| {
-                report.review(self.now_us());
-                report.set_calendar(Timestamp::now().as_second());
+                report.check_health(self.now_us());
+                report.set_wall_clock(Timestamp::now().as_second());
             });
         }
     }

@@ -11,9 +11,9 @@ use super::{Report, SharedReport};
 use crate::fleets::Fleets;
 
 /// The maximum number of objects read per lock acquisition.
-const PART: usize = 64;
+const CHUNK: usize = 64;
 /// The maximum number of object-agent pairs evaluated per lock acquisition.
-const PAIRS: usize = 2_048;
+const MAX_PAIRS: usize = 2_048;
 
 /// Compares the report with the fleets' desired state. Serializes as a [`Document`] without building it in memory.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ impl StatusView {
         let parts = std::iter::from_fn(move || {
             self.report.read(|report| {
                 let agents: usize = report.fleets().values().map(|fleet| fleet.agents.len()).sum();
-                let part = report.objects_after(after.as_ref(), (PAIRS / agents.max(1)).clamp(1, PART));
+                let part = report.objects_after(after.as_ref(), (MAX_PAIRS / agents.max(1)).clamp(1, CHUNK));
                 after = Some(part.last()?.clone());
                 Some(part.iter().map(|object| map(report, object)).collect::<Vec<_>>())
             })
@@ -45,7 +45,7 @@ impl StatusView {
     pub(crate) fn backend_statuses(&self) -> impl Iterator<Item = BackendStatus> {
         let mut after = None;
         let parts = std::iter::from_fn(move || {
-            let part = self.report.read(|report| report.backends_after(after.as_ref(), PART));
+            let part = self.report.read(|report| report.backends_after(after.as_ref(), CHUNK));
             after = Some(part.last()?.0.clone());
             Some(part)
         });
@@ -86,9 +86,9 @@ impl Serialize for StatusView {
         document.serialize_field("fleets", &head.fleets)?;
         document.serialize_field("objects", &Lazy(|| self.object_statuses()))?;
         document.serialize_field("backends", &Lazy(|| self.backend_statuses()))?;
-        match &head.held {
-            Some(held) => document.serialize_field("held", held)?,
-            None => document.skip_field("held")?,
+        match &head.paused {
+            Some(paused) => document.serialize_field("paused", paused)?,
+            None => document.skip_field("paused")?,
         }
         document.serialize_field("files", &head.files)?;
         document.end()

@@ -9,10 +9,10 @@ use tokio::task::JoinSet;
 use translate::{NamespacedName, ObjectId};
 
 use super::Writer;
-use super::api::{self, Fault};
+use super::api::{self, WriteError};
 use super::event::EventId;
-use super::plan::{Look, Plan, Write};
-use super::queue::{Key, Need, Pace, Part, Queue, SECOND};
+use super::plan::{Plan, Snapshot, Write};
+use super::queue::{Action, Key, Limits, Part, Queue, SECOND};
 use crate::report::Report;
 use crate::source::api_server::Connections;
 use crate::source::cluster::Stored;
@@ -20,11 +20,11 @@ use crate::source::cluster::Stored;
 /// The polling interval. Polling keeps a push from having to wake this task.
 const TICK: Duration = Duration::from_millis(100);
 /// The maximum number of concurrent requests.
-const AT_ONCE: usize = 8;
+const MAX_IN_FLIGHT: usize = 8;
 /// The number of objects checked before yielding to other tasks.
-const PART: usize = 32;
+const CHUNK: usize = 32;
 
-type Answer = (Key, Write, Result<String, Fault>);
+type Completion = (Key, Write, Result<String, WriteError>);
 
 /// The I/O loop around a [`Queue`]. Dropping it cancels its in-flight requests.
 pub(super) struct Driver<'a> {
@@ -32,27 +32,27 @@ pub(super) struct Driver<'a> {
     connections: Connections,
     queue: Queue,
     plan: Plan,
-    requests: JoinSet<Answer>,
+    requests: JoinSet<Completion>,
     /// This queue's share of the depth gauge.
     depth: i64,
 }
 
 impl<'a> Driver<'a> {
-    pub(super) fn new(writer: &'a Writer, pace: Pace) -> Driver<'a> {
+    pub(super) fn new(writer: &'a Writer, limits: Limits) -> Driver<'a> {
         let mut connections = writer.connections.clone();
         connections.leave();
-        let (queue, plan, requests) = (Queue::new(pace), Plan::default(), JoinSet::new());
+        let (queue, plan, requests) = (Queue::new(limits), Plan::default(), JoinSet::new());
         Driver { writer, connections, queue, plan, requests, depth: 0 }
     }
 
     /// Writes the status of ProxyFleets.
     pub(super) async fn fleets(mut self) -> Infallible {
-        let mut news = self.writer.report.subscribe();
-        news.mark_changed();
+        let mut revision = self.writer.report.subscribe();
+        revision.mark_changed();
         let mut sweep_us = 0;
         loop {
             let mut touched = Vec::new();
-            if news.borrow_and_update().has_changed() {
+            if revision.borrow_and_update().has_changed() {
                 let before = std::mem::take(&mut self.plan.fleets);
                 for (fleet, status) in self.writer.report.read(Report::proxy_fleets) {
                     let fleet = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
@@ -65,7 +65,7 @@ impl<'a> Driver<'a> {
                 sweep_us = self.writer.report.now_us() + SECOND;
                 touched = self.plan.fleets.keys().cloned().collect();
             }
-            touched.into_iter().for_each(|fleet| self.look(&(fleet, Part::Status)));
+            touched.into_iter().for_each(|fleet| self.check(&(fleet, Part::Status)));
             self.step(false).await;
         }
     }
@@ -75,100 +75,102 @@ impl<'a> Driver<'a> {
         let Writer { report, namespaces, .. } = self.writer;
         // Without the list, each existing Event costs one request that fails with a name conflict.
         if let Err(error) = api::find_events(self.connections.client(), namespaces, &mut self.plan.inherited).await {
-            tracing::warn!(%error, "the Events of earlier leaders cannot be listed");
+            tracing::warn!(%error, "failed to list existing Events");
         }
-        report.update(|report| report.note_touched(true));
+        report.update(|report| report.track_dirty(true));
         loop {
             let touched: Vec<_> =
-                report.update(|report| std::iter::from_fn(|| report.next_touched()).take(PART).collect());
+                report.update(|report| std::iter::from_fn(|| report.pop_dirty()).take(CHUNK).collect());
             for key in touched.iter().flat_map(|it| [Part::Status, Part::Events].map(|part| (it.clone(), part))) {
                 self.queue.touched(&key);
-                self.look(&key);
+                self.check(&key);
             }
-            self.step(touched.len() == PART).await;
+            self.step(touched.len() == CHUNK).await;
         }
     }
 
     /// Sends due writes, then waits for a response or the next tick unless more work is ready.
     async fn step(&mut self, has_more: bool) {
         let report = &self.writer.report;
-        let due: Vec<_> = std::iter::from_fn(|| self.queue.due(report.now_us())).take(PART).collect();
-        due.iter().for_each(|key| self.look(key));
-        for _ in 0..PART {
-            let may_send = self.requests.len() < AT_ONCE && self.writer.term.holds();
-            let Some(key) = may_send.then(|| self.queue.turn(report.now_us())).flatten() else { break };
-            match self.need(&key) {
-                Need::Write(write) => self.send(key, write),
-                need => self.queue.looked(&key, &need, report.now_us()),
+        let due: Vec<_> = std::iter::from_fn(|| self.queue.due(report.now_us())).take(CHUNK).collect();
+        due.iter().for_each(|key| self.check(key));
+        for _ in 0..CHUNK {
+            let may_send = self.requests.len() < MAX_IN_FLIGHT && self.writer.term.holds();
+            let Some(key) = may_send.then(|| self.queue.pop_ready(report.now_us())).flatten() else { break };
+            match self.action(&key) {
+                Action::Write(write) => self.send(key, write),
+                action => self.queue.schedule(&key, &action, report.now_us()),
             }
         }
-        self.show_depth(self.queue.depth());
+        self.report_depth(self.queue.depth());
         tokio::select! {
             biased;
-            Some(Ok(answer)) = self.requests.join_next() => self.answered(answer),
-            () = tokio::task::yield_now(), if has_more || due.len() == PART => {}
+            Some(Ok(response)) = self.requests.join_next() => self.handle_response(response),
+            () = tokio::task::yield_now(), if has_more || due.len() == CHUNK => {}
             () = tokio::time::sleep(TICK) => {}
         }
     }
 
     /// Locks the report for one key at a time.
-    fn need(&mut self, key: &Key) -> Need<Write> {
+    fn action(&mut self, key: &Key) -> Action<Write> {
         let Writer { report, fleets, .. } = self.writer;
         let (now_us, time) = (report.now_us(), Timestamp::now());
         let awaited_us = self.queue.awaited_us(key, now_us);
-        report.read(|report| self.plan.need(key, &Look { report, desired: fleets, now_us, time, awaited_us }))
+        report.read(|report| self.plan.action(key, &Snapshot { report, desired: fleets, now_us, time, awaited_us }))
     }
 
-    fn look(&mut self, key: &Key) {
-        let need = self.need(key);
-        self.queue.looked(key, &need, self.writer.report.now_us());
+    fn check(&mut self, key: &Key) {
+        let action = self.action(key);
+        self.queue.schedule(key, &action, self.writer.report.now_us());
     }
 
     fn send(&mut self, key: Key, write: Write) {
         self.queue.sent(&key, self.writer.report.now_us());
         let (client, instance) = (self.connections.client().clone(), Arc::clone(&self.writer.instance));
         self.requests.spawn(async move {
-            let answer = api::send(&client, &key.0, &write, &instance).await;
-            (key, write, answer)
+            let response = api::send(&client, &key.0, &write, &instance).await;
+            (key, write, response)
         });
     }
 
-    fn answered(&mut self, (key, write, answer): Answer) {
+    fn handle_response(&mut self, (key, write, response): Completion) {
         let (now_us, metrics) = (self.writer.report.now_us(), &self.writer.metrics);
         let kind = if key.1 == Part::Events { "Event" } else { key.0.kind() };
-        metrics.count(kind, answer.as_ref().map_or_else(Fault::as_str, |_| "written"));
-        match (&write, &answer) {
+        metrics.count(kind, response.as_ref().map_or_else(WriteError::as_str, |_| "written"));
+        match (&write, &response) {
             (Write::Status(old, _), _) => {
-                self.plan.patched(&key.0, answer.as_ref().ok().and_then(|json| Stored::read(&old.api_version, json)));
+                self.plan.patched(&key.0, response.as_ref().ok().and_then(|json| Stored::read(&old.api_version, json)));
             }
-            (Write::Event(stored, event), Ok(_) | Err(Fault::Conflict | Fault::Gone)) => {
-                self.plan.said(&key.0, EventId::of(stored, event));
+            (Write::Event(stored, event), Ok(_) | Err(WriteError::Conflict | WriteError::Gone)) => {
+                self.plan.event_written(&key.0, EventId::of(stored, event));
             }
             (Write::Event(..), Err(_)) => {}
         }
-        match answer {
+        match response {
             Ok(_) => metrics.lag(Duration::from_micros(self.queue.written(&key, now_us))),
-            Err(fault) => self.failed(&key, kind, &fault, now_us),
+            Err(error) => self.failed(&key, kind, &error, now_us),
         }
-        self.look(&key);
+        self.check(&key);
     }
 
-    fn failed(&mut self, key: &Key, kind: &str, fault: &Fault, now_us: u64) {
+    fn failed(&mut self, key: &Key, kind: &str, error: &WriteError, now_us: u64) {
         self.queue.failed(key, now_us);
-        match fault {
+        match error {
             // The watch will deliver the current object.
-            Fault::Conflict | Fault::Gone => return,
-            Fault::Refused(_) => {}
-            Fault::Busy { retry_after_s } => self.queue.pause(now_us + u64::from(*retry_after_s).clamp(1, 60) * SECOND),
-            Fault::Unanswered(_) => {
+            WriteError::Conflict | WriteError::Gone => return,
+            WriteError::Refused(_) => {}
+            WriteError::Busy { retry_after_s } => {
+                self.queue.pause(now_us + u64::from(*retry_after_s).clamp(1, 60) * SECOND)
+            }
+            WriteError::NoResponse(_) => {
                 self.connections.leave();
                 self.queue.pause(now_us + SECOND);
             }
         }
-        tracing::warn!(object = %key.0, kind, error = %fault, repeats = true, "a status or an Event cannot be written");
+        tracing::warn!(object = %key.0, kind, error = %error, repeats = true, "failed to write a status or an Event");
     }
 
-    fn show_depth(&mut self, depth: usize) {
+    fn report_depth(&mut self, depth: usize) {
         let depth = i64::try_from(depth).unwrap_or(0);
         self.writer.metrics.depth.inc_by(depth - std::mem::replace(&mut self.depth, depth));
     }
@@ -176,6 +178,6 @@ impl<'a> Driver<'a> {
 
 impl Drop for Driver<'_> {
     fn drop(&mut self) {
-        self.show_depth(0);
+        self.report_depth(0);
     }
 }

@@ -37,21 +37,21 @@ impl EventId {
 }
 
 /// Merges Events with the same type and reason, to avoid one per path or agent.
-pub(super) fn folded(events: Vec<Event>) -> Vec<Event> {
-    let mut folded: Vec<Event> = Vec::new();
+pub(super) fn merged(events: Vec<Event>) -> Vec<Event> {
+    let mut merged: Vec<Event> = Vec::new();
     for event in events {
-        match folded.iter_mut().find(|first| first.kind == event.kind && first.reason == event.reason) {
+        match merged.iter_mut().find(|first| first.kind == event.kind && first.reason == event.reason) {
             Some(first) if first.message.len() > NOTE_BYTES => {}
             Some(first) => first.message.extend([" | ", &event.message]),
-            None => folded.push(event),
+            None => merged.push(event),
         }
     }
-    folded
+    merged
 }
 
 /// Returns the Event object to create. `instance` identifies this replica.
 pub(super) fn object(about: &ObjectId, stored: &Stored, event: &Event, instance: &str, now: Timestamp) -> Value {
-    const MORE: &str = "... (`scalwsctl why` says all)";
+    const MORE: &str = "... (see `scalwsctl why`)";
     let (namespace, name) = (&about.key().namespace, &about.key().name);
     let short = name[..name.floor_char_boundary(NAME_BYTES)].trim_end_matches(['.', '-']);
     let mut note = event.message.clone();
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_is_another_by_object_generation_reason_and_annotation_only() {
+    fn event_ids_depend_only_on_object_generation_reason_and_annotation() {
         let id = |uid, generation, reason, message| EventId::of(&stored(uid, generation), &warning(reason, message));
         assert_eq!(id("u", 1, "A", "at one agent"), id("u", 1, "A", "at another"));
         for other in [id("v", 1, "A", ""), id("u", 2, "A", ""), id("u", 1, "B", "")] {
@@ -98,8 +98,8 @@ mod tests {
     }
 
     #[test]
-    fn the_verdicts_of_a_thousand_agents_are_one_event_within_the_limits_of_the_api() {
-        let events = folded((0..1_000).map(|agent| warning("NotLive", &format!("ééééé {agent}"))).collect());
+    fn a_thousand_rejections_merge_into_one_valid_event() {
+        let events = merged((0..1_000).map(|agent| warning("NotLive", &format!("ééééé {agent}"))).collect());
         let [event] = &events[..] else { panic!("{} events", events.len()) };
         let about = ObjectId::new("Ingress", NamespacedName::new("team", "a.".repeat(126) + "a"));
         let object = object(&about, &stored("u", 1), event, "one", Timestamp::UNIX_EPOCH);

@@ -33,21 +33,16 @@ impl StatusMetrics {
             lag: registry.add(
                 "status_lag_seconds",
                 &[],
-                "From noticing that a status or an Event is missing until the API server has it",
+                "Time from detecting a missing status or Event until it is written",
                 Histogram::new(LAG_BUCKETS),
             ),
             writes: registry.add(
                 "status_writes",
                 &["kind", "result"],
-                "Writes of statuses and Events: `written`, `conflict` (somebody else was first), `gone` or `failed`",
+                "Writes of statuses and Events: `written`, `conflict` (HTTP 409), `gone` or `failed`",
                 Family::default(),
             ),
-            depth: registry.add(
-                "status_queue_depth",
-                &[],
-                "Statuses and Events that wait to be written",
-                Gauge::default(),
-            ),
+            depth: registry.add("status_queue_depth", &[], "Pending status and Event writes", Gauge::default()),
         }
     }
 

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use driver::Driver;
 pub(crate) use metrics::StatusMetrics;
-use queue::{Pace, Rate, SECOND};
+use queue::{Limits, Rate, SECOND};
 
 use crate::fleets::Fleets;
 use crate::leader::election::Term;
@@ -28,9 +28,9 @@ use crate::report::SharedReport;
 use crate::source::api_server::Connections;
 
 /// How long a new leader waits for agents to reconnect. Until then the previous leader's status is more accurate.
-const ARRIVAL: Duration = Duration::from_secs(3);
+const RECONNECT_GRACE: Duration = Duration::from_secs(3);
 /// ProxyFleets have their own queue, so that reporting a stuck proxy does not wait behind thousands of Ingresses.
-const FLEETS: Pace = Pace {
+const FLEETS: Limits = Limits {
     all: Rate { burst: 20, every_us: SECOND / 20 },
     each: Rate { burst: 1, every_us: SECOND },
     longest_retry_us: 10 * SECOND,
@@ -63,7 +63,7 @@ impl Writer {
                 role = role.wait_for(|role| *role != Role::Leading) => role.is_err(),
                 () = self.lead() => true,
             };
-            self.report.update(|report| report.note_touched(false));
+            self.report.update(|report| report.track_dirty(false));
             if has_ended {
                 return;
             }
@@ -72,10 +72,10 @@ impl Writer {
 
     /// Starts with empty state, because another leader may have written in the meantime.
     async fn lead(&self) {
-        tokio::time::sleep(ARRIVAL).await;
+        tokio::time::sleep(RECONNECT_GRACE).await;
         let rate = u64::from(self.rate.get());
         let all = Rate { burst: rate, every_us: SECOND.div_ceil(rate) };
-        let objects = Pace { all, each: EACH, longest_retry_us: 60 * SECOND };
+        let objects = Limits { all, each: EACH, longest_retry_us: 60 * SECOND };
         tokio::select! {
             never = Driver::new(self, FLEETS).fleets() => match never {},
             never = Driver::new(self, objects).objects() => match never {},

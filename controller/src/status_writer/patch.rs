@@ -17,7 +17,7 @@ const OPTIONAL: &str = "CABundlePublished";
 
 /// This controller's relation to an Ingress.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Claim<'a> {
+pub(super) enum Ownership<'a> {
     /// Served by a fleet with these addresses.
     Served(&'a [String]),
     /// Rejected; a fleet with these addresses returns 503 for it.
@@ -33,14 +33,14 @@ fn list(value: &Value) -> &[Value] {
 }
 
 /// Returns the patch for an Ingress. `are_ours` means that this controller wrote the stored addresses.
-pub(super) fn ingress(there: &Value, are_ours: bool, claim: Claim<'_>) -> Option<Value> {
-    let wanted = match claim {
-        Claim::Served(addresses) if are_ours || !addresses.is_empty() => addresses,
-        Claim::Refused(addresses) if are_ours => addresses,
-        Claim::Foreign if are_ours => &[],
+pub(super) fn ingress(current: &Value, are_ours: bool, ownership: Ownership<'_>) -> Option<Value> {
+    let wanted = match ownership {
+        Ownership::Served(addresses) if are_ours || !addresses.is_empty() => addresses,
+        Ownership::Refused(addresses) if are_ours => addresses,
+        Ownership::Foreign if are_ours => &[],
         _ => return None,
     };
-    let points = list(&there["loadBalancer"]["ingress"]).iter();
+    let points = list(&current["loadBalancer"]["ingress"]).iter();
     let present: BTreeSet<_> = points.flat_map(|at| [&at["ip"], &at["hostname"]]).filter_map(Value::as_str).collect();
     if present == wanted.iter().map(String::as_str).collect() {
         return None;
@@ -54,8 +54,8 @@ pub(super) fn ingress(there: &Value, are_ours: bool, claim: Claim<'_>) -> Option
 }
 
 /// Merges `ours` into the stored conditions, keeping `lastTransitionTime` where the status is unchanged.
-fn merged(there: &Value, ours: impl IntoIterator<Item = Value>, now: &str) -> Vec<Value> {
-    let mut all = list(there).to_vec();
+fn merged(current: &Value, ours: impl IntoIterator<Item = Value>, now: &str) -> Vec<Value> {
+    let mut all = list(current).to_vec();
     for mut new in ours {
         let old = all.iter_mut().find(|old| old["type"] == new["type"]);
         let same = old.as_deref().filter(|old| old["status"] == new["status"]);
@@ -69,15 +69,15 @@ fn merged(there: &Value, ours: impl IntoIterator<Item = Value>, now: &str) -> Ve
 }
 
 /// Returns the patch for a ProxyFleet. `now` is an RFC 3339 timestamp.
-pub(super) fn proxy_fleet(there: &Value, wanted: &ProxyFleetStatus, now: &str) -> Option<Value> {
+pub(super) fn proxy_fleet(current: &Value, wanted: &ProxyFleetStatus, now: &str) -> Option<Value> {
     let mut patch = serde_json::to_value(wanted).ok()?;
-    let mut conditions = merged(&there["conditions"], list(&patch["conditions"]).to_vec(), now);
+    let mut conditions = merged(&current["conditions"], list(&patch["conditions"]).to_vec(), now);
     if wanted.conditions.iter().all(|condition| condition.kind != OPTIONAL) {
         conditions.retain(|condition| condition["type"] != OPTIONAL);
     }
     patch["conditions"] = conditions.into();
     // Compare typed values: the API server returns 0.0 as 0.
-    let [new, old] = [&patch, there].map(|status| ProxyFleetStatus::deserialize(status).ok());
+    let [new, old] = [&patch, current].map(|status| ProxyFleetStatus::deserialize(status).ok());
     (new != old).then_some(patch)
 }
 
@@ -90,7 +90,7 @@ fn condition(object: &GatewayObject, condition: &Condition) -> Value {
 
 /// Returns the patch for a Gateway or a route. `gateways` are those of this controller's classes.
 pub(super) fn gateway_api(
-    there: &Value,
+    current: &Value,
     object: &GatewayObject,
     conditions: &[Condition],
     gateways: &BTreeSet<NamespacedName>,
@@ -100,11 +100,11 @@ pub(super) fn gateway_api(
         conditions.iter().filter(move |one| one.parent == parent).map(|one| condition(object, one))
     };
     let Some(parents) = object.parents() else {
-        let new = gateways.contains(&object.metadata.key).then(|| merged(&there["conditions"], about(None), now))?;
-        return (new != list(&there["conditions"])).then(|| json!({ "conditions": new }));
+        let new = gateways.contains(&object.metadata.key).then(|| merged(&current["conditions"], about(None), now))?;
+        return (new != list(&current["conditions"])).then(|| json!({ "conditions": new }));
     };
     let is_ours = |entry: &Value| entry["controllerName"] == GATEWAY_CONTROLLER;
-    let (old, others): (Vec<_>, Vec<_>) = list(&there["parents"]).iter().cloned().partition(is_ours);
+    let (old, others): (Vec<_>, Vec<_>) = list(&current["parents"]).iter().cloned().partition(is_ours);
     let entries = parents.iter().filter_map(|parent| {
         let reference = reference_to_ours(object, parent, gateways)?;
         let before = old.iter().find(|entry| entry["parentRef"] == reference).unwrap_or(&Value::Null);
@@ -143,32 +143,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_another_are_replaced_only_by_those_of_a_fleet_that_serves() {
-        let there = json!({ "loadBalancer": { "ingress": [{ "hostname": "old.example" }, { "ip": "192.0.2.1" }] } });
+    fn foreign_addresses_are_replaced_only_for_a_served_ingress() {
+        let current = json!({ "loadBalancer": { "ingress": [{ "hostname": "old.example" }, { "ip": "192.0.2.1" }] } });
         let (same, new) = (["192.0.2.1", "old.example"].map(String::from), ["192.0.2.2".to_owned()]);
         let (set, cleared) = (Some(json!([{ "ip": "192.0.2.2" }])), Some(Value::Null));
-        for (claim, over_ours, over_others) in [
-            (Claim::Served(&same), &None, &None),
-            (Claim::Served(&new), &set, &set),
-            (Claim::Served(&[]), &cleared, &None),
-            (Claim::Refused(&same), &None, &None),
-            (Claim::Refused(&new), &set, &None),
-            (Claim::Unknown, &None, &None),
-            (Claim::Foreign, &cleared, &None),
+        for (ownership, over_ours, over_others) in [
+            (Ownership::Served(&same), &None, &None),
+            (Ownership::Served(&new), &set, &set),
+            (Ownership::Served(&[]), &cleared, &None),
+            (Ownership::Refused(&same), &None, &None),
+            (Ownership::Refused(&new), &set, &None),
+            (Ownership::Unknown, &None, &None),
+            (Ownership::Foreign, &cleared, &None),
         ] {
-            let over = |ours| ingress(&there, ours, claim).map(|patch| patch["loadBalancer"]["ingress"].clone());
-            assert_eq!((&over(true), &over(false)), (over_ours, over_others), "{claim:?}");
+            let over = |ours| ingress(&current, ours, ownership).map(|patch| patch["loadBalancer"]["ingress"].clone());
+            assert_eq!((&over(true), &over(false)), (over_ours, over_others), "{ownership:?}");
         }
     }
 
     #[test]
-    fn a_condition_keeps_its_time_while_its_status_stays_and_those_of_others_stay() {
+    fn patches_keep_transition_times_and_foreign_conditions() {
         let old = |kind, status| json!({ "type": kind, "status": status, "reason": "", "lastTransitionTime": "then" });
-        let there = [old("Accepted", "True"), old("Audited", "True"), old("Live", "False"), old(OPTIONAL, "False")];
+        let current = [old("Accepted", "True"), old("Audited", "True"), old("Live", "False"), old(OPTIONAL, "False")];
         let new = |kind: &str| FleetCondition { kind: kind.into(), status: "True".into(), ..FleetCondition::default() };
         let conditions = ["Accepted", "Live", "Consented"].map(new).to_vec();
         let wanted = ProxyFleetStatus { conditions, ..ProxyFleetStatus::default() };
-        let mut patch = proxy_fleet(&json!({ "conditions": there }), &wanted, "now").unwrap();
+        let mut patch = proxy_fleet(&json!({ "conditions": current }), &wanted, "now").unwrap();
         let times = list(&patch["conditions"]).iter().map(|one| [&one["type"], &one["lastTransitionTime"]]);
         let expected = [["Accepted", "then"], ["Audited", "then"], ["Live", "now"], ["Consented", "now"]];
         assert_eq!(times.collect::<Vec<_>>(), expected);

@@ -10,21 +10,21 @@ use translate::objects::ProxyFleetStatus;
 use translate::{Object, ObjectId, Served};
 
 use super::event::{self, EventId};
-use super::patch::{self, Claim};
-use super::queue::{Key, Need, Part, SECOND};
+use super::patch::{self, Ownership};
+use super::queue::{Action, Key, Part, SECOND};
 use crate::fleets::Fleets;
 use crate::report::Report;
 use crate::report::events::{LIVE, PARTLY_LIVE};
-use crate::report::subjects::Subject;
+use crate::report::status_targets::StatusTarget;
 use crate::source::cluster::Stored;
 
 /// How long after a spec change a `Live` Event is still written. Half the default `--event-ttl`, so that a new leader
 /// still finds an existing one.
-const NEWS_S: i64 = 30 * 60;
+const LIVE_EVENT_WINDOW_S: i64 = 30 * 60;
 /// How long to wait for lagging proxies before writing `PartlyLive`.
-const PATIENCE_US: u64 = 10 * SECOND;
+const PARTLY_LIVE_AFTER_US: u64 = 10 * SECOND;
 /// The number of Event IDs kept per object; more than the number of reasons.
-const REMEMBERED: usize = 64;
+const MAX_EVENTS_PER_OBJECT: usize = 64;
 
 /// A write, with the object version that it was computed from.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub(super) enum Write {
 }
 
 /// The inputs for checking one object.
-pub(super) struct Look<'a> {
+pub(super) struct Snapshot<'a> {
     pub(super) report: &'a Report,
     pub(super) desired: &'a Fleets,
     /// The report's monotonic clock.
@@ -55,95 +55,104 @@ pub(super) struct Plan {
     /// Events that existed when the term started.
     pub(super) inherited: HashSet<EventId>,
     /// Events written in this term, oldest first.
-    said: HashMap<ObjectId, Vec<EventId>>,
+    written_events: HashMap<ObjectId, Vec<EventId>>,
     /// Patch responses that the watch has not caught up with.
     ahead: HashMap<ObjectId, Arc<Stored>>,
 }
 
 impl Plan {
     /// Returns the next write for a key.
-    pub(super) fn need(&mut self, (object, part): &Key, look: &Look<'_>) -> Need<Write> {
-        let Some(subject) = look.report.subjects.all.get(object) else {
-            self.said.remove(object);
+    pub(super) fn action(&mut self, (object, part): &Key, snapshot: &Snapshot<'_>) -> Action<Write> {
+        let Some(target) = snapshot.report.status_targets.all.get(object) else {
+            self.written_events.remove(object);
             self.ahead.remove(object);
-            return Need::Nothing;
+            return Action::Nothing;
         };
         match part {
-            Part::Status => self.status(object, subject, look).map_or(Need::Nothing, Need::Write),
-            Part::Events => self.event(object, subject, look),
+            Part::Status => self.status(object, target, snapshot).map_or(Action::Nothing, Action::Write),
+            Part::Events => self.event(object, target, snapshot),
         }
     }
 
     /// Records the result of a status patch: the updated object, if known.
-    pub(super) fn patched(&mut self, object: &ObjectId, answer: Option<Stored>) {
-        match answer {
-            Some(answer) => self.ahead.insert(object.clone(), Arc::new(answer)),
+    pub(super) fn patched(&mut self, object: &ObjectId, response: Option<Stored>) {
+        match response {
+            Some(response) => self.ahead.insert(object.clone(), Arc::new(response)),
             None => self.ahead.remove(object),
         };
     }
 
     /// Records that an Event exists.
-    pub(super) fn said(&mut self, object: &ObjectId, id: EventId) {
-        let said = self.said.entry(object.clone()).or_default();
-        if said.len() == REMEMBERED {
-            said.remove(0);
+    pub(super) fn event_written(&mut self, object: &ObjectId, id: EventId) {
+        let written_events = self.written_events.entry(object.clone()).or_default();
+        if written_events.len() == MAX_EVENTS_PER_OBJECT {
+            written_events.remove(0);
         }
-        said.push(id);
+        written_events.push(id);
     }
 
-    fn status(&mut self, object: &ObjectId, subject: &Subject, look: &Look<'_>) -> Option<Write> {
-        if self.ahead.get(object).is_some_and(|ahead| !ahead.version.is_newer_than(&subject.stored.version)) {
+    fn status(&mut self, object: &ObjectId, target: &StatusTarget, snapshot: &Snapshot<'_>) -> Option<Write> {
+        if self.ahead.get(object).is_some_and(|ahead| !ahead.version.is_newer_than(&target.stored.version)) {
             self.ahead.remove(object);
         }
-        let stored = self.ahead.get(object).unwrap_or(&subject.stored);
-        let there: Value = serde_json::from_str(&stored.status).ok()?;
-        let (report, now) = (look.report, format!("{:.0}", look.time));
+        let stored = self.ahead.get(object).unwrap_or(&target.stored);
+        let current: Value = serde_json::from_str(&stored.status).ok()?;
+        let (report, now) = (snapshot.report, format!("{:.0}", snapshot.time));
         let draft = report.drafts.get(object);
-        let patch = match subject.stored.object.as_deref().filter(|_| subject.is_translated)? {
+        let patch = match target.stored.object.as_deref().filter(|_| target.is_translated)? {
             Object::Ingress(_) => {
-                let claim = match (draft.map(|draft| draft.served), report.addresses_of(object)) {
-                    (None, _) => Claim::Foreign,
-                    (_, None) => Claim::Unknown,
-                    (Some(Served::Refused), Some(addresses)) => Claim::Refused(addresses),
-                    (_, Some(addresses)) => Claim::Served(addresses),
+                let ownership = match (draft.map(|draft| draft.served), report.addresses_of(object)) {
+                    (None, _) => Ownership::Foreign,
+                    (_, None) => Ownership::Unknown,
+                    (Some(Served::Refused), Some(addresses)) => Ownership::Refused(addresses),
+                    (_, Some(addresses)) => Ownership::Served(addresses),
                 };
-                patch::ingress(&there, stored.has_our_addresses, claim)
+                patch::ingress(&current, stored.has_our_addresses, ownership)
             }
-            Object::Gateway(it) => patch::gateway_api(&there, it, &draft?.conditions, &report.subjects.gateways, &now),
-            _ => patch::proxy_fleet(&there, self.fleets.get(object)?, &now),
+            Object::Gateway(it) => {
+                patch::gateway_api(&current, it, &draft?.conditions, &report.status_targets.gateways, &now)
+            }
+            _ => patch::proxy_fleet(&current, self.fleets.get(object)?, &now),
         };
         Some(Write::Status(Arc::clone(stored), patch?))
     }
 
-    fn event(&self, object: &ObjectId, Subject { stored, is_translated }: &Subject, look: &Look<'_>) -> Need<Write> {
-        let report = look.report;
+    fn event(
+        &self,
+        object: &ObjectId,
+        StatusTarget { stored, is_translated }: &StatusTarget,
+        snapshot: &Snapshot<'_>,
+    ) -> Action<Write> {
+        let report = snapshot.report;
         let is_ingress = object.kind() == "Ingress" && report.drafts.contains_key(object);
         // An unreadable or untranslatable version is reported too.
-        let is_judged = *is_translated || stored.object.is_none() || report.faults.contains(object);
+        let is_reportable = *is_translated || stored.object.is_none() || report.faults.contains(object);
         // Gateway API objects use conditions instead of Events.
-        if !(is_judged && (is_ingress || object.kind() == "ProxyFleet")) {
-            return Need::Nothing;
+        if !(is_reportable && (is_ingress || object.kind() == "ProxyFleet")) {
+            return Action::Nothing;
         }
         let is_new = |event: &Event| {
             let id = EventId::of(stored, event);
-            !self.inherited.contains(&id) && !self.said.get(object).is_some_and(|said| said.contains(&id))
+            !self.inherited.contains(&id)
+                && !self.written_events.get(object).is_some_and(|written_events| written_events.contains(&id))
         };
-        let write = |event| Need::Write(Write::Event(Arc::clone(stored), event));
-        if let Some(event) = event::folded(report.events(object)).into_iter().find(is_new) {
+        let write = |event| Action::Write(Write::Event(Arc::clone(stored), event));
+        if let Some(event) = event::merged(report.events(object)).into_iter().find(is_new) {
             return write(event);
         }
         let note = |reason: &str, message| Event { kind: EventType::Normal, reason: reason.to_owned(), message };
-        let is_news = look.time.as_second() - stored.spec_written_s < NEWS_S && is_new(&note(LIVE, String::new()));
-        if !(is_ingress && is_news && report.is_whole(object)) {
-            return Need::Nothing;
+        let is_recent = snapshot.time.as_second() - stored.spec_written_s < LIVE_EVENT_WINDOW_S
+            && is_new(&note(LIVE, String::new()));
+        if !(is_ingress && is_recent && report.is_fully_served(object)) {
+            return Action::Nothing;
         }
-        let liveness = report.liveness(object, look.desired, look.now_us).filter(|liveness| liveness.live > 0);
-        let Some(status::Liveness { live, of, lagging }) = liveness else { return Need::Later };
+        let liveness = report.liveness(object, snapshot.desired, snapshot.now_us).filter(|liveness| liveness.live > 0);
+        let Some(status::Liveness { live, of, lagging }) = liveness else { return Action::Later };
         let message = format!("generation {} is live on {live} of {of} proxies", stored.generation);
         if live == of {
             return write(note(LIVE, message));
         }
         let partly = note(PARTLY_LIVE, format!("{message}; not on {}", lagging.join(", ")));
-        if look.awaited_us >= PATIENCE_US && is_new(&partly) { write(partly) } else { Need::Later }
+        if snapshot.awaited_us >= PARTLY_LIVE_AFTER_US && is_new(&partly) { write(partly) } else { Action::Later }
     }
 }

@@ -10,7 +10,7 @@ use translate::ObjectId;
 /// One second in microseconds.
 pub(super) const SECOND: u64 = 1_000_000;
 /// The minimum and maximum polling interval for an object that waits for proxies.
-const LOOKS_US: (u64, u64) = (SECOND / 4, 30 * SECOND);
+const POLL_INTERVAL_US: (u64, u64) = (SECOND / 4, 30 * SECOND);
 
 /// Status and Events are queued separately, so that a failure of one does not block the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -46,7 +46,7 @@ impl Bucket {
 
 /// The rate limits of a queue.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
+pub(super) struct Limits {
     /// The limit across all keys.
     pub(super) all: Rate,
     /// The limit per key, which bounds flapping objects and write loops with other controllers.
@@ -57,7 +57,7 @@ pub(super) struct Pace {
 
 /// The result of checking a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Need<T> {
+pub(super) enum Action<T> {
     /// The API server is up to date.
     Nothing,
     /// Nothing to write yet; the key must be polled.
@@ -67,21 +67,21 @@ pub(super) enum Need<T> {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-enum Place {
+enum Slot {
     /// Handed to the caller for a check.
     #[default]
-    Out,
+    Checking,
     /// Queued in its namespace with this sequence number.
-    Line(u64),
+    Ready(u64),
     /// To be checked again at this time.
     Timer(u64),
     /// Being written.
-    Flight,
+    InFlight,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
-    place: Place,
+    slot: Slot,
     bucket: Bucket,
     failures: u32,
     retry_at: u64,
@@ -94,12 +94,12 @@ struct Entry {
 /// A fair, rate-limited work queue without I/O.
 #[derive(Debug)]
 pub(super) struct Queue {
-    pace: Pace,
+    limits: Limits,
     bucket: Bucket,
     paused_until: u64,
     entries: HashMap<Key, Entry>,
     /// Ready keys by namespace and sequence number.
-    lines: BTreeMap<(Box<str>, u64), Key>,
+    ready: BTreeMap<(Box<str>, u64), Key>,
     timers: BTreeSet<(u64, Key)>,
     last_ticket: u64,
     /// The namespace that had the last turn.
@@ -108,13 +108,13 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn new(pace: Pace) -> Queue {
+    pub(super) fn new(limits: Limits) -> Queue {
         Queue {
-            pace,
+            limits,
             bucket: Bucket::default(),
             paused_until: 0,
             entries: HashMap::new(),
-            lines: BTreeMap::new(),
+            ready: BTreeMap::new(),
             timers: BTreeSet::new(),
             last_ticket: 0,
             served: Box::default(),
@@ -140,31 +140,34 @@ impl Queue {
     }
 
     /// Schedules a key according to the result of its check.
-    pub(super) fn looked<T>(&mut self, key: &Key, need: &Need<T>, now: u64) {
+    pub(super) fn schedule<T>(&mut self, key: &Key, action: &Action<T>, now: u64) {
         let entry = self.entries.entry(key.clone()).or_default();
-        let (namespace, is_stale) = (&key.0.key().namespace, matches!(need, Need::Write(_)));
-        match entry.place {
-            Place::Flight => return,
-            Place::Line(_) if is_stale => return,
-            Place::Line(ticket) => drop(self.lines.remove(&(namespace.clone(), ticket))),
-            Place::Timer(at) => drop(self.timers.remove(&(at, key.clone()))),
-            Place::Out => {}
+        let (namespace, is_stale) = (&key.0.key().namespace, matches!(action, Action::Write(_)));
+        match entry.slot {
+            Slot::InFlight => return,
+            Slot::Ready(_) if is_stale => return,
+            Slot::Ready(ticket) => drop(self.ready.remove(&(namespace.clone(), ticket))),
+            Slot::Timer(at) => drop(self.timers.remove(&(at, key.clone()))),
+            Slot::Checking => {}
         }
         self.depth = self.depth + usize::from(is_stale) - usize::from(entry.stale_since.is_some());
         entry.stale_since = is_stale.then(|| entry.stale_since.unwrap_or(now));
-        let at = match need {
-            Need::Write(_) => entry.bucket.token_at(self.pace.each).max(entry.retry_at),
-            Need::Later => now + ((now - *entry.awaited_since.get_or_insert(now)) / 2).clamp(LOOKS_US.0, LOOKS_US.1),
+        let at = match action {
+            Action::Write(_) => entry.bucket.token_at(self.limits.each).max(entry.retry_at),
+            Action::Later => {
+                now + ((now - *entry.awaited_since.get_or_insert(now)) / 2)
+                    .clamp(POLL_INTERVAL_US.0, POLL_INTERVAL_US.1)
+            }
             // Keep the entry until its token bucket has refilled.
-            Need::Nothing => entry.bucket.full_at,
+            Action::Nothing => entry.bucket.full_at,
         };
         if at > now {
-            entry.place = Place::Timer(at);
+            entry.slot = Slot::Timer(at);
             self.timers.insert((at, key.clone()));
         } else if is_stale {
             self.last_ticket += 1;
-            entry.place = Place::Line(self.last_ticket);
-            self.lines.insert((namespace.clone(), self.last_ticket), key.clone());
+            entry.slot = Slot::Ready(self.last_ticket);
+            self.ready.insert((namespace.clone(), self.last_ticket), key.clone());
         } else {
             self.entries.remove(key);
         }
@@ -174,35 +177,35 @@ impl Queue {
     pub(super) fn due(&mut self, now: u64) -> Option<Key> {
         self.timers.first().filter(|(at, _)| *at <= now)?;
         let (_, key) = self.timers.pop_first()?;
-        self.entries.get_mut(&key)?.place = Place::Out;
+        self.entries.get_mut(&key)?.slot = Slot::Checking;
         Some(key)
     }
 
     /// Pops a key that may be written now. The caller must send or reschedule it.
-    pub(super) fn turn(&mut self, now: u64) -> Option<Key> {
-        if now < self.bucket.token_at(self.pace.all).max(self.paused_until) {
+    pub(super) fn pop_ready(&mut self, now: u64) -> Option<Key> {
+        if now < self.bucket.token_at(self.limits.all).max(self.paused_until) {
             return None;
         }
-        let later = self.lines.range((Bound::Excluded((self.served.clone(), u64::MAX)), Bound::Unbounded));
-        let place = later.chain(&self.lines).next()?.0.clone();
-        let key = self.lines.remove(&place)?;
-        self.served = place.0;
-        self.entries.get_mut(&key)?.place = Place::Out;
+        let later = self.ready.range((Bound::Excluded((self.served.clone(), u64::MAX)), Bound::Unbounded));
+        let slot = later.chain(&self.ready).next()?.0.clone();
+        let key = self.ready.remove(&slot)?;
+        self.served = slot.0;
+        self.entries.get_mut(&key)?.slot = Slot::Checking;
         Some(key)
     }
 
     /// Marks a write as in flight.
     pub(super) fn sent(&mut self, key: &Key, now: u64) {
         let Some(entry) = self.entries.get_mut(key) else { return };
-        entry.place = Place::Flight;
-        entry.bucket.take(self.pace.each, now);
-        self.bucket.take(self.pace.all, now);
+        entry.slot = Slot::InFlight;
+        entry.bucket.take(self.limits.each, now);
+        self.bucket.take(self.limits.all, now);
     }
 
     /// Records a success and returns how long the key was stale. The caller must reschedule it.
     pub(super) fn written(&mut self, key: &Key, now: u64) -> u64 {
         let Some(entry) = self.entries.get_mut(key) else { return 0 };
-        (entry.place, entry.failures) = (Place::Out, 0);
+        (entry.slot, entry.failures) = (Slot::Checking, 0);
         let since = entry.stale_since.take();
         self.depth -= usize::from(since.is_some());
         now - since.unwrap_or(now)
@@ -211,8 +214,8 @@ impl Queue {
     /// Records a failure or an unknown outcome. The caller must reschedule the key.
     pub(super) fn failed(&mut self, key: &Key, now: u64) {
         let Some(entry) = self.entries.get_mut(key) else { return };
-        entry.retry_at = now + (SECOND << entry.failures.min(20)).min(self.pace.longest_retry_us);
-        (entry.place, entry.failures) = (Place::Out, entry.failures.saturating_add(1));
+        entry.retry_at = now + (SECOND << entry.failures.min(20)).min(self.limits.longest_retry_us);
+        (entry.slot, entry.failures) = (Slot::Checking, entry.failures.saturating_add(1));
     }
 
     /// Blocks all writes until the given time.
@@ -228,12 +231,12 @@ mod tests {
 
     use super::*;
 
-    const PACE: Pace = Pace {
+    const LIMITS: Limits = Limits {
         all: Rate { burst: 2, every_us: SECOND / 2 },
         each: Rate { burst: 3, every_us: 10 * SECOND },
         longest_retry_us: 60 * SECOND,
     };
-    const WRITE: Need<()> = Need::Write(());
+    const WRITE: Action<()> = Action::Write(());
 
     fn key(namespace: impl ToString, name: u32) -> Key {
         (ObjectId::new("Ingress", NamespacedName::new(namespace.to_string(), name.to_string())), Part::Status)
@@ -241,20 +244,20 @@ mod tests {
 
     #[test]
     fn a_namespace_with_a_thousand_writes_delays_another_by_one() {
-        let mut queue = Queue::new(PACE);
+        let mut queue = Queue::new(LIMITS);
         let keys = (0..1_000).map(|name| key("loud", name)).chain([key("quiet", 0), key("loud", 0)]);
-        keys.for_each(|key| queue.looked(&key, &WRITE, 0));
+        keys.for_each(|key| queue.schedule(&key, &WRITE, 0));
         assert_eq!(queue.depth(), 1_001);
-        let turns = [(); 4].map(|()| queue.turn(0).unwrap());
+        let turns = [(); 4].map(|()| queue.pop_ready(0).unwrap());
         assert_eq!(turns, [key("loud", 0), key("quiet", 0), key("loud", 1), key("loud", 2)]);
     }
 
     #[test]
-    fn what_fails_is_tried_ever_more_seldom_however_often_it_changes() {
-        let (mut queue, mut tries) = (Queue::new(PACE), Vec::new());
+    fn failed_writes_back_off_despite_new_changes() {
+        let (mut queue, mut tries) = (Queue::new(LIMITS), Vec::new());
         for second in 0..200 {
-            queue.looked(&key("a", 0), &WRITE, second * SECOND);
-            if let Some(key) = queue.turn(second * SECOND) {
+            queue.schedule(&key("a", 0), &WRITE, second * SECOND);
+            if let Some(key) = queue.pop_ready(second * SECOND) {
                 queue.sent(&key, second * SECOND);
                 queue.failed(&key, second * SECOND);
                 tries.push(second);
@@ -265,18 +268,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_flaps_or_fails_the_limits_hold_all_is_written_and_nothing_is_kept(
+        fn the_queue_drains_within_its_rate_limits(
             steps in prop::collection::vec((0..8u32, any::<bool>(), any::<bool>()), 0..200),
         ) {
-            let (mut queue, mut stale, mut sent) = (Queue::new(PACE), BTreeSet::new(), Vec::new());
+            let (mut queue, mut stale, mut sent) = (Queue::new(LIMITS), BTreeSet::new(), Vec::new());
             let mut flying: Vec<Key> = Vec::new();
             for step in 0..1_000 {
                 let (now, step) = (step * SECOND / 5, steps.get(usize::try_from(step).unwrap()));
-                let mut looks: Vec<_> = std::iter::from_fn(|| queue.due(now)).collect();
+                let mut checks: Vec<_> = std::iter::from_fn(|| queue.due(now)).collect();
                 if let Some((name, is_stale, _)) = step {
                     let key = key(name % 3, *name);
                     if *is_stale { stale.insert(key.clone()) } else { stale.remove(&key) };
-                    queue.looked(&key, if *is_stale { &WRITE } else { &Need::Nothing }, now);
+                    queue.schedule(&key, if *is_stale { &WRITE } else { &Action::Nothing }, now);
                 }
                 for key in flying.drain(..) {
                     if step.is_some_and(|(.., fails)| *fails) {
@@ -285,17 +288,17 @@ mod tests {
                         queue.written(&key, now);
                         stale.remove(&key);
                     }
-                    looks.push(key);
+                    checks.push(key);
                 }
-                for key in looks {
-                    queue.looked(&key, if stale.contains(&key) { &WRITE } else { &Need::Nothing }, now);
+                for key in checks {
+                    queue.schedule(&key, if stale.contains(&key) { &WRITE } else { &Action::Nothing }, now);
                 }
                 prop_assert_eq!(queue.depth(), stale.len());
-                while let Some(key) = queue.turn(now) {
+                while let Some(key) = queue.pop_ready(now) {
                     prop_assert!(stale.contains(&key));
                     queue.sent(&key, now);
                     sent.push((now, key.clone()));
-                    for (rate, only) in [(PACE.all, None), (PACE.each, Some(&key))] {
+                    for (rate, only) in [(LIMITS.all, None), (LIMITS.each, Some(&key))] {
                         let earlier = sent.iter().rev().filter(|(_, key)| only.is_none_or(|only| only == key));
                         for (count, (at, _)) in (1..).zip(earlier) {
                             prop_assert!(count <= rate.burst + (now - at) / rate.every_us);

@@ -7,14 +7,14 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::time::Instant;
 
 use crate::atomic_file::replace_with;
-use crate::deletion_guard::Memory;
+use crate::deletion_guard::SavedCounts;
 use crate::report::StatusView;
 use crate::telemetry::metrics::Registry;
 
 /// The shortest time between two writes.
 const PAUSE: Duration = Duration::from_millis(500);
 /// Writing takes at most 1/N of the time, because the document grows with the cluster.
-const SHARE: u32 = 500;
+const IDLE_FACTOR: u32 = 500;
 /// The longest time between two writes.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
@@ -24,7 +24,7 @@ pub(crate) fn register(registry: &mut Registry) -> Counter {
 }
 
 /// Saves the counts, and the status document if `path` is set, whenever the report changes.
-pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, memory: Memory, failures: Counter) {
+pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, saved_counts: SavedCounts, failures: Counter) {
     let mut changed = status.report.subscribe();
     let (mut objects, mut written) = (None, None);
     let mut next = Instant::now();
@@ -34,12 +34,12 @@ pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, memory: Memor
         let mut is_unsaved = false;
         // Keep the previous counts until the initial sync.
         if status.fleets.is_published() && objects.as_ref() != Some(&count) {
-            match memory.note(&count) {
+            match saved_counts.save(&count) {
                 Ok(()) => objects = Some(count),
                 Err(error) => {
                     is_unsaved = true;
                     failures.inc();
-                    tracing::warn!(%error, repeats = true, "cannot remember how much is in force");
+                    tracing::warn!(%error, repeats = true, "failed to save the object counts");
                 }
             }
         }
@@ -53,11 +53,11 @@ pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, memory: Memor
                 Ok(Ok(())) => written = Some(revision),
                 Ok(Err(error)) => {
                     failures.inc();
-                    tracing::warn!(%error, revision, repeats = true, "cannot write the statuses");
+                    tracing::warn!(%error, revision, repeats = true, "failed to write the status file");
                 }
-                Err(error) => tracing::warn!(%error, repeats = true, "writing the statuses failed"),
+                Err(error) => tracing::warn!(%error, repeats = true, "status file task failed"),
             }
-            next = Instant::now() + (begun.elapsed() * SHARE).clamp(PAUSE, LONGEST_PAUSE);
+            next = Instant::now() + (begun.elapsed() * IDLE_FACTOR).clamp(PAUSE, LONGEST_PAUSE);
         }
         tokio::time::sleep(PAUSE).await;
         let is_stale = (path.is_some() && written != Some(*changed.borrow())) || is_unsaved;

@@ -89,7 +89,7 @@ impl Registry {
         hooks.iter().for_each(|hook| hook());
         let mut out = String::new();
         if let Err(error) = text::encode(&mut out, &self.inner) {
-            tracing::error!(%error, "metrics cannot be written");
+            tracing::error!(%error, "failed to encode metrics");
             out.clear();
         }
         out

@@ -6,10 +6,10 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use controller::deletion_guard::Memory;
+use controller::deletion_guard::SavedCounts;
 use controller::fleets::declared::{Declaration, Workload, WorkloadKind};
 use controller::pipeline::{Publisher, Worker, WorkerHandle};
-use controller::report::AgentNews;
+use controller::report::AgentEvent;
 use controller::telemetry::metrics::Registry;
 use manifests::Directory;
 use push::Version;
@@ -21,14 +21,14 @@ use translate::{FleetName, Settings};
 const LIMIT: Duration = Duration::from_secs(10);
 
 struct Controller {
-    outer: TempDir,
+    dir: TempDir,
     publisher: Publisher,
     registry: Registry,
     worker: WorkerHandle,
 }
 
-fn manifests(outer: &Path) -> std::path::PathBuf {
-    outer.join("manifests")
+fn manifests(dir: &Path) -> std::path::PathBuf {
+    dir.join("manifests")
 }
 
 fn class(fleet: &str) -> Value {
@@ -60,27 +60,27 @@ fn ingress(name: &str, class: &str) -> Value {
 
 impl Controller {
     fn start(files: &[(&str, Value)]) -> Controller {
-        let outer = tempfile::tempdir().unwrap();
-        fs::create_dir(manifests(outer.path())).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(manifests(dir.path())).unwrap();
         for (name, object) in files {
-            fs::write(manifests(outer.path()).join(name), object.to_string()).unwrap();
+            fs::write(manifests(dir.path()).join(name), object.to_string()).unwrap();
         }
         let settings = Settings::local(80, 443);
         let mut registry = Registry::default();
         let publisher = Publisher::new(settings.fleets.keys().cloned(), 3, &mut registry);
-        let directory = Directory::open(&manifests(outer.path())).unwrap();
-        let memory = Memory::new(&outer.path().join("state"), outer.path());
-        let (worker, handle) = Worker::new(directory, settings, memory, false, publisher.clone()).unwrap();
+        let directory = Directory::open(&manifests(dir.path())).unwrap();
+        let saved_counts = SavedCounts::new(&dir.path().join("state"), dir.path());
+        let (worker, handle) = Worker::new(directory, settings, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
-        Controller { outer, publisher, registry, worker: handle }
+        Controller { dir, publisher, registry, worker: handle }
     }
 
     /// Writes (`Some`) or deletes (`None`) a manifest and waits until the change is published.
-    async fn place(&self, name: &str, object: Option<Value>) {
-        let path = manifests(self.outer.path()).join(name);
+    async fn write_manifest(&self, name: &str, object: Option<Value>) {
+        let path = manifests(self.dir.path()).join(name);
         match object {
             Some(object) => {
-                let part = self.outer.path().join("part");
+                let part = self.dir.path().join("part");
                 fs::write(&part, object.to_string()).unwrap();
                 fs::rename(part, path).unwrap();
             }
@@ -121,7 +121,7 @@ impl Controller {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fleet_comes_with_its_object_is_served_and_goes_with_it() {
+async fn a_fleet_is_created_and_deleted_with_its_object() {
     let controller = Controller::start(&[("class.yaml", class("edge")), ("ingress.yaml", ingress("web", "edge"))]);
     controller.catch_up().await;
     let (default, edge) = (FleetName::new("scalws", "default"), FleetName::new("proxies", "edge"));
@@ -131,7 +131,7 @@ async fn a_fleet_comes_with_its_object_is_served_and_goes_with_it() {
     assert_eq!(declared.borrow_and_update().fleets.keys().collect::<Vec<_>>(), [&default]);
     let before = controller.version(&default);
 
-    controller.place("fleet.yaml", Some(proxy_fleet("edge", 8080))).await;
+    controller.write_manifest("fleet.yaml", Some(proxy_fleet("edge", 8080))).await;
     assert_eq!(controller.fleets(), ["proxies/edge", "scalws/default"]);
     let resources = controller.resources(&edge);
     assert!(resources.contains(&"listener/tcp/8080".to_owned()), "{resources:?}");
@@ -144,23 +144,23 @@ async fn a_fleet_comes_with_its_object_is_served_and_goes_with_it() {
     let series = controller.metrics().matches("fleet=\"proxies/edge\"").count();
     assert!((1..20).contains(&series), "{series} series of a fleet that no agent came to");
 
-    let hello = AgentNews::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
-    controller.publisher.report.news(&edge, "edge-0", hello);
-    controller.publisher.report.news(&edge, "edge-0", AgentNews::Welcomed { session: 1 });
-    let held = controller.publisher.fleets.get(&edge).unwrap();
-    controller.place("fleet.yaml", None).await;
+    let hello = AgentEvent::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
+    controller.publisher.report.record(&edge, "edge-0", hello);
+    controller.publisher.report.record(&edge, "edge-0", AgentEvent::Welcomed { session: 1 });
+    let shared = controller.publisher.fleets.get(&edge).unwrap();
+    controller.write_manifest("fleet.yaml", None).await;
     assert_eq!(controller.fleets(), ["scalws/default"]);
-    assert!(held.with(|fleet| fleet.is_ended()), "whoever is served from it is told");
-    assert!(held.with(|fleet| fleet.resources().next().is_some()), "and that is no removal");
+    assert!(shared.with(|fleet| fleet.is_ended()), "its sessions are closed");
+    assert!(shared.with(|fleet| fleet.resources().next().is_some()), "and that is no removal");
     assert!(!declared.borrow_and_update().fleets.contains_key(&edge));
-    let gone = AgentNews::Gone { session: 1, why: "told".to_owned(), silent: false };
-    controller.publisher.report.news(&edge, "edge-0", gone);
-    assert_eq!(controller.fleets(), ["scalws/default"], "what is said of a fleet that ended makes none");
+    let gone = AgentEvent::Disconnected { session: 1, why: "told".to_owned(), silent: false };
+    controller.publisher.report.record(&edge, "edge-0", gone);
+    assert_eq!(controller.fleets(), ["scalws/default"], "a late event must not recreate the fleet");
     assert!(!controller.publisher.quarantine(&edge, "edge-0", &[]));
     assert!(!controller.metrics().contains("proxies/edge"), "{}", controller.metrics());
     assert_eq!(controller.version(&default), before, "nothing of another fleet changed");
 
-    controller.place("fleet.yaml", Some(proxy_fleet("edge", 8081))).await;
+    controller.write_manifest("fleet.yaml", Some(proxy_fleet("edge", 8081))).await;
     assert_eq!(controller.version(&edge), Version::new(3, 2), "its agents have 3.1, and take nothing older");
 }
 
@@ -182,13 +182,13 @@ async fn two_fleets_with_one_host_have_their_own_routes_only() {
     assert_eq!(fragments("a"), ["fragment/Ingress/shop/one/shop.example"]);
     assert_eq!(fragments("b"), ["fragment/Ingress/shop/two/shop.example"]);
     let b = controller.version(&FleetName::new("proxies", "b"));
-    controller.place("ingress-a.yaml", None).await;
+    controller.write_manifest("ingress-a.yaml", None).await;
     assert_eq!(fragments("a"), [] as [String; 0]);
     assert_eq!(controller.version(&FleetName::new("proxies", "b")), b);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_with_a_fleet_is_said_and_it_is_none() {
+async fn an_invalid_proxy_fleet_is_rejected() {
     let mut wrong = proxy_fleet("edge", 8443);
     let controller = Controller::start(&[("fleet.yaml", wrong.clone())]);
     controller.catch_up().await;
@@ -198,7 +198,7 @@ async fn what_is_wrong_with_a_fleet_is_said_and_it_is_none() {
         "two listeners, one port"
     );
     wrong["spec"]["listeners"][0]["port"] = json!(8080);
-    controller.place("fleet.yaml", Some(wrong)).await;
+    controller.write_manifest("fleet.yaml", Some(wrong)).await;
     assert_eq!(controller.fleets(), ["proxies/edge", "scalws/default"]);
     assert!(controller.events_of("ProxyFleet/proxies/edge").contains(&"NoClass".to_owned()));
     let declared = controller.publisher.fleets.declared();

@@ -1,6 +1,6 @@
 //! Tests the controller through its library API and as a process.
 
-mod api;
+mod admin_api;
 mod cluster_watch;
 mod election;
 mod fleets;

@@ -193,7 +193,7 @@ async fn over_tcp_there_are_health_and_metrics_and_nothing_else() {
     assert_eq!(probe(&scene, address, "GET", "/readyz").await.0, 200);
     let (status, metrics) = probe(&scene, address, "GET", "/metrics").await;
     assert!(status == 200 && metrics.contains("scalws_controller_leader 1"), "{status} {metrics}");
-    for path in ["/v1/status", "/debug/world", "/debug/config", "/debug/agents", "/", "/metrics/"] {
+    for path in ["/v1/status", "/debug/objects", "/debug/config", "/debug/agents", "/", "/metrics/"] {
         assert_eq!(probe(&scene, address, "GET", path).await.0, 404, "{path} is open to everybody");
     }
     for (method, path) in [("POST", "/v1/confirm"), ("POST", "/v1/wait"), ("POST", "/metrics")] {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::AtAgent;
+use crate::AgentLiveness;
 
 /// The response to `GET /v1/hosts/NAME`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,7 +14,7 @@ pub struct Excerpts {
     pub fleets: Vec<Excerpt>,
     /// Why the controller's view may be out of date.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub doubt: Option<String>,
+    pub stale_reason: Option<String>,
 }
 
 /// A fleet's listeners, the hosts that match a name, their fragments and all resources these reference.
@@ -28,5 +28,5 @@ pub struct Excerpt {
     /// The member sets that the pools use.
     pub members: BTreeMap<String, Vec<String>>,
     /// Whether all of this is live on each agent.
-    pub agents: Vec<AtAgent>,
+    pub agents: Vec<AgentLiveness>,
 }

@@ -6,7 +6,7 @@
 //! | `GET /v1/overview` | [`Overview`]: fleets, agents and the first objects in trouble |
 //! | `GET /v1/objects/KIND/NAMESPACE/NAME` | [`Why`], or 404 with a [`Failure`] |
 //! | `GET /v1/hosts/NAME` | [`Excerpts`], or 503 when they changed while they were read |
-//! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitAnswer`]: 200 live, 408 time is up, 409 held |
+//! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitResponse`]: 200 live, 408 time is up, 409 held |
 //!
 //! Only the leader hears the agents: a follower answers the last three with 421 and a [`Failure`]. Keys that are missing read as
 //! their default and unknown ones are left out, so that neighbouring releases understand each other.
@@ -23,10 +23,10 @@ pub use certificate::{CertificateStatus, Expiry, IssuanceCandidate};
 pub use fleet::{AgentState, AgentStatus, FleetStatus, RefusedStatus};
 pub use host::{Excerpt, Excerpts};
 pub use object::{
-    AtAgent, BackendStatus, ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus, Liveness,
-    ObjectStatus, Served, Why,
+    AgentLiveness, BackendStatus, ConditionStatus, Event, EventType, FileFindingStatus, FileStatus, ListenerStatus,
+    Liveness, ObjectStatus, Served, Why,
 };
-pub use wait::{Held, Lagging, WaitAnswer, WaitRequest};
+pub use wait::{Lagging, Paused, WaitRequest, WaitResponse};
 
 /// The status API's loopback port in a controller pod. Access requires permission to port-forward.
 pub const PORT: u16 = 9446;
@@ -43,7 +43,7 @@ pub struct Document {
     pub backends: Vec<BackendStatus>,
     /// Why the mass-deletion guard has paused updates, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub held: Option<String>,
+    pub paused: Option<String>,
     /// Files with findings.
     pub files: Vec<FileStatus>,
 }
@@ -61,10 +61,10 @@ pub struct Overview {
     pub leader: Option<String>,
     /// Why the mass-deletion guard has paused updates, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub held: Option<String>,
+    pub paused: Option<String>,
     /// Why the controller may be missing changes: a watch is failing.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub doubt: Option<String>,
+    pub stale_reason: Option<String>,
     /// The fleets with their agents.
     pub fleets: Vec<FleetStatus>,
     /// The number of objects that this controller handles.

@@ -126,9 +126,9 @@ pub struct Why {
     pub live: bool,
     /// Why the controller's view may be out of date: updates are paused, a file is unreadable or a watch is failing.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub doubt: Option<String>,
+    pub stale_reason: Option<String>,
     /// All agents of the object's fleets; those on which it is not live come first.
-    pub agents: Vec<AtAgent>,
+    pub agents: Vec<AgentLiveness>,
     /// The Service ports that the object routes to.
     pub backends: Vec<BackendStatus>,
 }
@@ -136,7 +136,7 @@ pub struct Why {
 /// The liveness of an object on one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct AtAgent {
+pub struct AgentLiveness {
     /// The fleet, `namespace/name`.
     pub fleet: String,
     /// The pod's name.

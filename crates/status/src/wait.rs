@@ -29,7 +29,7 @@ pub struct WaitRequest {
 /// The response to `POST /v1/wait`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct WaitAnswer {
+pub struct WaitResponse {
     /// Whether every agent has ACKed or NACKed everything. If so, all but the `unserved` objects are live.
     pub live: bool,
     /// The generation of each fleet that was waited for.
@@ -50,7 +50,7 @@ pub struct WaitAnswer {
     pub left_out: Vec<String>,
     /// Set if the mass-deletion guard has paused updates.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub held: Option<Held>,
+    pub paused: Option<Paused>,
 }
 
 /// An agent that is not up to date.
@@ -66,7 +66,7 @@ pub struct Lagging {
 /// A mass deletion that awaits verification or approval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Held {
+pub struct Paused {
     /// The reason, and the command that approves the deletion.
     pub message: String,
 }

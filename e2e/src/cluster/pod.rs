@@ -140,7 +140,7 @@ impl Pod {
     /// # Errors
     /// When it does not answer.
     pub fn objects(&self) -> Result<BTreeSet<String>> {
-        let reply = self.runtime.block_on(unix_get(&self.socket(), "/debug/world"))?;
+        let reply = self.runtime.block_on(unix_get(&self.socket(), "/debug/objects"))?;
         let objects: Value = serde_json::from_slice(&reply.body)?;
         let objects = objects["objects"].as_array().context("no objects")?;
         Ok(objects.iter().filter_map(|object| object["ref"].as_str().map(str::to_owned)).collect())

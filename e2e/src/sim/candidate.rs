@@ -2,7 +2,7 @@
 
 use controller::leader::election::{Effect, Elector, Input, Moment, Settings, Standing};
 use controller::leader::leadership::Office;
-use controller::report::AgentNews;
+use controller::report::AgentEvent;
 use push::server_session::{Event, Role};
 use testkit::Rng;
 use translate::FleetName;
@@ -229,7 +229,7 @@ impl Candidate {
                 self.pipeline.publisher.quarantine(fleet, agent, &leaves);
             }
             Event::Applied { version, root, not_live, .. } => {
-                self.pipeline.publisher.report.news(fleet, agent, AgentNews::Applied { version, root, not_live });
+                self.pipeline.publisher.report.record(fleet, agent, AgentEvent::Applied { version, root, not_live });
             }
             Event::Hello(_)
             | Event::Refused { .. }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use controller::deletion_guard::{Before, Gates};
+use controller::deletion_guard::{Baseline, DeletionGuard};
 use controller::fleets::convert;
 use controller::pipeline::{Publisher, Translator};
 use controller::source::Listing;
@@ -16,24 +16,24 @@ use translate::{Change, FleetName, Translation};
 use super::{api, manifests};
 
 /// How many objects of each kind were in force: what a controller remembers of its last life.
-pub(crate) type Memory = BTreeMap<String, usize>;
+pub(crate) type SavedCounts = BTreeMap<String, usize>;
 
 /// One controller's pipeline.
 pub(crate) struct Pipeline {
     /// Its fleets.
     pub(crate) publisher: Publisher,
-    gates: Gates,
+    gates: DeletionGuard,
     translator: Translator,
     published: bool,
 }
 
 impl Pipeline {
     /// A pipeline that has seen nothing yet, in no epoch.
-    pub(crate) fn new(memory: &Memory) -> Pipeline {
-        let before = |kind: &str| Before { objects: memory.get(kind).copied().unwrap_or(0) };
+    pub(crate) fn new(saved_counts: &SavedCounts) -> Pipeline {
+        let before = |kind: &str| Baseline { objects: saved_counts.get(kind).copied().unwrap_or(0) };
         Pipeline {
             publisher: Publisher::new(manifests::fleets(), 0, &mut Default::default()),
-            gates: Gates::new(&api::KINDS, before, false),
+            gates: DeletionGuard::new(&api::KINDS, before, false),
             translator: Translator::new(manifests::settings()),
             published: false,
         }
@@ -41,11 +41,11 @@ impl Pipeline {
 
     /// Whether something is held back by the shrink guard.
     pub(crate) fn is_held(&self) -> bool {
-        self.gates.held().is_some()
+        self.gates.paused().is_some()
     }
 
     /// Takes in what the watches tell, as one step. Gives what is to be remembered from now on.
-    pub(crate) fn take(&mut self, own_ms: u64, outs: Vec<(&'static str, Out)>) -> Option<Memory> {
+    pub(crate) fn take(&mut self, own_ms: u64, outs: Vec<(&'static str, Out)>) -> Option<SavedCounts> {
         let mut passed = Vec::new();
         for (part, out) in outs {
             match out {
@@ -60,16 +60,16 @@ impl Pipeline {
         self.publish(passed)
     }
 
-    fn publish(&mut self, passed: Vec<Change>) -> Option<Memory> {
+    fn publish(&mut self, passed: Vec<Change>) -> Option<SavedCounts> {
         if !self.gates.is_open() || (passed.is_empty() && self.published) {
             return None;
         }
-        let memory = (!std::mem::replace(&mut self.published, true)).then(|| self.gates.objects());
+        let saved_counts = (!std::mem::replace(&mut self.published, true)).then(|| self.gates.objects());
         let outcome = self.translator.apply(passed);
         assert!(outcome.faults.is_empty(), "the engine panicked on {:?}", outcome.faults);
         self.publisher.changed(&outcome.applied, &outcome.faults);
         outcome.deltas.into_iter().for_each(|delta| self.publisher.publish(delta));
-        memory
+        saved_counts
     }
 
     /// The kinds that have to be listed again now.

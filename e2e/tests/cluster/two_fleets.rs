@@ -309,7 +309,7 @@ fn outputs(fixture: &Fixture) -> Result<Vec<Artifact>> {
     let ask = |socket: PathBuf, calls: &[&str]| fixture.runtime.block_on(views(&socket, calls));
     for controller in &fixture.controllers {
         seen.extend(of_controller(controller)?);
-        let calls = ["/metrics", "/readyz", "/v1/status", "/debug/world", "/debug/config", "/debug/agents"];
+        let calls = ["/metrics", "/readyz", "/v1/status", "/debug/objects", "/debug/config", "/debug/agents"];
         seen.extend(ask(controller.socket(), &calls)?);
     }
     for proxy in &fixture.proxies {

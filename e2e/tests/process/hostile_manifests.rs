@@ -183,11 +183,11 @@ async fn a_temporarily_missing_directory_deletes_nothing() -> Result<()> {
     let message = stderr(&paused);
     assert_eq!(paused.status.code(), Some(3), "{message}");
     ensure!(message.contains(&format!("scalwsctl confirm --state {}", shop.state().display())), "{message}");
-    ensure!(up.status()?["held"].is_string(), "the status does not say that the world is held");
+    ensure!(up.status()?["paused"].is_string(), "the status does not say that the world is held");
     assert_eq!(get(up.file().http, "assets.example.com", "/").await?.echo("service"), "shop/assets");
     fs::rename(&away, shop.manifests())?;
     up.wait()?;
-    ensure!(up.status()?["held"].is_null(), "still held");
+    ensure!(up.status()?["paused"].is_null(), "still held");
     assert_eq!(generation(&up)?, before, "nothing was published meanwhile");
     ensure_still_serving(&shop, &up, "after.example.com").await?;
     up.stop()

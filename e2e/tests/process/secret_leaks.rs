@@ -67,7 +67,7 @@ async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Artifact>> {
     }
     let parts = [("status.json", "Ingress/shop/canary"), ("controller.txt", "scalws_controller_")];
     seen.extend(Operator::new(None)?.dump(&format!("dump --state {state}"), &parts)?);
-    let calls = ["/metrics", "/v1/status", "/debug/world", "/debug/config", "/debug/agents"];
+    let calls = ["/metrics", "/v1/status", "/debug/objects", "/debug/config", "/debug/agents"];
     seen.extend(views(&up.file().controller_socket, &calls).await?);
     for replica in ["r0", "r1"] {
         let volume = up.file().runtime_dir.join(replica);

@@ -80,12 +80,12 @@ function troubleSection({ troubles, troubled }) {
 }
 
 /** It is read aloud whenever it changes, so it holds no time and no count that moves while all is well. */
-function overallVerdict({ fleets, held, doubt, troubled }) {
+function overallVerdict({ fleets, paused, stale_reason, troubled }) {
   const agents = fleets.flatMap((fleet) => fleet.agents);
   const stuck = agents.filter((agent) => agent.state !== "current");
   const empty = fleets.filter((fleet) => fleet.agents.length === 0).map((fleet) => fleet.name);
-  if (held) return { tone: "bad", title: "Changes are held back", detail: held };
-  if (doubt) return { tone: "bad", title: "Changes may go unseen", detail: doubt };
+  if (paused) return { tone: "bad", title: "Changes are held back", detail: paused };
+  if (stale_reason) return { tone: "bad", title: "Changes may go unseen", detail: stale_reason };
   if (stuck.length > 0) {
     const names = stuck.slice(0, NAMED).map(({ name, node }) => (node ? `${name} on ${node}` : name)).join(", ");
     const more = stuck.length > NAMED ? ` and ${stuck.length - NAMED} more` : "";
@@ -113,10 +113,10 @@ export function overview(answer) {
   return { verdict: overallVerdict(answer), sections: [...answer.fleets.map(fleetSection), troubleSection(answer), about] };
 }
 
-function objectVerdict({ object, agents, live, doubt }) {
+function objectVerdict({ object, agents, live, stale_reason }) {
   const where = `${agents.filter((agent) => agent.live).length} of ${count(agents.length, "proxy", "proxies")}`;
   const reasons = [...new Set(warnings(object).map((event) => event.reason))].join(", ");
-  if (doubt) return { tone: "warn", title: "The newest version may not be known", detail: doubt };
+  if (stale_reason) return { tone: "warn", title: "The newest version may not be known", detail: stale_reason };
   if (live) return { tone: reasons ? "warn" : "good", title: `Live on ${where}`, detail: reasons };
   if (object.served === "full") return { tone: "bad", title: "Not live everywhere", detail: `Accepted, and live on ${where}.` };
   return { tone: object.served === "refused" ? "bad" : "warn", title: SERVED[object.served] ?? "Not served", detail: reasons };

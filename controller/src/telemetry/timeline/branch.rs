@@ -7,7 +7,7 @@ use push::server_session::measure::Position;
 use super::stages::RoundTrip;
 
 /// The maximum number of agents with their own spans.
-pub(super) const SHOWN: usize = 8;
+pub(super) const MAX_DELIVERIES: usize = 8;
 
 /// The result of delivering a change to an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub(super) enum Outcome {
     /// Rejected with this code.
     Refused(String),
     Disconnected,
-    Unanswered,
+    TimedOut,
 }
 
 /// The delivery of a change to one agent.
@@ -43,12 +43,21 @@ pub(super) struct Branch {
     pub(super) applied: usize,
     pub(super) failed: usize,
     /// The latest deliveries in order. Successful ones are evicted first.
-    pub(super) shown: Vec<Delivery>,
+    pub(super) deliveries: Vec<Delivery>,
 }
 
 impl Branch {
     pub(super) fn new(trace: u128, position: Position, queued_us: u64, agents: usize) -> Branch {
-        Branch { trace, position, queued_us, ended_us: queued_us, agents, applied: 0, failed: 0, shown: Vec::new() }
+        Branch {
+            trace,
+            position,
+            queued_us,
+            ended_us: queued_us,
+            agents,
+            applied: 0,
+            failed: 0,
+            deliveries: Vec::new(),
+        }
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -61,9 +70,11 @@ impl Branch {
             _ => self.failed += 1,
         }
         self.ended_us = self.ended_us.max(delivery.ended_us);
-        if self.shown.len() == SHOWN {
-            self.shown.remove(self.shown.iter().position(|shown| shown.outcome == Outcome::Applied).unwrap_or(0));
+        if self.deliveries.len() == MAX_DELIVERIES {
+            self.deliveries.remove(
+                self.deliveries.iter().position(|deliveries| deliveries.outcome == Outcome::Applied).unwrap_or(0),
+            );
         }
-        self.shown.push(delivery);
+        self.deliveries.push(delivery);
     }
 }

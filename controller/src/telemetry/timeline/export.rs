@@ -35,14 +35,12 @@ pub struct TraceArgs {
 fn endpoint(text: &str) -> Result<String, &'static str> {
     match text.parse::<http::Uri>() {
         Ok(uri) if uri.scheme_str() == Some("http") && uri.path() == "/" && !text.contains('@') => Ok(text.to_owned()),
-        _ => {
-            Err("give http://HOST:PORT of a collector's gRPC receiver; for TLS, let a collector nearby pass traces on")
-        }
+        _ => Err("expected http://HOST:PORT of an OTLP gRPC receiver; for TLS, forward through a local collector"),
     }
 }
 
 fn ratio(text: &str) -> Result<f64, &'static str> {
-    text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)).ok_or("give a number from 0 (none) to 1 (all)")
+    text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)).ok_or("expected a number from 0 (none) to 1 (all)")
 }
 
 /// Enables tracing and spawns the exporter if a collector is configured.
@@ -84,8 +82,8 @@ async fn run(timeline: Arc<Timeline>, endpoint: String, controller: SpanExporter
         if traces > 0 {
             let sent = tokio::try_join!(send(&controller, spans.controller), send(&agent, spans.agent));
             match (&sent, std::mem::replace(&mut failing, sent.is_err())) {
-                (Err(error), false) => tracing::warn!(endpoint, %error, "the collector takes no traces; they are lost"),
-                (Ok(_), true) => tracing::info!(endpoint, "the collector takes traces again"),
+                (Err(error), false) => tracing::warn!(endpoint, %error, "failed to export traces; dropping them"),
+                (Ok(_), true) => tracing::info!(endpoint, "trace export recovered"),
                 _ => {}
             }
             if failing { &failed } else { &exported }.inc_by(traces);
@@ -101,7 +99,7 @@ async fn send(exporter: &SpanExporter, spans: Vec<SpanData>) -> anyhow::Result<(
         return Ok(());
     }
     // The exporter's own timeout does not cover connecting.
-    Ok(tokio::time::timeout(TIMEOUT, exporter.export(spans)).await.context("no answer in time")??)
+    Ok(tokio::time::timeout(TIMEOUT, exporter.export(spans)).await.context("timed out")??)
 }
 
 #[cfg(test)]
@@ -109,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_work_is_refused_at_the_start() {
+    fn invalid_trace_flags_are_rejected() {
         assert!(endpoint("http://collector.monitoring:4317").is_ok());
         for wrong in
             ["collector:4317", "https://collector", "http://collector:4318/v1/traces", "http://me:secret@collector"]

@@ -61,7 +61,7 @@ impl PushMetrics {
             lag: registry.series(
                 "push_lag_seconds",
                 ["fleet", "lane"],
-                "From seeing a change to an agent's acknowledgement that it is applied; once for each acknowledgement, \
+                "Time from observing a change to an agent's ACK. One sample per ACK, measured \
                  from the oldest change that it covers",
                 times,
             ),
@@ -74,14 +74,14 @@ impl PushMetrics {
             pushes: registry.series(
                 "pushes",
                 ["fleet", "lane", "mode"],
-                "Transfers of configuration, and messages about one member set, to one agent: `delta`, or `full` \
+                "Configuration transfers and member set updates sent to agents: `delta`, or `full` \
                  (everything, whole buckets or a whole set)",
                 Counter::default,
             ),
             sizes: registry.series(
                 "push_size_bytes",
                 ["fleet", "lane"],
-                "Length of a push, before gRPC and TLS",
+                "Push size without gRPC and TLS framing",
                 || Histogram::new(exponential_buckets(64.0, 4.0, 11)),
             ),
             items: registry.series(
@@ -93,31 +93,26 @@ impl PushMetrics {
             resyncs: registry.series(
                 "resyncs",
                 ["fleet", "lane"],
-                "Times that an agent had to say what it holds, because no difference was known to fit",
+                "Resyncs, in which an agent reports its digests because no delta applies",
                 Counter::default,
             ),
             refusals: registry.series(
                 "refusals",
                 ["fleet", "code"],
-                &format!("Generations and member sets that an agent refused: {}", listed(&CODES)),
+                &format!("Generations and member sets that an agent rejected: {}", listed(&CODES)),
                 Counter::default,
             ),
-            connects: registry.series(
-                "connects",
-                ["fleet"],
-                "Streams of agents that began to be served",
-                Counter::default,
-            ),
+            connects: registry.series("connects", ["fleet"], "Agent sessions admitted", Counter::default),
             disconnects: registry.series(
                 "disconnects",
                 ["fleet", "reason"],
-                &format!("Served streams that ended: {}", listed(&REASONS)),
+                &format!("Admitted sessions that closed: {}", listed(&REASONS)),
                 Counter::default,
             ),
             not_admitted: registry.series(
                 "admission_refusals",
                 ["fleet"],
-                "Agents that were told to come again, because too many were being brought up",
+                "Agents turned away because too many initial syncs were in progress",
                 Counter::default,
             ),
         }
@@ -234,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_agent_chooses_no_label_and_a_fleet_that_ended_leaves_no_series() {
+    fn unknown_codes_count_as_other_and_removed_fleets_leave_no_series() {
         let mut registry = Registry::default();
         let metrics = PushMetrics::new(&mut registry);
         let [ends, stays] = ["a/ends", "a/stays"].map(|fleet| metrics.begin(fleet));

@@ -6,7 +6,7 @@
 mod branch;
 pub mod export;
 mod fleet;
-mod line;
+mod lane;
 mod metrics;
 mod spans;
 mod stages;
@@ -20,7 +20,7 @@ use prometheus_client::metrics::counter::Counter;
 use push::server_session::measure::Position;
 use translate::{Change, FleetName};
 
-pub(crate) use fleet::FleetLine;
+pub(crate) use fleet::FleetTimeline;
 use metrics::PushMetrics;
 use spans::Trace;
 pub use stages::{Lane, Origin, Stage};
@@ -28,13 +28,13 @@ pub use stages::{Lane, Origin, Stage};
 use crate::telemetry::metrics::{Registry, Series};
 
 /// The maximum number of unexported traces. Further traces are dropped.
-const OPEN: usize = 256;
+const MAX_OPEN_TRACES: usize = 256;
 /// How long a trace waits for an agent, in microseconds.
-const PATIENCE_US: u64 = 30_000_000;
+const TRACE_TIMEOUT_US: u64 = 30_000_000;
 /// The maximum number of fleet lanes in one trace.
-const BRANCHES: usize = 32;
+const MAX_BRANCHES: usize = 32;
 /// The maximum number of objects named in one trace.
-const OBJECTS: usize = 10;
+const MAX_OBJECTS: usize = 10;
 
 fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
@@ -56,20 +56,20 @@ impl Clock {
 
 /// An unfinished trace and the lanes that hold its branches.
 #[derive(Debug)]
-struct Open {
+struct OpenTrace {
     trace: Trace,
-    lanes: Vec<(Arc<FleetLine>, Lane)>,
+    lanes: Vec<(Arc<FleetTimeline>, Lane)>,
 }
 
 /// The timelines of all fleets.
 #[derive(Debug)]
 pub struct Timeline {
     clock: Clock,
-    fleets: Mutex<BTreeMap<FleetName, Arc<FleetLine>>>,
+    fleets: Mutex<BTreeMap<FleetName, Arc<FleetTimeline>>>,
     metrics: PushMetrics,
     /// The fraction of changes to trace; unset without a collector.
     sampled: OnceLock<f64>,
-    open: Mutex<Vec<Open>>,
+    open: Mutex<Vec<OpenTrace>>,
     traces: Series<Counter, 1>,
     dropped: Counter,
 }
@@ -91,38 +91,42 @@ impl Timeline {
     }
 
     /// Creates a fleet's timeline and series. Must precede the first event from its agents.
-    pub(crate) fn begin_fleet(&self, name: &FleetName) {
-        let line = FleetLine::new(name.to_string(), self.metrics.begin(&name.to_string()), self.clock);
-        self.fleets.lock().insert(name.clone(), Arc::new(line));
+    pub(crate) fn add_fleet(&self, name: &FleetName) {
+        let fleet = FleetTimeline::new(name.to_string(), self.metrics.begin(&name.to_string()), self.clock);
+        self.fleets.lock().insert(name.clone(), Arc::new(fleet));
     }
 
     /// Removes a fleet's timeline and series.
-    pub(crate) fn end_fleet(&self, name: &FleetName) {
+    pub(crate) fn remove_fleet(&self, name: &FleetName) {
         self.fleets.lock().remove(name);
         self.metrics.end(&name.to_string());
     }
 
-    pub(crate) fn fleet(&self, name: &FleetName) -> Option<Arc<FleetLine>> {
+    pub(crate) fn fleet(&self, name: &FleetName) -> Option<Arc<FleetTimeline>> {
         self.fleets.lock().get(name).cloned()
     }
 
     /// Starts timing a batch of changes that was just translated, and decides whether to trace it.
-    pub fn translated(&self, seen: Instant, watch_delay: Option<Duration>, changes: &[Change]) -> Passage<'_> {
+    pub fn translated(&self, seen: Instant, watch_delay: Option<Duration>, changes: &[Change]) -> BatchTimer<'_> {
         let (seen_us, translated_us) = (self.clock.at(seen), self.clock.now_us());
         let origin = Origin { watch_us: watch_delay.map(micros), seen_us, translated_us, trace: None };
         let mut sampled = self.sampled.get().is_some_and(|share| rand::random::<f64>() < *share);
-        if sampled && self.open_traces() >= OPEN {
+        if sampled && self.open_traces() >= MAX_OPEN_TRACES {
             self.dropped.inc();
             sampled = false;
         }
         let open = sampled.then(|| {
-            let objects =
-                changes.iter().filter_map(Change::object_id).take(OBJECTS).map(|object| object.to_string()).collect();
+            let objects = changes
+                .iter()
+                .filter_map(Change::object_id)
+                .take(MAX_OBJECTS)
+                .map(|object| object.to_string())
+                .collect();
             let id = rand::random::<u128>().max(1);
             let trace = Trace { id, origin, objects, changes: changes.len(), left_out: 0, branches: Vec::new() };
-            Open { trace, lanes: Vec::new() }
+            OpenTrace { trace, lanes: Vec::new() }
         });
-        Passage { timeline: self, origin, open }
+        BatchTimer { timeline: self, origin, open }
     }
 
     /// Counts the agents with an unacknowledged push.
@@ -138,15 +142,15 @@ impl Timeline {
 
     /// Removes the oldest trace that is complete or has timed out.
     fn take_trace(&self, now_us: u64) -> Option<Trace> {
-        let is_over = |Open { trace, lanes }: &mut Open| {
-            now_us >= trace.origin.translated_us + PATIENCE_US
-                || !lanes.iter().any(|(fleet, lane)| fleet.line(*lane).holds_up(trace.id))
+        let is_over = |OpenTrace { trace, lanes }: &mut OpenTrace| {
+            now_us >= trace.origin.translated_us + TRACE_TIMEOUT_US
+                || !lanes.iter().any(|(fleet, lane)| fleet.lane(*lane).is_waiting(trace.id))
         };
-        let Open { mut trace, lanes } = self.open.lock().extract_if(.., is_over).next()?;
+        let OpenTrace { mut trace, lanes } = self.open.lock().extract_if(.., is_over).next()?;
         for (fleet, lane) in lanes {
             trace
                 .branches
-                .extend(fleet.line(lane).end_trace(trace.id, now_us).map(|branch| (fleet.name.clone(), branch)));
+                .extend(fleet.lane(lane).end_trace(trace.id, now_us).map(|branch| (fleet.name.clone(), branch)));
         }
         Some(trace)
     }
@@ -154,19 +158,19 @@ impl Timeline {
 
 /// Times a batch of changes during publication. Drop it once all fleets are published.
 #[derive(Debug)]
-pub struct Passage<'a> {
+pub struct BatchTimer<'a> {
     timeline: &'a Timeline,
     origin: Origin,
-    open: Option<Open>,
+    open: Option<OpenTrace>,
 }
 
-impl Passage<'_> {
+impl BatchTimer<'_> {
     /// Records that a lane advanced to `position`. The fleet must still be locked, so that no push overtakes this call.
     pub(crate) fn published(&mut self, name: &FleetName, position: Position) {
         let Some(fleet) = self.timeline.fleet(name) else { return };
         let mut origin = self.origin;
         match &mut self.open {
-            Some(open) if open.lanes.len() < BRANCHES => {
+            Some(open) if open.lanes.len() < MAX_BRANCHES => {
                 origin.trace = Some(open.trace.id);
                 open.lanes.push((Arc::clone(&fleet), Lane::of(position)));
             }
@@ -177,7 +181,7 @@ impl Passage<'_> {
     }
 }
 
-impl Drop for Passage<'_> {
+impl Drop for BatchTimer<'_> {
     fn drop(&mut self) {
         // Most cluster changes affect no proxy and are not worth a trace.
         if let Some(open) = self.open.take().filter(|open| !open.lanes.is_empty()) {
@@ -197,7 +201,7 @@ mod tests {
     fn changed(share: Option<f64>, changes: u64) -> (Timeline, usize) {
         let (timeline, name) = (Timeline::new(&mut Registry::default()), FleetName::new("scalws", "default"));
         share.into_iter().for_each(|share| timeline.sampled.set(share).unwrap());
-        timeline.begin_fleet(&name);
+        timeline.add_fleet(&name);
         let fleet = timeline.fleet(&name).unwrap();
         fleet.event(1, "pod", &Event::Welcomed);
         let traced = (1..=changes).map(Position::Members).filter_map(|towards| {
@@ -209,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_sampled_has_no_context_and_is_not_kept() {
+    fn unsampled_changes_have_no_trace() {
         for share in [None, Some(0.0)] {
             let (timeline, traced) = changed(share, 100);
             assert_eq!((traced, timeline.open_traces()), (0, 0));
@@ -217,12 +221,12 @@ mod tests {
     }
 
     #[test]
-    fn traces_that_nobody_takes_are_bounded_and_a_silent_agent_holds_none_for_ever() {
-        let (timeline, _) = changed(Some(1.0), OPEN as u64 + 44);
-        assert_eq!((timeline.open_traces(), timeline.dropped.get()), (OPEN, 44));
+    fn open_traces_are_bounded_and_time_out() {
+        let (timeline, _) = changed(Some(1.0), MAX_OPEN_TRACES as u64 + 44);
+        assert_eq!((timeline.open_traces(), timeline.dropped.get()), (MAX_OPEN_TRACES, 44));
         assert!(timeline.take_trace(0).is_none());
-        let late = timeline.clock.now_us() + PATIENCE_US;
+        let late = timeline.clock.now_us() + TRACE_TIMEOUT_US;
         let ended = std::iter::from_fn(|| timeline.take_trace(late));
-        assert_eq!(ended.filter(|trace| trace.branches[0].1.failed == 1).count(), OPEN);
+        assert_eq!(ended.filter(|trace| trace.branches[0].1.failed == 1).count(), MAX_OPEN_TRACES);
     }
 }

@@ -62,13 +62,13 @@ fn status(failed: usize) -> Status {
 }
 
 /// Builds the spans of one trace.
-struct Maker {
+struct SpanFactory {
     trace: u128,
     zero: SystemTime,
     made: u64,
 }
 
-impl Maker {
+impl SpanFactory {
     fn context(&self, what: &str, number: u64) -> SpanContext {
         SpanContext::new(
             self.trace.into(),
@@ -103,9 +103,9 @@ impl Spans {
     /// Adds the spans of a trace. `zero` is the wall-clock time at which the timeline's clock started.
     pub(super) fn add(&mut self, trace: Trace, zero: SystemTime) {
         let Trace { id, origin, objects, changes, left_out, branches } = trace;
-        let maker = &mut Maker { trace: id, zero, made: 0 };
+        let factory = &mut SpanFactory { trace: id, zero, made: 0 };
         let ended_us = branches.iter().map(|(_, branch)| branch.ended_us).fold(origin.translated_us, u64::max);
-        let mut root = maker.span(SpanId::INVALID, "change", origin.seen_us..ended_us);
+        let mut root = factory.span(SpanId::INVALID, "change", origin.seen_us..ended_us);
         let objects: Vec<StringValue> = objects.into_iter().map(Into::into).collect();
         root.attributes =
             vec![KeyValue::new("scalws.objects", Value::Array(objects.into())), number("scalws.changes", changes)];
@@ -113,9 +113,9 @@ impl Spans {
         root.attributes.extend((left_out > 0).then(|| number("scalws.pushes_left_out", left_out)));
         root.status = status(branches.iter().map(|(_, branch)| branch.failed).sum());
         let root = keep(&mut self.controller, root);
-        self.controller.push(maker.span(root, "translate", origin.seen_us..origin.translated_us));
+        self.controller.push(factory.span(root, "translate", origin.seen_us..origin.translated_us));
         for (fleet, branch) in branches {
-            let mut push = maker.span(root, "push", origin.translated_us..branch.ended_us);
+            let mut push = factory.span(root, "push", origin.translated_us..branch.ended_us);
             push.attributes = vec![
                 KeyValue::new("scalws.fleet", fleet),
                 KeyValue::new("scalws.lane", Lane::of(branch.position).as_str()),
@@ -128,35 +128,35 @@ impl Spans {
             ];
             push.status = status(branch.failed);
             let push = keep(&mut self.controller, push);
-            self.controller.push(maker.span(push, "publish", origin.translated_us..branch.queued_us));
-            branch.shown.iter().for_each(|delivery| self.delivery(maker, push, &branch, delivery));
+            self.controller.push(factory.span(push, "publish", origin.translated_us..branch.queued_us));
+            branch.deliveries.iter().for_each(|delivery| self.delivery(factory, push, &branch, delivery));
         }
     }
 
-    fn delivery(&mut self, maker: &mut Maker, push: SpanId, branch: &Branch, delivery: &Delivery) {
+    fn delivery(&mut self, factory: &mut SpanFactory, push: SpanId, branch: &Branch, delivery: &Delivery) {
         let agent = || vec![KeyValue::new("scalws.agent", delivery.agent.to_string())];
-        let mut deliver = maker.span(push, "deliver", branch.queued_us..delivery.ended_us);
+        let mut deliver = factory.span(push, "deliver", branch.queued_us..delivery.ended_us);
         deliver.attributes = agent();
         deliver.status = match &delivery.outcome {
             Outcome::Applied => Status::Unset,
-            Outcome::Refused(code) => Status::error(format!("refused: {code}")),
-            Outcome::Disconnected => Status::error("its stream ended"),
-            Outcome::Unanswered => Status::error("no answer in time"),
+            Outcome::Refused(code) => Status::error(format!("rejected: {code}")),
+            Outcome::Disconnected => Status::error("agent disconnected"),
+            Outcome::TimedOut => Status::error("timed out"),
         };
         let deliver = keep(&mut self.controller, deliver);
         let sent_us = delivery.trip.map_or(delivery.ended_us, |trip| trip.sent_us);
-        self.controller.push(maker.span(deliver, "queue", branch.queued_us..sent_us));
+        self.controller.push(factory.span(deliver, "queue", branch.queued_us..sent_us));
         let Some(trip) = delivery.trip else { return };
-        let mut send = maker.span(deliver, "send", sent_us..trip.answered_us);
-        send.span_context = maker.context(Lane::of(branch.position).as_str(), delivery.session);
+        let mut send = factory.span(deliver, "send", sent_us..trip.responded_us);
+        send.span_context = factory.context(Lane::of(branch.position).as_str(), delivery.session);
         send.span_kind = SpanKind::Client;
         let send = keep(&mut self.controller, send);
         if trip.agent_us == 0 {
             return;
         }
         // Agents report only durations. Assume symmetric latency, and that the last step ends with the response.
-        let mut end_us = trip.answered_us - (trip.answered_us - sent_us - trip.agent_us) / 2;
-        let mut apply = maker.span(send, "apply", end_us - trip.agent_us..end_us);
+        let mut end_us = trip.responded_us - (trip.responded_us - sent_us - trip.agent_us) / 2;
+        let mut apply = factory.span(send, "apply", end_us - trip.agent_us..end_us);
         (apply.span_kind, apply.parent_span_is_remote, apply.attributes) = (SpanKind::Server, true, agent());
         let apply = keep(&mut self.agent, apply);
         let steps = [
@@ -165,7 +165,7 @@ impl Spans {
             ("journal", trip.steps.journal_us),
         ];
         for (name, us) in steps.into_iter().filter(|(_, us)| *us > 0) {
-            self.agent.push(maker.span(apply, name, end_us - us..end_us));
+            self.agent.push(factory.span(apply, name, end_us - us..end_us));
             end_us -= us;
         }
     }

@@ -102,7 +102,7 @@ impl Origin {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct RoundTrip {
     pub(super) sent_us: u64,
-    pub(super) answered_us: u64,
+    pub(super) responded_us: u64,
     /// The time spent in the agent; at least the sum of `steps`.
     pub(super) agent_us: u64,
     pub(super) steps: Timings,
@@ -110,15 +110,15 @@ pub(super) struct RoundTrip {
 
 impl RoundTrip {
     /// Clamps the agent's timings to the round trip that the controller measured.
-    pub(super) fn new(sent_us: u64, answered_us: u64, took_us: u64, said: Timings) -> RoundTrip {
-        let whole = answered_us.saturating_sub(sent_us);
-        let journal_us = said.journal_us.min(whole);
-        let reload_us = said.reload_us.min(whole - journal_us);
-        let read_back_us = said.read_back_us.min(whole - journal_us - reload_us);
+    pub(super) fn new(sent_us: u64, responded_us: u64, took_us: u64, reported: Timings) -> RoundTrip {
+        let whole = responded_us.saturating_sub(sent_us);
+        let journal_us = reported.journal_us.min(whole);
+        let reload_us = reported.reload_us.min(whole - journal_us);
+        let read_back_us = reported.read_back_us.min(whole - journal_us - reload_us);
         let agent_us = took_us.clamp(journal_us + reload_us + read_back_us, whole);
         RoundTrip {
             sent_us,
-            answered_us: sent_us + whole,
+            responded_us: sent_us + whole,
             agent_us,
             steps: Timings { journal_us, reload_us, read_back_us },
         }
@@ -126,7 +126,7 @@ impl RoundTrip {
 
     /// Returns the per-agent stages.
     pub(super) fn stages(&self, lane: Lane, queued_us: u64) -> [(Stage, u64); 4] {
-        let rest = self.answered_us - self.sent_us - self.steps.read_back_us;
+        let rest = self.responded_us - self.sent_us - self.steps.read_back_us;
         let apply = match lane {
             Lane::Configuration => self.steps.journal_us + self.steps.reload_us,
             Lane::Members => rest,

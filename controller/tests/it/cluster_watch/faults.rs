@@ -181,10 +181,10 @@ async fn an_empty_answer_after_an_outage_empties_nothing() {
         server.faults.add(Fault::of(INGRESSES, What::EmptyList))
     });
     controller
-        .until("an empty list was taken for what it is", async |c| c.publisher.report.read(|r| r.held().is_some()))
+        .until("an empty list was taken for what it is", async |c| c.publisher.report.read(|r| r.paused().is_some()))
         .await;
     assert_eq!(controller.world().await, before);
-    let held = controller.publisher.report.read(|report| report.held().unwrap().to_owned());
+    let held = controller.publisher.report.read(|report| report.paused().unwrap().to_owned());
     assert!(held.contains("the API server has no Ingress any more"), "{held}");
     controller.api.with(|server| {
         server.faults.remove(fault);
@@ -299,7 +299,7 @@ async fn after_a_restart_a_world_that_shrank_too_much_waits_for_somebody() {
     controller.ready().await;
     (0..20).for_each(|number| controller.remove("configmaps", &format!("n{number}")));
     let controller = controller.again(&settings());
-    controller.until("it is held", async |c| c.publisher.report.read(|report| report.held().is_some())).await;
+    controller.until("it is held", async |c| c.publisher.report.read(|report| report.paused().is_some())).await;
     assert!(!controller.publisher.fleets.is_published());
     let held = controller.worker.catch_up().await.unwrap_err();
     assert!(held.contains("the API server has only 3 objects of kind ConfigMap of 23"), "{held}");

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use controller::deletion_guard::Memory;
-use controller::pipeline::{Debug, Publisher, Scan, Worker, WorkerHandle};
+use controller::deletion_guard::SavedCounts;
+use controller::pipeline::{DebugView, Publisher, Scan, Worker, WorkerHandle};
 use controller::source::api_server::Connections;
 use controller::source::cluster::{Cluster, KindWatchSettings, Pace, WatchState, WatchStates};
 use fake_apiserver::http::Running;
@@ -75,8 +75,8 @@ impl Controller {
         let publisher = Publisher::new(world.fleets.keys().cloned(), 1, &mut Default::default());
         let watches = Arc::default();
         let cluster = Cluster::start(&connections, settings, &watches).unwrap();
-        let memory = Memory::new(outer.path(), outer.path());
-        let (worker, handle) = Worker::new(cluster, world, memory, false, publisher.clone()).unwrap();
+        let saved_counts = SavedCounts::new(outer.path(), outer.path());
+        let (worker, handle) = Worker::new(cluster, world, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
         Controller { outer, api, publisher, watches, worker: handle }
     }
@@ -101,7 +101,7 @@ impl Controller {
 
     /// The names of all objects that are in force.
     pub(crate) async fn world(&self) -> BTreeSet<String> {
-        let world = self.worker.debug(Debug::World).await.unwrap();
+        let world = self.worker.debug(DebugView::Objects).await.unwrap();
         world["objects"].as_array().unwrap().iter().map(|object| object["ref"].as_str().unwrap().to_owned()).collect()
     }
 
@@ -130,7 +130,7 @@ impl Controller {
     pub(crate) async fn held(&self) -> Option<String> {
         match tokio::time::timeout(LIMIT, self.worker.rescan()).await.unwrap().unwrap() {
             Scan::Published(_) => None,
-            Scan::Held(why) => Some(why),
+            Scan::Paused(why) => Some(why),
         }
     }
 

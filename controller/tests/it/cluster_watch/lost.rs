@@ -30,7 +30,7 @@ fn truth(server: &mut Server) -> BTreeMap<String, String> {
 }
 
 async fn in_force(controller: &Controller) -> BTreeMap<String, String> {
-    let world = controller.worker.debug(controller::pipeline::Debug::World).await.unwrap();
+    let world = controller.worker.debug(controller::pipeline::DebugView::Objects).await.unwrap();
     let objects = world["objects"].as_array().unwrap().iter().map(|object| {
         let state = format!("{} {}", object["uid"].as_str().unwrap(), object["generation"].as_i64().unwrap_or(0));
         (object["ref"].as_str().unwrap().to_owned(), state)

@@ -325,7 +325,7 @@ async fn keys_are_on_no_disk_in_no_log_and_in_no_answer() {
     let sent: Vec<Vec<u8>> = agent.volume.lock().unwrap().secrets.values().cloned().collect();
     assert!(key.iter().all(|line| String::from_utf8_lossy(&sent[0]).contains(line)), "the agent has the key");
     let mut seen = String::new();
-    for path in ["/v1/status", "/debug/world", "/debug/config", "/debug/agents", "/metrics"] {
+    for path in ["/v1/status", "/debug/objects", "/debug/config", "/debug/agents", "/metrics"] {
         seen.push_str(&supervisor.call("GET", path, Value::Null).await.1.to_string());
     }
     running.signal(rustix::process::Signal::TERM);

@@ -8,7 +8,7 @@ mod target;
 use std::time::Duration;
 
 use http::{Method, StatusCode};
-use status::{Overview, WaitAnswer, WaitRequest};
+use status::{Overview, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
 pub use connection::{Connection, Response};
@@ -168,7 +168,7 @@ impl Controller {
     ///
     /// # Errors
     /// Fails like [`Controller::send`], and on an unexpected status.
-    pub async fn wait(&mut self, mut request: WaitRequest, end: Instant) -> Result<WaitAnswer, ClientError> {
+    pub async fn wait(&mut self, mut request: WaitRequest, end: Instant) -> Result<WaitResponse, ClientError> {
         // Connect first, so that the remaining time is accurate.
         self.connection = Some(self.take_connection().await?);
         if let Target::Up(state) = &self.target {

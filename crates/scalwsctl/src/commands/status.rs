@@ -43,7 +43,7 @@ pub(super) async fn fetch(controller: &mut Controller, target: &Target) -> Resul
 
 fn render(document: &Document, target: &Target, wide: bool, paint: Paint) -> String {
     let mut out = String::new();
-    if let Some(why) = &document.held {
+    if let Some(why) = &document.paused {
         out += &format!("{} {}\n\n", paint.bad("PAUSED"), paused_message(why, target));
     }
     for fleet in &document.fleets {
@@ -102,7 +102,7 @@ WITHOUT A READY ENDPOINT (requests get 503)
 
     #[test]
     fn paused_updates_come_first_with_the_confirm_command() {
-        let text = text(r#"{"held":"the directory is missing"}"#);
+        let text = text(r#"{"paused":"the directory is missing"}"#);
         assert!(
             text.starts_with("PAUSED the directory is missing; to publish it as it is: scalwsctl confirm --state s\n")
         );

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use status::{WaitAnswer, WaitRequest};
+use status::{WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
 use super::paused_message;
@@ -22,7 +22,7 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
     if response.live || matches!(arguments.output, Format::Json | Format::Yaml) {
         show(arguments.output, &response, |wide, paint| render_result(&response, wide, paint))?;
     }
-    if let Some(why) = &response.held {
+    if let Some(why) = &response.paused {
         print_error(&format!("updates are paused: {}", paused_message(&why.message, target)));
         return Ok(PAUSED);
     }
@@ -35,7 +35,7 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
 }
 
 /// Retries until a final response or the timeout. A retry waits for a newer state, which includes the original one.
-async fn final_response(target: &Target, arguments: &WaitArguments) -> Result<WaitAnswer> {
+async fn final_response(target: &Target, arguments: &WaitArguments) -> Result<WaitResponse> {
     let end = Instant::now() + arguments.timeout;
     let mut controller = Controller::announced(target.clone());
     let request = WaitRequest {
@@ -47,7 +47,7 @@ async fn final_response(target: &Target, arguments: &WaitArguments) -> Result<Wa
     loop {
         let result = tokio::time::timeout_at(end + GRACE, controller.wait(request.clone(), end)).await;
         match result.unwrap_or_else(|_| Err(ClientError::Transient("timed out waiting for a response".to_owned()))) {
-            Ok(response) if response.live || response.held.is_some() => return Ok(response),
+            Ok(response) if response.live || response.paused.is_some() => return Ok(response),
             Err(error @ (ClientError::Forbidden(_) | ClientError::Permanent(_))) => return Err(error.into()),
             last if Instant::now() + controller.pause() + MIN_RETRY_TIME >= end => {
                 // Use the full timeout even if the controller never appears.
@@ -60,7 +60,7 @@ async fn final_response(target: &Target, arguments: &WaitArguments) -> Result<Wa
 }
 
 /// Renders the result of a completed wait.
-fn render_result(response: &WaitAnswer, wide: bool, paint: Paint) -> String {
+fn render_result(response: &WaitResponse, wide: bool, paint: Paint) -> String {
     let objects = count(response.objects, "object");
     let mut left_out = response.left_out.iter().map(|agent| format!("  {}\n", sanitize(agent))).collect();
     let rest = columns::truncate(&mut left_out, wide, |_| false);
@@ -84,7 +84,7 @@ fn render_result(response: &WaitAnswer, wide: bool, paint: Paint) -> String {
     format!("{}\n{head}\n{}{rest}", summary.trim_end(), left_out.concat())
 }
 
-fn render_lagging(response: &WaitAnswer, wide: bool) -> String {
+fn render_lagging(response: &WaitResponse, wide: bool) -> String {
     if response.lagging.is_empty() {
         return "  the controller reported no lagging agents".to_owned();
     }
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn lagging_agents_are_listed() {
-        let response: WaitAnswer =
+        let response: WaitResponse =
             serde_json::from_str(r#"{"live":false,"lagging":[{"agent":"replica-1","why":"not connected"}]}"#).unwrap();
         assert_eq!(render_lagging(&response, false), "  replica-1: not connected\n");
     }
@@ -117,12 +117,16 @@ mod tests {
     #[test]
     fn live_requires_at_least_one_object_and_all_objects_served() {
         let render = |objects, unserved| {
-            render_result(&WaitAnswer { live: true, objects, unserved, ..WaitAnswer::default() }, false, Paint::plain())
+            render_result(
+                &WaitResponse { live: true, objects, unserved, ..WaitResponse::default() },
+                false,
+                Paint::plain(),
+            )
         };
         assert_eq!(render(3, 0), "live: 3 objects");
         assert!(!render(3, 1).contains("live") && !render(0, 0).contains("live"));
         let response =
-            WaitAnswer { live: true, objects: 1, left_out: vec!["lost".to_owned()], ..WaitAnswer::default() };
+            WaitResponse { live: true, objects: 1, left_out: vec!["lost".to_owned()], ..WaitResponse::default() };
         assert!(render_result(&response, false, Paint::plain()).ends_with(":\n  lost\n"));
     }
 }

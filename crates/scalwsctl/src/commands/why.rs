@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use http::{Method, StatusCode};
-use status::{AtAgent, BackendStatus, EventType, Failure, ObjectStatus, Served, Why};
+use status::{AgentLiveness, BackendStatus, EventType, Failure, ObjectStatus, Served, Why};
 
 use super::agents::state_cell;
 use crate::cli::{WhyArguments, reference};
@@ -31,7 +31,7 @@ pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8>
     }
     let why: Why = reply.success()?.read()?;
     show(arguments.output, &why, |wide, paint| render(&why, wide, paint))?;
-    Ok(match (&why.doubt, why.live) {
+    Ok(match (&why.stale_reason, why.live) {
         (Some(_), _) => UNKNOWN,
         (None, true) => SUCCESS,
         (None, false) => FAILED,
@@ -42,7 +42,7 @@ pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8>
 fn headline(why: &Why, paint: Paint) -> String {
     let (all, without) = (why.agents.len(), why.agents.iter().filter(|at| !at.live).count());
     let summary = match why.object.served {
-        _ if why.doubt.is_some() => paint.warn("UNCERTAIN"),
+        _ if why.stale_reason.is_some() => paint.warn("UNCERTAIN"),
         _ if why.live => paint.good(&format!("live on {all} of {all} proxies")),
         Some(Served::NotOurs) => paint.bad("NOT LIVE: it does not belong to this controller"),
         Some(Served::Refused) => paint.bad("NOT LIVE: it is refused"),
@@ -57,8 +57,8 @@ fn headline(why: &Why, paint: Paint) -> String {
 
 fn render(why: &Why, wide: bool, paint: Paint) -> String {
     let mut head = headline(why, paint);
-    if let Some(doubt) = &why.doubt {
-        head += &format!("  This may describe an earlier version: {}\n", sanitize(doubt));
+    if let Some(stale_reason) = &why.stale_reason {
+        head += &format!("  This may describe an earlier version: {}\n", sanitize(stale_reason));
     }
     // The table lists the lagging agents.
     for (reason, message) in (ObjectStatus { liveness: None, ..why.object.clone() }).reasons() {
@@ -86,9 +86,9 @@ fn render(why: &Why, wide: bool, paint: Paint) -> String {
 
 fn agents(why: &Why, wide: bool, paint: Paint) -> String {
     let with_fleets = wide || why.agents.windows(2).any(|pair| pair[0].fleet != pair[1].fleet);
-    let mut agents: Vec<&AtAgent> = why.agents.iter().collect();
+    let mut agents: Vec<&AgentLiveness> = why.agents.iter().collect();
     let rest = columns::truncate(&mut agents, wide, |at| at.live);
-    let row = |at: &AtAgent| {
+    let row = |at: &AgentLiveness| {
         // An up-to-date agent still does not serve the refused parts of an object.
         let live = match (at.live, why.object.served) {
             (true, Some(Served::Full)) => styled("yes", Paint::good),
@@ -112,7 +112,7 @@ mod tests {
     fn fields_are_sanitized_and_stale_data_is_never_reported_live() {
         let x = "a\x1b[2J\u{9b}\r\u{202e}";
         let why = json!({
-            "live": true, "doubt": x, "backends": [{ "service": x, "endpoints": [x] }],
+            "live": true, "stale_reason": x, "backends": [{ "service": x, "endpoints": [x] }],
             "agents": [{ "fleet": x, "agent": x, "node": x, "why": x }],
             "object": { "ref": x, "addresses": [x], "events": [
                 { "type": "Warning", "reason": x, "message": x }, { "type": "Normal", "reason": x, "message": x },

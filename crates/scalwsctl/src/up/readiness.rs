@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use status::{Held, WaitAnswer, WaitRequest};
+use status::{Held, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
 use super::banner;
@@ -24,7 +24,7 @@ pub async fn announce(plan: Plan) {
                 banner::print(&plan, &mut controller).await;
                 return;
             }
-            Ok(WaitAnswer { held: Some(Held { message }), .. }) => {
+            Ok(WaitResponse { paused: Some(Paused { message }), .. }) => {
                 format!("updates are paused: {message} (scalwsctl confirm --state {})", plan.state.display())
             }
             Ok(response) => {

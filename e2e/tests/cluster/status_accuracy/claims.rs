@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use status::{Document, Served, WaitAnswer, Why};
+use status::{Document, Served, WaitResponse, Why};
 use testkit::{Rng, scaled, until};
 
 use crate::status_accuracy::apps::{self, APPS, App, HOSTS, NAMESPACES, PATHS};
@@ -20,7 +20,7 @@ fn claims<'a>(
     timeout: &str,
 ) -> Result<Vec<Claim<'a>>> {
     let scope = namespace.map_or("--all-namespaces".to_owned(), |namespace| format!("--namespace={namespace}"));
-    let mut waited = WaitAnswer::default();
+    let mut waited = WaitResponse::default();
     // `status` and `why` speak of what the controller has seen; `wait` makes it look.
     until(TIMEOUT, "the controller has read the edits", || {
         waited = fixture.scalwsctl_json(&["wait", &scope, "--timeout", timeout])?;

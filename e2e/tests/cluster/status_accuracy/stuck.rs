@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use status::{AgentState, WaitAnswer, Why};
+use status::{AgentState, WaitResponse, Why};
 use testkit::until;
 
 use crate::status_accuracy::apps::{self, SECURE};
@@ -62,7 +62,7 @@ pub(crate) fn are_named_everywhere(fixture: &mut FleetFixture) -> Result<()> {
     fixture.fail_over()?;
     let stuck: Vec<_> = fixture.proxies.iter().zip([Absent, Absent, Lagging, Refused]).collect();
     eprintln!("all four, from the start of a new leader: {}", named(fixture, &stuck)?);
-    let answer: WaitAnswer = fixture.scalwsctl_json(&["wait", "--timeout", "3s"])?;
+    let answer: WaitResponse = fixture.scalwsctl_json(&["wait", "--timeout", "3s"])?;
     ensure!(
         !answer.live && answer.lagging.iter().any(|one| one.agent == stuck[0].0.name),
         "it still gets traffic: {answer:?}"
@@ -76,7 +76,7 @@ pub(crate) fn are_named_everywhere(fixture: &mut FleetFixture) -> Result<()> {
         .try_for_each(|(number, fault)| fixture.proxies[number].set_fault(fault, false))?;
     let lost = &fixture.proxies[0];
     fixture.set_ready(&lost.name, "False")?;
-    let answer: WaitAnswer = fixture.scalwsctl_json(&["wait", "--timeout", "120s"])?;
+    let answer: WaitResponse = fixture.scalwsctl_json(&["wait", "--timeout", "120s"])?;
     ensure!(answer.live && answer.left_out == [lost.name.as_str()], "no Service leads to it: {answer:?}");
     fixture.set_ready(&lost.name, "True")?;
     lost.set_fault(FAULTS[0], false)?;

@@ -114,7 +114,7 @@ fn wait_judges_only_ours(fixture: &mut AuditFixture) -> Result<()> {
     let leader = fixture.leader()?;
     let socket = fixture.replicas[leader].socket().display().to_string();
     let output = scalwsctl(["wait", "gateway", "httproute", "--socket", &socket, "-o", "json"])?;
-    let answer: status::WaitAnswer = serde_json::from_slice(&output.stdout).with_context(|| stderr(&output))?;
+    let answer: status::WaitResponse = serde_json::from_slice(&output.stdout).with_context(|| stderr(&output))?;
     let named: Vec<_> = answer.troubles.iter().map(|object| &object.reference).collect();
     ensure!(named == ["Gateway/team/ours"], "{answer:?}");
     Ok(())

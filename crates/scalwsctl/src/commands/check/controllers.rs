@@ -32,7 +32,7 @@ pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) ->
             },
         )),
         Some(Ok(overview)) => {
-            findings.push(match &overview.held {
+            findings.push(match &overview.paused {
                 Some(why) => check.failed(
                     format!("updates are paused: {why}"),
                     format!("if the deletion is intended: {}", suggestion("confirm", target)),
@@ -65,7 +65,8 @@ fn replica(name: &str, fetched: &Fetched<Replica>) -> Vec<Finding> {
     };
     let text = ready.text();
     // `/readyz` lists one problem per line after the readiness line.
-    let problems = text.lines().skip(usize::from(ready.status.is_success())).filter(|line| !line.starts_with("held: "));
+    let problems =
+        text.lines().skip(usize::from(ready.status.is_success())).filter(|line| !line.starts_with("paused: "));
     let fix = "check its RBAC permissions and its connection to the API server; it retries automatically";
     let findings = problems.map(|problem| check.failed(format!("{name}: {problem}"), fix));
     check.or_ok(findings.collect(), format!("{name} is reachable and its watches are healthy"))

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use http::{HeaderMap, Method, StatusCode};
 use manifests::display_path;
 use serde::Serialize;
-use status::{AtAgent, EventType, Excerpts, ObjectStatus, Why};
+use status::{AgentLiveness, EventType, Excerpts, ObjectStatus, Why};
 use translate::Settings;
 
 use super::{lint, run_with_target};
@@ -28,10 +28,10 @@ struct Report {
     warnings: Vec<Warning>,
     /// Liveness per proxy; `None` with `--dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    agents: Option<Vec<AtAgent>>,
+    agents: Option<Vec<AgentLiveness>>,
     /// Why the input may be stale or incomplete.
     #[serde(skip_serializing_if = "Option::is_none")]
-    doubt: Option<String>,
+    stale_reason: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -67,7 +67,7 @@ fn from_directory(path: &Path, arguments: &ExplainArguments) -> Result<u8> {
         report.warn_of(lint::status_of(&object.reference(), draft));
     }
     let unread = directory.take_findings().into_iter().find(|(_, findings)| !findings.is_empty());
-    report.doubt =
+    report.stale_reason =
         unread.map(|(file, _)| format!("{} has errors; run `scalwsctl lint` for details", display_path(&file)));
     report.show(arguments)
 }
@@ -76,11 +76,11 @@ async fn from_controller(target: &Target, arguments: &ExplainArguments) -> Resul
     let mut controller = Controller::announced(target.clone());
     // Send only the host, because the path and headers may contain credentials.
     let path = format!("/v1/hosts/{}", host(arguments)?);
-    let Excerpts { fleets, doubt } = controller.with_retries(async |at| at.get(&path).await).await?.read()?;
+    let Excerpts { fleets, stale_reason } = controller.with_retries(async |at| at.get(&path).await).await?.read()?;
     let loaded = fleets.iter().map(|excerpt| Ok((excerpt.fleet.clone(), Resources::of_excerpt(excerpt)?)));
     let Some(mut report) = Report::new(loaded.collect::<Result<_>>()?, arguments)? else { return Ok(USAGE) };
     report.agents = fleets.into_iter().find(|excerpt| excerpt.fleet == report.fleet).map(|excerpt| excerpt.agents);
-    report.doubt = doubt;
+    report.stale_reason = stale_reason;
     for object in report.concerned() {
         let path = format!("/v1/objects/{object}");
         let reply = controller.with_retries(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
@@ -124,7 +124,7 @@ impl Report {
             return Ok(None);
         };
         let explanation = explain(&resources, &request(arguments)?);
-        Ok(Some(Report { fleet, explanation, warnings: Vec::new(), agents: None, doubt: None }))
+        Ok(Some(Report { fleet, explanation, warnings: Vec::new(), agents: None, stale_reason: None }))
     }
 
     /// Returns the objects whose warnings may explain the outcome.
@@ -147,7 +147,7 @@ impl Report {
         let asked = format!("{} {} from {}", arguments.method, arguments.url, arguments.client_ip);
         show(arguments.output, self, |wide, paint| render::render(self, &asked, wide, paint))?;
         let is_live = self.agents.as_ref().is_none_or(|all| !all.is_empty() && all.iter().all(|agent| agent.live));
-        Ok(if self.doubt.is_some() || !is_live {
+        Ok(if self.stale_reason.is_some() || !is_live {
             UNKNOWN
         } else if self.explanation.outcomes.iter().any(|branch| branch.outcome.is_error()) {
             FAILED

@@ -1,6 +1,6 @@
 //! Renders an explanation as text: outcomes, steps, then warnings.
 
-use status::AtAgent;
+use status::AgentLiveness;
 
 use super::Report;
 use crate::explain::{Branch, Condition, Need, Outcome, Stage, Step};
@@ -24,7 +24,12 @@ pub(super) fn render(report: &Report, asked: &str, wide: bool, paint: Paint) -> 
     let warnings = report.warnings.iter().map(|it| format!("{} of {}: {}", it.reason, it.object, it.message));
     out.extend(few(warnings, wide).iter().map(|line| paint.warn(&sanitize(line)) + "\n"));
     out.extend(report.agents.as_ref().map(|agents| liveness(agents, wide, paint)));
-    out.extend(report.doubt.as_ref().map(|doubt| format!("{}: {}\n", paint.warn("UNCERTAIN"), sanitize(doubt))));
+    out.extend(
+        report
+            .stale_reason
+            .as_ref()
+            .map(|stale_reason| format!("{}: {}\n", paint.warn("UNCERTAIN"), sanitize(stale_reason))),
+    );
     out
 }
 
@@ -88,7 +93,7 @@ fn steps(steps: &[Step], wide: bool, paint: Paint) -> String {
     columns::render(["STEP", "NAME", "FROM", "DETAIL"], &rows, paint)
 }
 
-fn liveness(agents: &[AtAgent], wide: bool, paint: Paint) -> String {
+fn liveness(agents: &[AgentLiveness], wide: bool, paint: Paint) -> String {
     let others = agents.iter().filter(|agent| !agent.live);
     let summary = match (others.clone().count(), agents.len()) {
         (_, 0) => paint.bad("NOT LIVE: the fleet has no proxy"),
@@ -120,9 +125,9 @@ mod tests {
             steps: vec![Step { stage: Stage::Route, name: x(), detail: x(), from: vec![x()] }],
         };
         let warnings = vec![Warning { object: x(), reason: x(), message: x() }];
-        let agents = Some(vec![AtAgent { agent: x(), why: x(), ..AtAgent::default() }]);
+        let agents = Some(vec![AgentLiveness { agent: x(), why: x(), ..AgentLiveness::default() }]);
         let text = render(
-            &Report { fleet: x(), explanation, warnings, agents, doubt: Some(x()) },
+            &Report { fleet: x(), explanation, warnings, agents, stale_reason: Some(x()) },
             &x(),
             false,
             Paint::plain(),

@@ -64,9 +64,11 @@ impl Screen {
             let why = self.error.as_deref().unwrap_or("no response");
             head.push(Line::from(format!("STALE for {}: {why}", format_duration(age))).red().reversed());
         }
-        head.extend(self.overview.doubt.iter().map(|why| Line::from(format!("UNCERTAIN: {}", sanitize(why))).red()));
         head.extend(
-            self.overview.held.iter().map(|why| Line::from(format!("PAUSED: {}", sanitize(why))).red().reversed()),
+            self.overview.stale_reason.iter().map(|why| Line::from(format!("UNCERTAIN: {}", sanitize(why))).red()),
+        );
+        head.extend(
+            self.overview.paused.iter().map(|why| Line::from(format!("PAUSED: {}", sanitize(why))).red().reversed()),
         );
         let (fleets, objects) = (self.fleets(), self.objects());
         let [top, body, keys] = Layout::vertical([Length(cells(head.len())), Fill(1), Length(1)]).areas(frame.area());

@@ -11,7 +11,7 @@ use crate::source::cluster::{KINDS, Stored};
 
 /// An object whose status the controller may write.
 #[derive(Clone, Debug)]
-pub(crate) struct Subject {
+pub(crate) struct StatusTarget {
     pub(crate) stored: Arc<Stored>,
     /// Whether the report describes exactly this version. False while a change is being published or is paused.
     pub(crate) is_translated: bool,
@@ -19,7 +19,7 @@ pub(crate) struct Subject {
 
 /// Objects whose status may have changed since it was last checked.
 #[derive(Clone, Debug, Default)]
-struct Touched {
+struct DirtySet {
     objects: BTreeSet<ObjectId>,
     /// A cursor per kind: all later objects are dirty. This marks a whole kind in constant time.
     kinds: BTreeMap<&'static str, NamespacedName>,
@@ -27,119 +27,120 @@ struct Touched {
 
 /// The inputs of the status writer that are not part of the translation result.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Subjects {
-    pub(crate) all: BTreeMap<ObjectId, Subject>,
+pub(crate) struct StatusTargets {
+    pub(crate) all: BTreeMap<ObjectId, StatusTarget>,
     /// The addresses of each ProxyFleet.
     pub(crate) addresses: BTreeMap<FleetName, Addresses>,
     /// The Gateways of this controller's classes.
     pub(crate) gateways: BTreeSet<NamespacedName>,
     /// `None` while the status writer is not running.
-    touched: Option<Touched>,
+    dirty: Option<DirtySet>,
 }
 
-impl Subjects {
+impl StatusTargets {
     /// Marks an object's status as possibly changed.
-    pub(crate) fn touch(&mut self, object: &ObjectId) {
-        if let Some(touched) = &mut self.touched
+    pub(crate) fn mark_dirty(&mut self, object: &ObjectId) {
+        if let Some(dirty) = &mut self.dirty
             && self.all.contains_key(object)
         {
-            touched.objects.insert(object.clone());
+            dirty.objects.insert(object.clone());
         }
     }
 
-    fn touch_kinds(&mut self, which: impl Fn(&str) -> bool) {
-        let Some(touched) = &mut self.touched else { return };
+    fn mark_kinds_dirty(&mut self, which: impl Fn(&str) -> bool) {
+        let Some(dirty) = &mut self.dirty else { return };
         let kinds = KINDS.iter().map(|kind| kind.name).filter(|kind| which(kind));
-        touched.kinds.extend(kinds.map(|kind| (kind, NamespacedName::default())));
+        dirty.kinds.extend(kinds.map(|kind| (kind, NamespacedName::default())));
     }
 
     /// Records that a new version of an object is about to be published.
     pub(crate) fn changes(&mut self, object: &ObjectId) {
-        if let Some(subject) = self.all.get_mut(object) {
-            subject.is_translated = false;
+        if let Some(target) = self.all.get_mut(object) {
+            target.is_translated = false;
         }
     }
 }
 
 impl Report {
     /// Records the API server's copy of an object, or its deletion. `state` must be published.
-    pub(crate) fn set_stored(&mut self, object: &ObjectId, stored: Option<Arc<Stored>>, world: &World) {
+    pub(crate) fn set_stored(&mut self, object: &ObjectId, stored: Option<Arc<Stored>>, state: &World) {
         if let Some(stored) = stored {
-            self.subjects.all.insert(object.clone(), Subject { stored, is_translated: false });
-            self.settle(object, world);
+            self.status_targets.all.insert(object.clone(), StatusTarget { stored, is_translated: false });
+            self.mark_published(object, state);
         } else {
-            self.subjects.touch(object);
-            self.subjects.all.remove(object);
+            self.status_targets.mark_dirty(object);
+            self.status_targets.all.remove(object);
         }
     }
 
     /// Records that an object is published in the version that `state` has.
-    pub(crate) fn settle(&mut self, object: &ObjectId, world: &World) {
-        let Some(subject) = self.subjects.all.get_mut(object) else { return };
-        let both = subject.stored.object.as_ref().zip(world.object(object));
-        subject.is_translated = both.is_some_and(|(stored, known)| Arc::ptr_eq(stored, known) || stored == known);
-        self.subjects.touch(object);
+    pub(crate) fn mark_published(&mut self, object: &ObjectId, state: &World) {
+        let Some(target) = self.status_targets.all.get_mut(object) else { return };
+        let both = target.stored.object.as_ref().zip(state.object(object));
+        target.is_translated = both.is_some_and(|(stored, known)| Arc::ptr_eq(stored, known) || stored == known);
+        self.status_targets.mark_dirty(object);
     }
 
     /// Sets the addresses of the fleets.
     pub(crate) fn set_addresses(&mut self, addresses: BTreeMap<FleetName, Addresses>) {
-        if self.subjects.addresses != addresses {
-            self.subjects.addresses = addresses;
-            self.subjects.touch_kinds(|kind| matches!(kind, "Ingress" | "ProxyFleet"));
+        if self.status_targets.addresses != addresses {
+            self.status_targets.addresses = addresses;
+            self.status_targets.mark_kinds_dirty(|kind| matches!(kind, "Ingress" | "ProxyFleet"));
             self.revision += 1;
         }
     }
 
     /// Sets the Gateways of this controller's classes.
     pub(crate) fn set_gateways(&mut self, gateways: BTreeSet<NamespacedName>) {
-        if self.subjects.gateways != gateways {
-            self.subjects.gateways = gateways;
-            self.subjects.touch_kinds(|kind| kind == "Gateway" || kind.ends_with("Route"));
+        if self.status_targets.gateways != gateways {
+            self.status_targets.gateways = gateways;
+            self.status_targets.mark_kinds_dirty(|kind| kind == "Gateway" || kind.ends_with("Route"));
         }
     }
 
     /// Returns whether an object is another controller's Gateway, or a route that attaches to none of this
     /// controller's.
     pub(crate) fn is_foreign(&self, object: &ObjectId) -> bool {
-        let subject = (object.kind() != "Ingress").then(|| self.subjects.all.get(object)).flatten();
-        let Some(Object::Gateway(it)) = subject.and_then(|subject| subject.stored.object.as_deref()) else {
+        let target = (object.kind() != "Ingress").then(|| self.status_targets.all.get(object)).flatten();
+        let Some(Object::Gateway(it)) = target.and_then(|target| target.stored.object.as_deref()) else {
             return false;
         };
-        let Some(parents) = it.parents() else { return !self.subjects.gateways.contains(object.key()) };
+        let Some(parents) = it.parents() else { return !self.status_targets.gateways.contains(object.key()) };
         !parents.iter().any(|parent| {
             let namespace = parent.namespace.as_deref().unwrap_or(it.metadata.namespace());
-            self.subjects.gateways.contains(&NamespacedName::new(namespace, &parent.name))
+            self.status_targets.gateways.contains(&NamespacedName::new(namespace, &parent.name))
         })
     }
 
     /// Returns the addresses of an object's fleet, or `None` if no ProxyFleet declares the fleet.
     pub(crate) fn addresses_of(&self, object: &ObjectId) -> Option<&[String]> {
-        let addresses = self.subjects.addresses.get(self.fleets_of(object).first()?)?;
+        let addresses = self.status_targets.addresses.get(self.fleets_of(object).first()?)?;
         Some(addresses.as_deref().unwrap_or_default())
     }
 
     /// Marks the users of these resources (`kind/name`) as dirty.
-    pub(crate) fn touch_users(&mut self, fleet: &FleetName, resources: &[String]) {
+    pub(crate) fn mark_users_dirty(&mut self, fleet: &FleetName, resources: &[String]) {
         let users: Vec<_> = resources.iter().flat_map(|resource| self.users_of(fleet, resource)).cloned().collect();
-        users.iter().for_each(|user| self.subjects.touch(user));
+        users.iter().for_each(|user| self.status_targets.mark_dirty(user));
     }
 
     /// Starts or stops tracking dirty objects. All objects start out dirty.
-    pub(crate) fn note_touched(&mut self, is_wanted: bool) {
-        self.subjects.touched = is_wanted.then(Touched::default);
-        self.subjects.touch_kinds(Stored::is_kept_of);
+    pub(crate) fn track_dirty(&mut self, is_wanted: bool) {
+        self.status_targets.dirty = is_wanted.then(DirtySet::default);
+        self.status_targets.mark_kinds_dirty(Stored::is_kept_of);
     }
 
     /// Removes and returns a dirty object, which may have been deleted.
-    pub(crate) fn next_touched(&mut self) -> Option<ObjectId> {
-        let touched = self.subjects.touched.as_mut()?;
-        while let Some((kind, after)) = touched.kinds.pop_first() {
-            let next = self.subjects.all.range((Bound::Excluded(ObjectId::new(kind, after)), Bound::Unbounded)).next();
+    pub(crate) fn pop_dirty(&mut self) -> Option<ObjectId> {
+        let dirty = self.status_targets.dirty.as_mut()?;
+        while let Some((kind, after)) = dirty.kinds.pop_first() {
+            let next =
+                self.status_targets.all.range((Bound::Excluded(ObjectId::new(kind, after)), Bound::Unbounded)).next();
             if let Some((object, _)) = next.filter(|(object, _)| object.kind() == kind) {
-                touched.kinds.insert(kind, object.key().clone());
+                dirty.kinds.insert(kind, object.key().clone());
                 return Some(object.clone());
             }
         }
-        touched.objects.pop_first()
+        dirty.objects.pop_first()
     }
 }

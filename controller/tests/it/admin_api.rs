@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use controller::admin::{self, Api};
-use controller::deletion_guard::Memory;
+use controller::deletion_guard::SavedCounts;
 use controller::pipeline::{Publisher, Worker, WorkerHandle};
-use controller::report::{AgentNews, Refusal};
+use controller::report::{AgentEvent, Rejection};
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
@@ -27,7 +27,7 @@ use translate::{FleetName, Settings};
 const LIMIT: Duration = Duration::from_secs(10);
 
 struct Controller {
-    outer: tempfile::TempDir,
+    dir: tempfile::TempDir,
     publisher: Publisher,
     worker: WorkerHandle,
     socket: PathBuf,
@@ -48,33 +48,33 @@ const SERVICE: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspe
 
 impl Controller {
     fn start(files: &[(&str, String)]) -> Controller {
-        let outer = tempfile::tempdir().unwrap();
-        fs::create_dir(outer.path().join("manifests")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("manifests")).unwrap();
         for (name, text) in files {
-            fs::write(outer.path().join("manifests").join(name), text).unwrap();
+            fs::write(dir.path().join("manifests").join(name), text).unwrap();
         }
-        Controller::over(outer, 1)
+        Controller::start_in(dir, 1)
     }
 
-    fn over(outer: tempfile::TempDir, epoch: u64) -> Controller {
+    fn start_in(dir: tempfile::TempDir, epoch: u64) -> Controller {
         let settings = Settings::local(80, 443);
         let mut registry = Default::default();
         let publisher = Publisher::new(settings.fleets.keys().cloned(), epoch, &mut registry);
-        let directory = Directory::open(&outer.path().join("manifests")).unwrap();
-        let memory = Memory::new(&outer.path().join("state"), outer.path());
-        let (worker, handle) = Worker::new(directory, settings, memory, false, publisher.clone()).unwrap();
+        let directory = Directory::open(&dir.path().join("manifests")).unwrap();
+        let saved_counts = SavedCounts::new(&dir.path().join("state"), dir.path());
+        let (worker, handle) = Worker::new(directory, settings, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
-        let socket = outer.path().join(format!("c{epoch}.sock"));
+        let socket = dir.path().join(format!("c{epoch}.sock"));
         let api = Api {
             status: publisher.status(),
             watches: Arc::default(),
             registry: Arc::new(registry),
             worker: handle.clone(),
             page: false,
-            confirm_with: "scalwsctl confirm --state S".to_owned(),
+            confirm_command: "scalwsctl confirm --state S".to_owned(),
         };
         tokio::spawn(admin::serve(admin::bind(&socket).unwrap(), api));
-        Controller { outer, publisher, worker: handle, socket, sessions: 0.into() }
+        Controller { dir, publisher, worker: handle, socket, sessions: 0.into() }
     }
 
     async fn call(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
@@ -84,9 +84,9 @@ impl Controller {
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
         let request =
             Request::builder().method(method).uri(path).header("host", "local").body(Full::new(body)).unwrap();
-        let answer = sender.send_request(request).await.unwrap();
-        let status = answer.status().as_u16();
-        let bytes = answer.into_body().collect().await.unwrap().to_bytes();
+        let response = sender.send_request(request).await.unwrap();
+        let status = response.status().as_u16();
+        let bytes = response.into_body().collect().await.unwrap().to_bytes();
         drop(sender);
         connection.await.unwrap().unwrap();
         let text = || Value::String(String::from_utf8_lossy(&bytes).into_owned());
@@ -108,21 +108,21 @@ impl Controller {
         objects.iter().find(|o| o["ref"] == reference).cloned().unwrap_or(Value::Null)
     }
 
-    fn place(&self, name: &str, text: &str) {
-        let part = self.outer.path().join("part");
+    fn write_manifest(&self, name: &str, text: &str) {
+        let part = self.dir.path().join("part");
         fs::write(&part, text).unwrap();
-        fs::rename(part, self.outer.path().join("manifests").join(name)).unwrap();
+        fs::rename(part, self.dir.path().join("manifests").join(name)).unwrap();
     }
 
-    fn news(&self, agent: &str, news: AgentNews) {
-        self.publisher.report.news(&fleet(), agent, news);
+    fn record(&self, agent: &str, event: AgentEvent) {
+        self.publisher.report.record(&fleet(), agent, event);
     }
 
     fn connect(&self, agent: &str) -> u64 {
         let session = self.sessions.fetch_add(1, std::sync::atomic::Ordering::Relaxed) + 1;
         let uid = format!("uid-of-{agent}");
-        self.news(agent, AgentNews::Hello { session, uid, scalwsd_version: "1".to_owned() });
-        self.news(agent, AgentNews::Welcomed { session });
+        self.record(agent, AgentEvent::Hello { session, uid, scalwsd_version: "1".to_owned() });
+        self.record(agent, AgentEvent::Welcomed { session });
         session
     }
 
@@ -130,8 +130,8 @@ impl Controller {
     fn apply(&self, agent: &str, not_live: Vec<NotLive>) -> Version {
         let published = self.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.published());
         let (version, root) = (published.version, published.root);
-        self.news(agent, AgentNews::Members { member_version: published.member_version });
-        self.news(agent, AgentNews::Applied { version, root, not_live });
+        self.record(agent, AgentEvent::Members { member_version: published.member_version });
+        self.record(agent, AgentEvent::Applied { version, root, not_live });
         version
     }
 
@@ -164,13 +164,13 @@ fn events(object: &Value) -> Vec<(String, String)> {
     events.iter().map(|e| (e["type"].as_str().unwrap().to_owned(), e["reason"].as_str().unwrap().to_owned())).collect()
 }
 
-fn two() -> Vec<(&'static str, String)> {
+fn two_ingresses() -> Vec<(&'static str, String)> {
     vec![("web.yaml", SERVICE.to_owned()), ("a.yaml", ingress("a", "a.example")), ("b.yaml", ingress("b", "b.example"))]
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wait_ends_when_the_last_agent_named_has_everything() {
-    let controller = Arc::new(Controller::start(&two()));
+async fn wait_returns_when_the_last_named_agent_is_current() {
+    let controller = Arc::new(Controller::start(&two_ingresses()));
     let waiting = tokio::spawn({
         let controller = Arc::clone(&controller);
         async move { controller.wait(&["replica-0", "replica-1"], 10_000).await }
@@ -179,28 +179,28 @@ async fn wait_ends_when_the_last_agent_named_has_everything() {
     controller.connect("replica-0");
     controller.connect("replica-1");
     controller.apply("replica-0", Vec::new());
-    let (code, answer) = controller.wait(&["replica-0", "replica-1"], 500).await;
-    assert_eq!(code, 408, "{answer}");
-    assert_eq!(answer["lagging"][0]["agent"], "replica-1");
+    let (code, response) = controller.wait(&["replica-0", "replica-1"], 500).await;
+    assert_eq!(code, 408, "{response}");
+    assert_eq!(response["lagging"][0]["agent"], "replica-1");
     assert!(!waiting.is_finished());
     controller.apply("replica-1", Vec::new());
-    let (code, answer) = tokio::time::timeout(LIMIT, waiting).await.unwrap().unwrap();
-    assert_eq!((code, &answer["live"]), (200, &json!(true)), "{answer}");
-    assert_eq!(answer["generations"]["scalws/default"], 1);
+    let (code, response) = tokio::time::timeout(LIMIT, waiting).await.unwrap().unwrap();
+    assert_eq!((code, &response["live"]), (200, &json!(true)), "{response}");
+    assert_eq!(response["generations"]["scalws/default"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wait_sees_an_edit_that_was_made_just_before_it() {
-    let controller = Controller::start(&two());
+    let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
     controller.connect("replica-0");
     controller.apply("replica-0", Vec::new());
     assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200);
     for round in 0..5 {
-        controller.place("a.yaml", &ingress("a", &format!("host-{round}.example")));
-        let (code, answer) = controller.wait(&["replica-0"], 500).await;
-        assert_eq!(code, 408, "round {round}: {answer}");
-        assert!(answer["lagging"][0]["why"].as_str().unwrap().contains("it runs"), "{answer}");
+        controller.write_manifest("a.yaml", &ingress("a", &format!("host-{round}.example")));
+        let (code, response) = controller.wait(&["replica-0"], 500).await;
+        assert_eq!(code, 408, "round {round}: {response}");
+        assert!(response["lagging"][0]["why"].as_str().unwrap().contains("the proxy runs"), "{response}");
         controller.apply("replica-0", Vec::new());
         assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200);
     }
@@ -208,34 +208,35 @@ async fn wait_sees_an_edit_that_was_made_just_before_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn absent_agents_and_members_and_restarts_count_as_lagging() {
-    let controller = Controller::start(&two());
+    let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
-    let (code, answer) = controller.wait(&["replica-0"], 500).await;
-    assert_eq!((code, &answer["lagging"][0]["why"]), (408, &json!("it never connected")));
+    let (code, response) = controller.wait(&["replica-0"], 500).await;
+    assert_eq!((code, &response["lagging"][0]["why"]), (408, &json!("the agent never connected")));
     let session = controller.connect("replica-0");
     let version = controller.apply("replica-0", Vec::new());
     let endpoints = SERVICE.replace("10.0.0.1", "10.0.0.2");
-    controller.place("web.yaml", &endpoints);
-    let (code, answer) = controller.wait(&["replica-0"], 500).await;
-    assert_eq!(code, 408, "{answer}");
-    assert!(answer["lagging"][0]["why"].as_str().unwrap().contains("member set"), "{answer}");
+    controller.write_manifest("web.yaml", &endpoints);
+    let (code, response) = controller.wait(&["replica-0"], 500).await;
+    assert_eq!(code, 408, "{response}");
+    assert!(response["lagging"][0]["why"].as_str().unwrap().contains("member set"), "{response}");
     assert_eq!(controller.apply("replica-0", Vec::new()), version, "an endpoint makes no generation");
     assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200);
     let status = controller.status().await;
     assert_eq!(status["backends"][0], json!({ "service": "default/web:80", "endpoints": ["10.0.0.2:8080"] }));
     // Closing an older session must not disconnect a newer one.
     let newer = controller.connect("replica-0");
-    controller.news("replica-0", AgentNews::Gone { session, why: "superseded".to_owned(), silent: false });
+    controller.record("replica-0", AgentEvent::Disconnected { session, why: "superseded".to_owned(), silent: false });
     controller.apply("replica-0", Vec::new());
     assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200);
-    controller.news("replica-0", AgentNews::Gone { session: newer, why: "killed".to_owned(), silent: false });
-    let (code, answer) = controller.wait(&["replica-0"], 500).await;
-    assert_eq!((code, &answer["lagging"][0]["why"]), (408, &json!("it is not connected")));
+    controller
+        .record("replica-0", AgentEvent::Disconnected { session: newer, why: "killed".to_owned(), silent: false });
+    let (code, response) = controller.wait(&["replica-0"], 500).await;
+    assert_eq!((code, &response["lagging"][0]["why"]), (408, &json!("the agent is not connected")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn verdicts_become_events_of_the_object_and_refusals_of_the_agent() {
-    let controller = Controller::start(&two());
+async fn rejections_appear_on_the_object_and_on_the_agent() {
+    let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
     controller.connect("replica-0");
     let entry = |resource: &str, code: &str| NotLive {
@@ -247,7 +248,7 @@ async fn verdicts_become_events_of_the_object_and_refusals_of_the_agent() {
         "replica-0",
         vec![entry("fragment/Ingress/default/a/a.example", "invalid"), entry("listener/tcp/443", "unsupported")],
     );
-    assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200, "refused for good is an answer");
+    assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200, "a permanent rejection completes the wait");
     let a = controller.object("Ingress/default/a").await;
     assert!(events(&a).contains(&("Warning".to_owned(), "NotLive".to_owned())), "{a}");
     assert_eq!(a["liveness"], json!({ "live": 0, "of": 1, "lagging": ["replica-0"] }));
@@ -259,37 +260,37 @@ async fn verdicts_become_events_of_the_object_and_refusals_of_the_agent() {
     assert_eq!(agent["refused"][0]["code"], "invalid");
     controller.apply("replica-0", vec![entry("fragment/Ingress/default/a/a.example", "key_missing")]);
     let a = controller.object("Ingress/default/a").await;
-    assert!(!events(&a).iter().any(|(_, reason)| reason == "NotLive"), "the environment blames no object: {a}");
+    assert!(!events(&a).iter().any(|(_, reason)| reason == "NotLive"), "environment failures cause no Event: {a}");
     controller.apply("replica-0", Vec::new());
     let a = controller.object("Ingress/default/a").await;
     assert_eq!(a["liveness"], json!({ "live": 1, "of": 1 }));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refused_generation_ends_a_wait_only_when_it_is_for_good() {
-    let controller = Controller::start(&two());
+async fn only_a_permanent_nack_completes_a_wait() {
+    let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
     controller.connect("replica-0");
     let published = controller.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.published());
-    controller.news("replica-0", AgentNews::Members { member_version: published.member_version });
-    let refusal = |transient| {
+    controller.record("replica-0", AgentEvent::Members { member_version: published.member_version });
+    let rejection = |transient| {
         let (code, message) = ("volume".to_owned(), "the volume is full".to_owned());
-        AgentNews::Refused(Refusal { version: published.version, code, message, transient })
+        AgentEvent::Rejected(Rejection { version: published.version, code, message, transient })
     };
-    controller.news("replica-0", refusal(true));
+    controller.record("replica-0", rejection(true));
     assert_eq!(controller.wait(&["replica-0"], 500).await.0, 408);
-    controller.news("replica-0", refusal(false));
+    controller.record("replica-0", rejection(false));
     assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200);
     let agent = controller.status().await["fleets"][0]["agents"][0].clone();
     assert!(agent["refused"][0]["message"].as_str().unwrap().contains("the volume is full"), "{agent}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refused_edit_is_told_on_the_object_and_on_the_file() {
-    let controller = Controller::start(&two());
+async fn an_invalid_edit_is_reported_on_the_object_and_the_file() {
+    let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
-    controller.place("a.yaml", &ingress("a", "a.example").replace("- host: a.example", "- host: [1]"));
-    controller.place("new.yaml", &ingress("new", "n.example").replace("- host: n.example", "- host: [1]"));
+    controller.write_manifest("a.yaml", &ingress("a", "a.example").replace("- host: a.example", "- host: [1]"));
+    controller.write_manifest("new.yaml", &ingress("new", "n.example").replace("- host: n.example", "- host: [1]"));
     controller.worker.rescan().await.unwrap();
     let a = controller.object("Ingress/default/a").await;
     assert!(events(&a).contains(&("Warning".to_owned(), "ManifestInvalid".to_owned())), "{a}");
@@ -297,8 +298,8 @@ async fn a_refused_edit_is_told_on_the_object_and_on_the_file() {
     let file = controller.object("File//a.yaml").await;
     assert_eq!(events(&file), [("Warning".to_owned(), "ManifestInvalid".to_owned())]);
     let new = controller.object("Ingress/default/new").await;
-    assert_eq!(events(&new), [("Warning".to_owned(), "Rejected".to_owned())], "nothing of it is served");
-    controller.place("a.yaml", &ingress("a", "a.example"));
+    assert_eq!(events(&new), [("Warning".to_owned(), "Rejected".to_owned())], "the object is not served");
+    controller.write_manifest("a.yaml", &ingress("a", "a.example"));
     controller.worker.rescan().await.unwrap();
     assert!(controller.object("File//a.yaml").await.is_null());
 }
@@ -316,38 +317,40 @@ async fn every_ingress_and_route_is_in_the_status_served_or_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vanished_folder_is_held_and_a_wait_says_how_to_confirm() {
-    let controller = Controller::start(&two());
+async fn a_missing_directory_pauses_updates_until_confirmed() {
+    let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
-    let (manifests, away) = (controller.outer.path().join("manifests"), controller.outer.path().join("away"));
+    let (manifests, away) = (controller.dir.path().join("manifests"), controller.dir.path().join("away"));
     fs::rename(&manifests, &away).unwrap();
-    let (code, answer) = controller.wait(&["replica-0"], 10_000).await;
-    assert_eq!(code, 409, "{answer}");
-    assert!(answer["held"]["message"].as_str().unwrap().contains("scalwsctl confirm --state S"), "{answer}");
+    let (code, response) = controller.wait(&["replica-0"], 10_000).await;
+    assert_eq!(code, 409, "{response}");
+    assert!(response["paused"]["message"].as_str().unwrap().contains("scalwsctl confirm --state S"), "{response}");
     assert_eq!(controller.generation(), 1);
-    assert!(controller.status().await["held"].is_string());
+    assert!(controller.status().await["paused"].is_string());
     fs::rename(&away, &manifests).unwrap();
-    controller.until("not held any more", || controller.publisher.report.read(|report| report.held().is_none())).await;
+    controller.until("updates resume", || controller.publisher.report.read(|report| report.paused().is_none())).await;
     assert_eq!(controller.generation(), 1, "restored before anything was lost");
     fs::rename(&manifests, &away).unwrap();
-    controller.until("held again", || controller.publisher.report.read(|report| report.held().is_some())).await;
+    controller
+        .until("updates are paused again", || controller.publisher.report.read(|report| report.paused().is_some()))
+        .await;
     assert_eq!(controller.call("POST", "/v1/confirm", Value::Null).await.0, 200);
     assert_eq!(controller.generation(), 2);
     assert_eq!(controller.active_objects(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_restart_an_empty_folder_is_held_before_anything_is_published() {
-    let mut controller = Controller::start(&two());
+async fn after_a_restart_an_empty_directory_pauses_the_initial_sync() {
+    let mut controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
-    let outer = std::mem::replace(&mut controller.outer, tempfile::tempdir().unwrap());
-    for entry in fs::read_dir(outer.path().join("manifests")).unwrap() {
+    let dir = std::mem::replace(&mut controller.dir, tempfile::tempdir().unwrap());
+    for entry in fs::read_dir(dir.path().join("manifests")).unwrap() {
         fs::remove_file(entry.unwrap().path()).unwrap();
     }
     controller.until("removals that are seen pass", || controller.active_objects() == 0).await;
-    let second = Controller::over(outer, 2);
-    let (code, answer) = second.wait(&[], 10_000).await;
-    assert_eq!(code, 409, "{answer}");
+    let second = Controller::start_in(dir, 2);
+    let (code, response) = second.wait(&[], 10_000).await;
+    assert_eq!(code, 409, "{response}");
     assert_eq!(second.call("GET", "/readyz", Value::Null).await.0, 503);
     assert_eq!(second.generation(), 0);
     assert_eq!(second.call("POST", "/v1/confirm", Value::Null).await.0, 200);
@@ -356,8 +359,8 @@ async fn after_a_restart_an_empty_folder_is_held_before_anything_is_published() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_resource_that_killed_a_proxy_is_claims_only_until_its_object_changes() {
-    let controller = Controller::start(&two());
+async fn a_crashing_resource_is_quarantined_until_its_object_changes() {
+    let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
     let key = proxy_api::Key::new("fragment", "Ingress/default/a/a.example");
     let body = || controller.publisher.fleets.get(&fleet()).unwrap().with(|fleet| fleet.body(&key).cloned().unwrap());
@@ -378,24 +381,24 @@ async fn a_resource_that_killed_a_proxy_is_claims_only_until_its_object_changes(
     // Both agents applied the generation but return 503, so the object is not live.
     assert_eq!(a["served"], "refused", "{a}");
     assert_eq!(a["liveness"], json!({ "live": 0, "of": 2, "lagging": ["replica-0", "replica-1"] }));
-    assert!(a.to_string().contains("stopped a proxy (replica-1) and all answer it with 503"), "{a}");
+    assert!(a.to_string().contains("crashed a proxy (replica-1) and returns 503"), "{a}");
     let other = controller.object("Ingress/default/b").await;
     assert_eq!((&other["served"], &other["liveness"]["live"]), (&json!("full"), &json!(2)), "{other}");
-    assert!(!controller.publisher.quarantine(&fleet(), "replica-1", &[leaf]), "said twice, done once");
-    controller.place("a.yaml", &ingress("a", "other.example"));
+    assert!(!controller.publisher.quarantine(&fleet(), "replica-1", &[leaf]), "quarantine is idempotent");
+    controller.write_manifest("a.yaml", &ingress("a", "other.example"));
     controller.until("another version", || controller.generation() == 3).await;
     let a = controller.object("Ingress/default/a").await;
     assert!(!events(&a).iter().any(|(_, reason)| reason == "Quarantined"), "{a}");
     assert_eq!(a["served"], "full", "{a}");
-    controller.place("a.yaml", &ingress("a", "a.example"));
+    controller.write_manifest("a.yaml", &ingress("a", "a.example"));
     controller.until("the same bytes again", || controller.generation() == 4).await;
     assert!(String::from_utf8_lossy(&body()).contains("\"disabled\""), "they stay quarantined");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn views_and_metrics_speak_and_hold_no_secret() {
+async fn debug_views_and_metrics_contain_no_secrets() {
     let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {password: hunter2}\n";
-    let mut files = two();
+    let mut files = two_ingresses();
     files.push(("s.yaml", secret.to_owned()));
     files.push(("odd.yaml", "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: d}\n".to_owned()));
     let controller = Controller::start(&files);
@@ -404,10 +407,10 @@ async fn views_and_metrics_speak_and_hold_no_secret() {
     controller.apply("replica-0", Vec::new());
     assert_eq!(controller.call("GET", "/healthz", Value::Null).await.0, 200);
     let mut all = String::new();
-    for path in ["/debug/world", "/debug/config", "/debug/agents", "/metrics", "/v1/status"] {
-        let (code, answer) = controller.call("GET", path, Value::Null).await;
+    for path in ["/debug/objects", "/debug/config", "/debug/agents", "/metrics", "/v1/status"] {
+        let (code, response) = controller.call("GET", path, Value::Null).await;
         assert_eq!(code, 200, "{path}");
-        all.push_str(&answer.to_string());
+        all.push_str(&response.to_string());
     }
     assert!(!all.contains("hunter2"));
     for part in [
@@ -429,11 +432,11 @@ async fn views_and_metrics_speak_and_hold_no_secret() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_edits_at_once_lead_to_few_generations_and_none_is_lost() {
-    let controller = Controller::start(&two());
+    let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
     let begun = Instant::now();
     for i in 0..200 {
-        controller.place(&format!("i{i}.yaml"), &ingress(&format!("i{i}"), &format!("h{i}.example")));
+        controller.write_manifest(&format!("i{i}.yaml"), &ingress(&format!("i{i}"), &format!("h{i}.example")));
     }
     controller.worker.rescan().await.unwrap();
     assert_eq!(controller.active_objects(), 204);
@@ -472,14 +475,14 @@ async fn the_status_of_many_objects_names_each_once_and_in_order() {
     objects.push("Ingress/default/broken".to_owned());
     objects.sort();
     objects.push("File//broken.yaml".to_owned());
-    let told = |key: &str, name: &str| -> Vec<String> {
+    let listed = |key: &str, name: &str| -> Vec<String> {
         status[key].as_array().unwrap().iter().map(|one| one[name].as_str().unwrap_or_default().to_owned()).collect()
     };
-    assert_eq!(told("objects", "ref"), objects);
+    assert_eq!(listed("objects", "ref"), objects);
     let mut services: Vec<String> = (0..200).map(|n| format!("s-{n}")).collect();
     services.sort();
     let backends: Vec<String> = services.iter().map(|name| format!("default/{name}:80")).collect();
-    assert_eq!(told("backends", "service"), backends);
+    assert_eq!(listed("backends", "service"), backends);
 }
 
 /// Starts a controller with two up-to-date agents.
@@ -495,7 +498,7 @@ async fn served(files: &[(&str, String)]) -> Controller {
 
 impl Controller {
     /// Returns why an Ingress is not live on agent `other`, or "".
-    async fn lack(&self, name: &str) -> String {
+    async fn not_live_reason(&self, name: &str) -> String {
         let (_, why) = self.call("GET", &format!("/v1/objects/Ingress/default/{name}"), Value::Null).await;
         let why: status::Why = serde_json::from_value(why).unwrap();
         let other = why.agents.iter().find(|at| at.agent == "other").unwrap();
@@ -505,11 +508,11 @@ impl Controller {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_changes_what_an_object_does_is_live_only_where_it_has_arrived() {
+async fn a_changed_object_is_live_only_on_agents_that_applied_it() {
     let rule = |host| ingress("a", host).split_once("  rules:\n").unwrap().1.to_owned();
     let (plain, wider) = (ingress("a", "a.example"), ingress("a", "a.example") + &rule("more.example"));
     let moved = SERVICE.replace("10.0.0.1", "10.0.0.2");
-    for (what, file, before, after, lack) in [
+    for (what, file, before, after, not_live_reason) in [
         ("an endpoint moves", "web.yaml", SERVICE.to_owned(), moved, "newest endpoints"),
         ("a host is taken out", "a.yaml", wider, plain, "runs generation 1"),
         (
@@ -519,29 +522,29 @@ async fn whatever_changes_what_an_object_does_is_live_only_where_it_has_arrived(
             ingress("0-rival", "z.example"),
             "runs generation 1",
         ),
-        ("a neighbour changes", "b.yaml", ingress("b", "b.example"), ingress("b", "z.example"), ""),
+        ("a neighbor changes", "b.yaml", ingress("b", "b.example"), ingress("b", "z.example"), ""),
     ] {
-        let controller = served(&[two(), vec![(file, before)]].concat()).await;
-        controller.place(file, &after);
+        let controller = served(&[two_ingresses(), vec![(file, before)]].concat()).await;
+        controller.write_manifest(file, &after);
         controller.worker.rescan().await.unwrap();
         controller.apply("good", Vec::new());
-        let why = controller.lack("a").await;
-        assert!(why.contains(lack) && why.is_empty() == lack.is_empty(), "{what}: {why:?}");
+        let why = controller.not_live_reason("a").await;
+        assert!(why.contains(not_live_reason) && why.is_empty() == not_live_reason.is_empty(), "{what}: {why:?}");
         controller.apply("other", Vec::new());
-        assert_eq!(controller.lack("a").await, "", "{what}");
+        assert_eq!(controller.not_live_reason("a").await, "", "{what}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_applied_is_not_live_where_the_proxy_cannot_serve_it() {
-    let controller = served(&two()).await;
-    controller.news("other", AgentNews::Heard { proxy_down: true });
-    assert!(controller.lack("a").await.contains("scalwsd does not serve"));
-    controller.news("other", AgentNews::Heard { proxy_down: false });
+async fn an_applied_object_is_not_live_if_the_proxy_cannot_serve_it() {
+    let controller = served(&two_ingresses()).await;
+    controller.record("other", AgentEvent::HeartbeatReply { proxy_down: true });
+    assert!(controller.not_live_reason("a").await.contains("scalwsd is not serving"));
+    controller.record("other", AgentEvent::HeartbeatReply { proxy_down: false });
 
     let (resource, code) = ("listener/tcp/80".to_owned(), "port_taken".to_owned());
     controller.apply("other", vec![NotLive { resource, code, message: "in use".to_owned() }]);
-    assert!(controller.lack("a").await.contains("listener/tcp/80"));
+    assert!(controller.not_live_reason("a").await.contains("listener/tcp/80"));
 
     let set = controller
         .publisher
@@ -549,27 +552,27 @@ async fn what_was_applied_is_not_live_where_the_proxy_cannot_serve_it() {
         .get(&fleet())
         .unwrap()
         .with(|fleet| fleet.members().iter().next().unwrap().0.to_string());
-    controller.news("other", AgentNews::MembersRefused { set, message: "too many".to_owned() });
+    controller.record("other", AgentEvent::MembersRejected { set, message: "too many".to_owned() });
     controller.apply("other", Vec::new());
-    assert!(controller.lack("a").await.contains("too many"), "an acknowledgement takes no refusal back");
-    let (code, answer) = controller.wait(&[], 10_000).await;
-    assert_eq!((code, &answer["unserved"]), (200, &json!(2)), "{answer}");
+    assert!(controller.not_live_reason("a").await.contains("too many"), "an acknowledgement takes no refusal back");
+    let (code, response) = controller.wait(&[], 10_000).await;
+    assert_eq!((code, &response["unserved"]), (200, &json!(2)), "{response}");
     let elsewhere = controller.call("POST", "/v1/wait", json!({ "namespace": "shop", "timeout_ms": 10_000 })).await.1;
     assert_eq!((&elsewhere["objects"], &elsewhere["unserved"]), (&json!(0), &json!(0)), "{elsewhere}");
-    controller.news("other", AgentNews::MembersStillRefused(Vec::new()));
-    assert_eq!(controller.lack("a").await, "");
+    controller.record("other", AgentEvent::MembersStillRejected(Vec::new()));
+    assert_eq!(controller.not_live_reason("a").await, "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_live_without_a_proxy_and_a_follower_claims_nothing() {
-    let controller = Controller::start(&two());
+    let controller = Controller::start(&two_ingresses());
     controller.worker.rescan().await.unwrap();
-    let (code, answer) = controller.wait(&[], 500).await;
-    assert_eq!((code, &answer["lagging"][0]["why"]), (408, &json!("the fleet has no proxy")), "{answer}");
+    let (code, response) = controller.wait(&[], 500).await;
+    assert_eq!((code, &response["lagging"][0]["why"]), (408, &json!("the fleet has no proxy")), "{response}");
     assert_eq!(controller.call("GET", "/v1/objects/Ingress/default/a", Value::Null).await.1["live"], false);
     assert_eq!(controller.call("GET", "/v1/objects/Ingress/default/none", Value::Null).await.0, 404);
 
-    let controller = served(&two()).await;
+    let controller = served(&two_ingresses()).await;
     controller.publisher.report.set_role(push::server_session::Role::Unsure);
     assert_eq!(controller.wait(&[], 10_000).await.0, 421);
     assert_eq!(controller.call("GET", "/v1/objects/Ingress/default/a", Value::Null).await.0, 421);
@@ -578,7 +581,7 @@ async fn nothing_is_live_without_a_proxy_and_a_follower_claims_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_edit_that_does_not_take_is_never_called_live() {
+async fn a_failed_edit_is_never_reported_live() {
     let plain = ingress("a", "a.example");
     for (what, text) in [
         ("no YAML", "spec: [[".to_owned()),
@@ -586,8 +589,8 @@ async fn an_edit_that_does_not_take_is_never_called_live() {
         ("a certificate that is not there", format!("{plain}  tls: [{{hosts: [a.example], secretName: none}}]\n")),
         ("a Service that is not there", plain.replace("name: web", "name: none")),
     ] {
-        let controller = served(&two()).await;
-        controller.place("a.yaml", &text);
+        let controller = served(&two_ingresses()).await;
+        controller.write_manifest("a.yaml", &text);
         controller.worker.rescan().await.unwrap();
         for agent in ["good", "other"] {
             controller.apply(agent, Vec::new());
@@ -599,18 +602,18 @@ async fn an_edit_that_does_not_take_is_never_called_live() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_verdict_that_names_no_object_still_counts_against_live() {
-    let controller = served(&two()).await;
+async fn a_rejection_without_an_object_still_counts_as_not_live() {
+    let controller = served(&two_ingresses()).await;
     let entry = |n| NotLive { resource: format!("pool/{n}"), code: "invalid".to_owned(), message: String::new() };
     controller.apply("other", (0..push::limits::NOT_LIVE).map(entry).collect());
-    assert!(controller.lack("a").await.contains("than a verdict can list"));
+    assert!(controller.not_live_reason("a").await.contains("failed resources is truncated"));
     controller.apply("other", Vec::new());
 
-    controller.place("b.yaml", &ingress("b", "b.example").replace("nginx", "another"));
+    controller.write_manifest("b.yaml", &ingress("b", "b.example").replace("nginx", "another"));
     controller.worker.rescan().await.unwrap();
     let version = controller.apply("good", Vec::new());
-    let refusal = Refusal { version, code: "broken".to_owned(), message: "no".to_owned(), transient: false };
-    controller.news("other", AgentNews::Refused(refusal));
-    let (_, answer) = controller.wait(&[], 10_000).await;
-    assert_eq!(answer["troubles"][0]["ref"], "ProxyFleet/scalws/default", "it still serves b: {answer}");
+    let rejection = Rejection { version, code: "broken".to_owned(), message: "no".to_owned(), transient: false };
+    controller.record("other", AgentEvent::Rejected(rejection));
+    let (_, response) = controller.wait(&[], 10_000).await;
+    assert_eq!(response["troubles"][0]["ref"], "ProxyFleet/scalws/default", "it still serves b: {response}");
 }

@@ -7,7 +7,7 @@ use translate::{Draft, FleetName, ObjectId, Served, Severity};
 use super::{FleetReport, Report};
 
 /// Larger batches of objects are logged as a count.
-pub(crate) const TALK: usize = 20;
+pub(crate) const MAX_LOGGED_OBJECTS: usize = 20;
 /// The number of generations kept in a fleet's history.
 pub(crate) const GENERATIONS: usize = 1024;
 
@@ -18,54 +18,54 @@ pub(crate) fn has_warning(draft: &Draft) -> bool {
 
 /// Logs a draft if its warnings or its served state changed.
 pub(crate) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&Draft>) {
-    let said = |draft: Option<&Draft>| {
+    let summary = |draft: Option<&Draft>| {
         draft.map(|d| {
             (d.served, d.findings.iter().filter(|f| f.severity == Severity::Warning).cloned().collect::<Vec<_>>())
         })
     };
-    if said(old) == said(new) {
+    if summary(old) == summary(new) {
         return;
     }
     let Some(draft) = new else {
-        tracing::info!(object = %reference, "gone");
+        tracing::info!(object = %reference, "object removed");
         return;
     };
     let first = draft.findings.iter().find(|f| f.severity == Severity::Warning);
     let (reason, field, message) = first.map_or(("", "", ""), |f| (f.reason, f.field.as_str(), f.message.as_str()));
     match draft.served {
-        Served::Full if first.is_none() => tracing::info!(object = %reference, "accepted"),
+        Served::Full if first.is_none() => tracing::info!(object = %reference, "object accepted"),
         Served::Full | Served::Partly => {
-            tracing::warn!(object = %reference, reason, field, why = message, "partly served")
+            tracing::warn!(object = %reference, reason, field, why = message, "object partly served")
         }
-        Served::Refused => tracing::warn!(object = %reference, reason, field, why = message, "refused"),
+        Served::Refused => tracing::warn!(object = %reference, reason, field, why = message, "object rejected"),
     }
 }
 
 impl FleetReport {
     /// Removes the generations that all connected agents applied. Returns the newest, the oldest publication time and
     /// the changed objects.
-    fn landed(&mut self) -> Option<(u64, u64, BTreeSet<ObjectId>)> {
+    fn take_applied(&mut self) -> Option<(u64, u64, BTreeSet<ObjectId>)> {
         let epoch = self.version.epoch;
-        let (lowest, _) = self.standing.first_key_value()?;
+        let (lowest, _) = self.applied_counts.first_key_value()?;
         let lowest = lowest.filter(|v| v.epoch == epoch).map_or(0, |v| v.generation);
         if self.waiting.first_key_value().is_none_or(|(first, _)| *first > lowest) {
             return None;
         }
         let later = self.waiting.split_off(&(lowest + 1));
-        let landed = std::mem::replace(&mut self.waiting, later);
-        let since = landed.values().map(|w| w.published_at_us).min()?;
-        Some((lowest, since, landed.into_values().flat_map(|w| w.objects).collect()))
+        let applied = std::mem::replace(&mut self.waiting, later);
+        let since = applied.values().map(|w| w.published_at_us).min()?;
+        Some((lowest, since, applied.into_values().flat_map(|w| w.objects).collect()))
     }
 }
 
 impl Report {
     /// Logs the objects whose change has now reached all connected agents.
-    pub(crate) fn log_landed(&mut self, name: &FleetName, now_us: u64) {
+    pub(crate) fn log_applied(&mut self, name: &FleetName, now_us: u64) {
         let Some(fleet) = self.fleets.get_mut(name) else { return };
-        let Some((generation, since, objects)) = fleet.landed() else { return };
+        let Some((generation, since, objects)) = fleet.take_applied() else { return };
         let agents = fleet.agents.values().filter(|agent| agent.connected).count();
         let after_us = now_us.saturating_sub(since);
-        if objects.len() > TALK {
+        if objects.len() > MAX_LOGGED_OBJECTS {
             tracing::info!(fleet = %name, objects = objects.len(), generation, agents, after_us, "live");
             return;
         }

@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::gate::Before;
+use super::kind::Baseline;
 use crate::atomic_file::replace;
 
 /// The file that stores the object counts.
 #[derive(Clone, Debug)]
-pub struct Memory {
+pub struct SavedCounts {
     path: PathBuf,
     run: String,
 }
@@ -29,22 +29,22 @@ struct Record {
     kinds: BTreeMap<String, usize>,
 }
 
-impl Memory {
+impl SavedCounts {
     /// Locates the file in the `state` directory, for the run with runtime directory `run`.
-    pub fn new(state: &Path, run: &Path) -> Memory {
-        Memory { path: state.join("status").join("last.json"), run: run.to_string_lossy().into_owned() }
+    pub fn new(state: &Path, run: &Path) -> SavedCounts {
+        SavedCounts { path: state.join("status").join("last.json"), run: run.to_string_lossy().into_owned() }
     }
 
     /// Reads the file and returns a lookup by kind ("" for the total). Counts are 0 if the file is unreadable or from
     /// another run.
-    pub fn recall(&self) -> impl Fn(&str) -> Before + use<> {
+    pub fn load(&self) -> impl Fn(&str) -> Baseline + use<> {
         let record = self.read();
         move |kind| {
             let objects = record.as_ref().map(|record| match kind {
                 "" => record.objects,
                 kind => record.kinds.get(kind).copied().unwrap_or(0),
             });
-            Before { objects: objects.unwrap_or(0) }
+            Baseline { objects: objects.unwrap_or(0) }
         }
     }
 
@@ -53,12 +53,12 @@ impl Memory {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             Err(error) => {
-                tracing::warn!(path = %self.path.display(), %error, "cannot read what was in force before");
+                tracing::warn!(path = %self.path.display(), %error, "failed to read the saved object counts");
                 return None;
             }
         };
         let record = serde_json::from_slice::<Record>(&bytes).inspect_err(|error| {
-            tracing::warn!(path = %self.path.display(), %error, "cannot read what was in force before");
+            tracing::warn!(path = %self.path.display(), %error, "failed to read the saved object counts");
         });
         record.ok().filter(|record| record.run == self.run)
     }
@@ -67,7 +67,7 @@ impl Memory {
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub fn note(&self, kinds: &BTreeMap<String, usize>) -> io::Result<()> {
+    pub fn save(&self, kinds: &BTreeMap<String, usize>) -> io::Result<()> {
         let record = Record { run: self.run.clone(), objects: kinds.values().sum(), kinds: kinds.clone() };
         replace(&self.path, &serde_json::to_vec(&record).map_err(io::Error::other)?, false)
     }
