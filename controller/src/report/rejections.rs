@@ -1,6 +1,7 @@
 //! Records and reports why an agent rejected a push.
 //!
-//! The agent and its proxy make the decision and send a code and a message. They can reject a whole generation (a NACK),
+//! The agent and its proxy make the decision and send a message and a code (see [`push::rejection`]).
+//! They can reject a whole generation (a NACK),
 //! a member set, or single resources of a generation that they otherwise apply. Each rejection is logged, listed under
 //! `agents[].refused` in the status API and, if an object is at fault, reported as an Event on that object.
 

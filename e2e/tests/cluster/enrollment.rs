@@ -496,14 +496,14 @@ fn revocation_is_timely_even_when_watches_hang() -> Result<()> {
         eprintln!("{what}, unseen: stream ended after {:.1} s", took.with_context(printed)?.as_secs_f64());
         Ok(())
     };
-    let revoked = "its pod is gone, or its fleet";
+    let revoked = "its pod or fleet was deleted";
     unseen("class gone", revoked, &|| plane.kubectl(&["delete", "ingressclass", "edge"]).map(drop))?;
     plane.apply(CLASS)?;
     served("with the class it is served again")?;
     unseen("workload replaced", revoked, &|| redeclare(plane, "other"))?;
     redeclare(plane, "edge")?;
     served("with its workload it is served again")?;
-    unseen("fleet gone", "the fleet is none any more", &|| {
+    unseen("fleet gone", "fleet removed", &|| {
         plane.kubectl(&["delete", "proxyfleet", "edge", "--namespace", "proxies"]).map(drop)
     })?;
     plane.create(&fleet("proxies", "edge"))?;

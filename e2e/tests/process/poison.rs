@@ -165,10 +165,10 @@ async fn a_hanging_resource_is_quarantined_while_members_still_update() -> Resul
     // Once the load and two children each came to the end of their time.
     until(Duration::from_secs(60), "the hanging body is set aside", || {
         Ok(events_in(&up.status()?, "Ingress/shop/poison")
-            .is_ok_and(|events| events.iter().any(|e| e.contains("stopped a proxy"))))
+            .is_ok_and(|events| events.iter().any(|e| e.contains("crashed a proxy"))))
     })?;
     up.wait()?;
-    ensure_owner_warned(&up, "stopped a proxy")?;
+    ensure_owner_warned(&up, "crashed a proxy")?;
     ensure_isolated(&up).await?;
     let died = crashes(&up);
     ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "deaths: {died:?}\n{}", up.logs());
@@ -180,7 +180,7 @@ async fn a_crashing_resource_is_quarantined_at_startup() -> Result<()> {
     let shop = full_shop()?;
     shop.write("shop/poison.yaml", &poisoned("scalws-test-abort"))?;
     let up = shop.up(&Options::default())?;
-    ensure_owner_warned(&up, "stopped a proxy")?;
+    ensure_owner_warned(&up, "crashed a proxy")?;
     ensure_isolated(&up).await?;
     let died = crashes(&up);
     ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "deaths: {died:?}\n{}", up.logs());
@@ -256,12 +256,12 @@ mod serial {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_crashing_resource_is_quarantined_after_at_most_two_crashes() -> Result<()> {
-        poison_is_isolated("scalws-test-abort", "stopped a proxy", 2).await
+        poison_is_isolated("scalws-test-abort", "crashed a proxy", 2).await
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_panicking_resource_is_quarantined() -> Result<()> {
-        poison_is_isolated("scalws-test-panic", "stopped a proxy", 2).await
+        poison_is_isolated("scalws-test-panic", "crashed a proxy", 2).await
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -96,7 +96,7 @@ async fn repeated_reload_crashes_leave_other_hosts_served() -> Result<()> {
             assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{host} is claims only, on every proxy");
         }
         let events = fixture.up.events(&format!("Ingress/shop/deadly-{round}"))?;
-        ensure!(events.iter().any(|e| e.contains("stopped a proxy")), "the owner is not told: {events:?}");
+        ensure!(events.iter().any(|e| e.contains("crashed a proxy")), "the owner is not told: {events:?}");
     }
     let crashes = died(&fixture.up.logs());
     let most = usize::try_from(rounds)? * 4;

@@ -185,7 +185,7 @@ async fn an_empty_answer_after_an_outage_empties_nothing() {
         .await;
     assert_eq!(controller.world().await, before);
     let held = controller.publisher.report.read(|report| report.paused().unwrap().to_owned());
-    assert!(held.contains("the API server has no Ingress any more"), "{held}");
+    assert!(held.contains("the API server has no Ingress objects left"), "{held}");
     controller.api.with(|server| {
         server.faults.remove(fault);
         server.faults.clear();
@@ -302,7 +302,7 @@ async fn after_a_restart_a_world_that_shrank_too_much_waits_for_somebody() {
     controller.until("it is held", async |c| c.publisher.report.read(|report| report.paused().is_some())).await;
     assert!(!controller.publisher.fleets.is_published());
     let held = controller.worker.catch_up().await.unwrap_err();
-    assert!(held.contains("the API server has only 3 objects of kind ConfigMap of 23"), "{held}");
+    assert!(held.contains("the API server has only 3 of 23 ConfigMap objects"), "{held}");
     controller.worker.confirm().await.unwrap();
     controller.ready().await;
     assert!(controller.has("Ingress/shop/i0").await);

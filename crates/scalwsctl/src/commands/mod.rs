@@ -113,7 +113,7 @@ fn suggestion(command: &str, target: &Target) -> String {
 
 /// Replaces the `confirm` hint in the controller's message with one that selects this target.
 fn paused_message(message: &str, target: &Target) -> String {
-    const FIX: &str = "; to publish it as it is: ";
+    const FIX: &str = "; to approve the deletion: ";
     let why = message.rsplit_once(FIX).map_or(message, |(why, _)| why);
     format!("{}{FIX}{}", sanitize(why), suggestion("confirm", target))
 }

@@ -104,7 +104,7 @@ WITHOUT A READY ENDPOINT (requests get 503)
     fn paused_updates_come_first_with_the_confirm_command() {
         let text = text(r#"{"paused":"the directory is missing"}"#);
         assert!(
-            text.starts_with("PAUSED the directory is missing; to publish it as it is: scalwsctl confirm --state s\n")
+            text.starts_with("PAUSED the directory is missing; to approve the deletion: scalwsctl confirm --state s\n")
         );
     }
 }
