@@ -1,4 +1,4 @@
-//! A client for tests: one request on a new connection, or many on one that is kept.
+//! This minimal HTTP/1.1 client works over TCP, TLS and Unix sockets.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -19,7 +19,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::process::TIMEOUT;
 
-/// An answer.
+/// A response.
 #[derive(Clone, Debug)]
 pub struct Reply {
     /// The status code.
@@ -31,42 +31,33 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// A field of the JSON that an echo server answers with; empty if it is none.
+    /// Returns a field of an echo server's JSON body, or an empty string.
     pub fn echo(&self, field: &str) -> String {
         let body: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         body[field].as_str().unwrap_or_default().to_owned()
     }
 }
 
-/// A connection that is kept.
+/// A keep-alive connection.
 #[derive(Debug)]
 pub struct Connection {
     sender: SendRequest<Empty<Bytes>>,
 }
 
 impl Connection {
-    /// Connects to a port on the loopback interface.
-    ///
-    /// # Errors
-    /// When nobody listens there.
+    /// Connects to a loopback port.
     pub async fn open(port: u16) -> Result<Connection> {
         let stream = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await?;
         Connection::over(TokioIo::new(stream)).await
     }
 
-    /// Connects to a unix socket.
-    ///
-    /// # Errors
-    /// When nobody listens there.
+    /// Connects to a Unix socket.
     pub async fn open_unix(path: &Path) -> Result<Connection> {
         let stream = UnixStream::connect(path).await.with_context(|| path.display().to_string())?;
         Connection::over(TokioIo::new(stream)).await
     }
 
-    /// Connects with TLS: the name is sent as SNI and must be in the certificate, which `trusted` (PEM) must have issued.
-    ///
-    /// # Errors
-    /// When the handshake fails.
+    /// Connects with TLS and verifies the server as `name` against the PEM roots in `trusted`.
     pub async fn open_tls(port: u16, name: &str, trusted: &str) -> Result<Connection> {
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
@@ -92,10 +83,7 @@ impl Connection {
         Ok(Connection { sender })
     }
 
-    /// `GET` on this connection.
-    ///
-    /// # Errors
-    /// When the connection breaks or no answer comes within [`SOON`].
+    /// Sends a `GET` and waits up to [`TIMEOUT`] for the response.
     pub async fn get(&mut self, host: &str, path: &str) -> Result<Reply> {
         let request = Request::get(path).header(http::header::HOST, host).body(Empty::new())?;
         let exchange = async {
@@ -108,26 +96,17 @@ impl Connection {
     }
 }
 
-/// `GET` on a new connection.
-///
-/// # Errors
-/// When no answer comes.
+/// Sends a `GET` on a new connection.
 pub async fn get(port: u16, host: &str, path: &str) -> Result<Reply> {
     Connection::open(port).await?.get(host, path).await
 }
 
-/// `GET` on a new connection to a unix socket.
-///
-/// # Errors
-/// When no answer comes.
+/// Sends a `GET` on a new connection to a Unix socket.
 pub async fn unix_get(path: &Path, resource: &str) -> Result<Reply> {
     Connection::open_unix(path).await?.get("localhost", resource).await
 }
 
-/// The sum of a metric on a unix socket.
-///
-/// # Errors
-/// When nobody answers there.
+/// Returns the sum of the series of metric `name` that contain `labels`.
 pub async fn metric(socket: &Path, name: &str, labels: &str) -> Result<f64> {
     let reply = unix_get(socket, "/metrics").await?;
     ensure!(reply.status == StatusCode::OK, "{reply:?}");

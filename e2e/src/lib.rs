@@ -1,4 +1,9 @@
-//! Simulation, process tests, cases and benches: everything that looks at the whole. Nobody imports it.
+//! This crate is the harness for the end-to-end tests and the benchmarks.
+//!
+//! - `tests/sim` runs in one process and uses [`sim`].
+//! - `tests/process` runs `scalwsctl up` ([`process`]) on the example ([`shop`]) under [`traffic`].
+//! - `tests/cluster` adds Kubernetes ([`cluster`]), controller [`replicas`] and host faults ([`machine`]).
+//! - `bin/bench` measures a controller with a [`swarm`] of in-process agents.
 
 pub mod cluster;
 pub mod http_client;

@@ -1,4 +1,4 @@
-//! Somebody at a desk with `scalwsctl`: a home and a kubeconfig of their own, and a real terminal (tmux) for `top`.
+//! This module runs `scalwsctl` as a user would, with a private home directory and optionally in a terminal.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -11,10 +11,9 @@ use testkit::{not_run, until};
 use crate::process::{program, stderr};
 use crate::secrets::{Artifact, files};
 
-/// Within this the terminal shows what happened, on a slow machine.
 const SHOWN: Duration = Duration::from_secs(90);
 
-/// One of them.
+/// A user of `scalwsctl`.
 #[derive(Debug)]
 pub struct Operator {
     home: TempDir,
@@ -22,15 +21,12 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// With this in `KUBECONFIG`, and without whatever cluster this machine knows.
-    ///
-    /// # Errors
-    /// When no folder can be made.
+    /// Creates a user who sees only `kubeconfig`, never the host's.
     pub fn new(kubeconfig: Option<PathBuf>) -> Result<Operator> {
         Ok(Operator { home: tempfile::tempdir()?, kubeconfig })
     }
 
-    /// The folder in which commands run.
+    /// Returns the home and working directory.
     pub fn home(&self) -> &Path {
         self.home.path()
     }
@@ -43,20 +39,15 @@ impl Operator {
         command
     }
 
-    /// `scalwsctl` with these words, not yet started.
-    ///
-    /// # Errors
-    /// When it is not built.
+    /// Returns a `scalwsctl` command with the space-separated arguments in `line`.
     pub fn command(&self, line: &str) -> Result<Command> {
         let mut command = self.isolated(&program("scalwsctl")?);
         command.args(line.split(' '));
         Ok(command)
     }
 
-    /// Runs `scalwsctl` with these words, prints all that it said, and gives its stdout.
-    ///
-    /// # Errors
-    /// When it has another exit code, does not say all that is `wanted`, or writes a control character.
+    /// Runs `scalwsctl` and returns its stdout. Fails unless it exits with `code`, prints every `wanted` text and
+    /// prints no control character.
     pub fn run(&self, line: &str, code: i32, wanted: &[&str]) -> Result<String> {
         let output = self.command(line)?.output()?;
         let (errors, answer) = (stderr(&output), String::from_utf8(output.stdout)?);
@@ -70,10 +61,7 @@ impl Operator {
         Ok(answer)
     }
 
-    /// Runs a `dump`, and gives the files that tar(1) finds in it.
-    ///
-    /// # Errors
-    /// When it fails, or no file with a `wanted` end of its name has the text that goes with it.
+    /// Runs a `dump` command and returns the archive's files. `wanted` pairs a file name suffix with required text.
     pub fn dump(&self, line: &str, wanted: &[(&str, &str)]) -> Result<Vec<Artifact>> {
         let bundle = self.home().join(self.run(line, 0, &[])?.trim_end());
         let folder = tempfile::tempdir()?;
@@ -89,10 +77,7 @@ impl Operator {
         Ok(seen)
     }
 
-    /// Starts `scalwsctl` with these words in a terminal. None where there is no tmux, which is said.
-    ///
-    /// # Errors
-    /// When tmux does not start.
+    /// Starts `scalwsctl` in tmux. Without tmux, reports the test as not run and returns `None`.
     pub fn open_terminal(&self, line: &str) -> Result<Option<Terminal<'_>>> {
         if Command::new("tmux").arg("-V").output().is_err() {
             not_run(&format!("`scalwsctl {line}` in a terminal"), "it needs tmux");
@@ -105,7 +90,7 @@ impl Operator {
     }
 }
 
-/// A terminal with one command in it. Dropping it ends both.
+/// A tmux session, killed on drop.
 #[derive(Debug)]
 pub struct Terminal<'a>(&'a Operator);
 
@@ -116,14 +101,11 @@ impl Terminal<'_> {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Waits until all of this is on the screen at once, and prints the screen.
-    ///
-    /// # Errors
-    /// When it is not in time, with the screen.
+    /// Waits until the screen shows every `wanted` text, and prints it.
     pub fn shows(&self, wanted: &[&str]) -> Result<()> {
         let mut screen = String::new();
         let shown = until(SHOWN, &format!("the terminal shows {wanted:?}"), || {
-            // sleep: each look starts a process, and the screen changes once a second.
+            // sleep: each poll spawns a process, and the screen changes once per second.
             std::thread::sleep(Duration::from_millis(100));
             screen = self.tmux(&["capture-pane", "-p"])?;
             Ok(wanted.iter().all(|wanted| screen.contains(wanted)))
@@ -132,10 +114,7 @@ impl Terminal<'_> {
         shown.context(screen)
     }
 
-    /// Presses `q`.
-    ///
-    /// # Errors
-    /// When the command does not end with 0, or does not give the screen back.
+    /// Presses `q`, and checks that the command succeeds and restores the terminal.
     pub fn quit(self) -> Result<()> {
         self.tmux(&["send-keys", "q"])?;
         self.shows(&["ended with 0"])?;

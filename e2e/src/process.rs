@@ -1,4 +1,4 @@
-//! Starts and stops the real programs: one `scalwsctl up` with all its children, driven as a user drives it.
+//! This module runs `scalwsctl up` and controls its child processes.
 
 use std::fs;
 use std::io::Read;
@@ -15,15 +15,12 @@ use scalwsctl::state::UpFile;
 use serde_json::Value;
 use testkit::until;
 
-/// How long anything that needs no waiting may take on a slow machine.
+/// The timeout for operations that should be immediate, with a margin for slow machines.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
-/// The bound for the end of `up` after SIGTERM.
+/// The time within which `up` must exit after SIGTERM.
 pub const STOP: Duration = Duration::from_secs(10);
 
-/// Finds one of our binaries in `$SCALWS_BIN_DIR` or, if that is unset, in the `target/<profile>` of this test.
-///
-/// # Errors
-/// When it has not been built.
+/// Finds a workspace binary in `$SCALWS_BIN_DIR` or, if that is unset, in this test's `target/<profile>`.
 pub fn program(name: &str) -> Result<PathBuf> {
     let this = match std::env::var_os("SCALWS_BIN_DIR") {
         Some(directory) => PathBuf::from(directory).join(name),
@@ -34,16 +31,13 @@ pub fn program(name: &str) -> Result<PathBuf> {
     found.with_context(|| format!("{name} not found next to {}; run the tests with `cargo xtask test`", this.display()))
 }
 
-/// Runs `scalwsctl` to its end.
-///
-/// # Errors
-/// When it cannot be started.
+/// Runs `scalwsctl` and returns its output.
 pub fn scalwsctl<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Result<Output> {
     let output = Command::new(program("scalwsctl")?).args(arguments).stdin(Stdio::null()).output()?;
     Ok(output)
 }
 
-/// What a command wrote to stderr.
+/// Returns a command's stderr as text.
 pub fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
@@ -79,24 +73,24 @@ pub fn tail(path: &Path, count: usize) -> String {
     lines[lines.len().saturating_sub(count)..].join("\n")
 }
 
-/// How an `up` is started.
+/// Options for `scalwsctl up`.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How many proxies.
+    /// The number of proxies.
     pub replicas: u16,
-    /// The port for HTTP; 0 lets the system choose.
+    /// The HTTP port, or 0 for any free port.
     pub http: u16,
-    /// The port for HTTPS, as above.
+    /// The HTTPS port, or 0 for any free port.
     pub https: u16,
-    /// Further arguments.
+    /// Extra arguments.
     pub more: Vec<String>,
-    /// What `SCALWS_LOG` says, which all its processes read; as in this process when it is none.
+    /// The `SCALWS_LOG` filter, or `None` to inherit it.
     pub log: Option<String>,
-    /// A command that runs it, such as `ip netns exec NAME`; it has to become it (execve(2)).
+    /// A command prefix such as `ip netns exec NAME`, which must preserve the PID.
     pub within: Vec<String>,
-    /// The folder of its programs; where they were built when it is none.
+    /// The directory of the binaries, or `None` for the build directory.
     pub programs: Option<PathBuf>,
-    /// Further variables of the environment, which all its processes get.
+    /// Extra environment variables.
     pub variables: Vec<(String, String)>,
 }
 
@@ -115,23 +109,23 @@ impl Default for Options {
     }
 }
 
-/// One process below `up`.
+/// A process found in `/proc`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
-    /// Its process id.
+    /// The PID.
     pub pid: i32,
-    /// Its program and arguments.
+    /// The command line.
     pub command: Vec<String>,
 }
 
 impl Process {
-    /// Whether it is this program.
+    /// Returns whether the binary's file name is `program`.
     pub fn is(&self, program: &str) -> bool {
         self.command.first().is_some_and(|c| Path::new(c).file_name().is_some_and(|n| n == program))
     }
 }
 
-/// A running `scalwsctl up`. Dropping it kills it.
+/// A running `scalwsctl up`, killed on drop.
 #[derive(Debug)]
 pub struct Up {
     child: ChildGuard,
@@ -142,10 +136,7 @@ pub struct Up {
 }
 
 impl Up {
-    /// Starts it on a folder of manifests and a state directory, and waits until it has opened its ports.
-    ///
-    /// # Errors
-    /// When it ends at once; what it said is in the error.
+    /// Starts `up` and waits until it has bound its ports. The error includes its output.
     pub fn start(manifests: &Path, state: &Path, options: &Options) -> Result<Up> {
         let first = match &options.programs {
             Some(folder) => folder.join("scalwsctl"),
@@ -157,7 +148,7 @@ impl Up {
         command.args(["--http", &options.http.to_string(), "--https", &options.https.to_string()]);
         command.args(["--replicas", &options.replicas.to_string()]).args(&options.more);
         command.envs(options.log.iter().map(|filter| ("SCALWS_LOG", filter)));
-        // As users have it. Where programs panic on purpose, finding the names for a backtrace takes them a second on a slow machine.
+        // Symbolizing the backtrace of an injected panic takes a second on a slow machine.
         command.env_remove("RUST_BACKTRACE");
         command.envs(options.variables.iter().map(|(name, value)| (name, value)));
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
@@ -187,34 +178,28 @@ impl Up {
         }
     }
 
-    /// What `up` says about itself.
+    /// Returns the contents of `up.json`.
     pub fn file(&self) -> &UpFile {
         &self.file
     }
 
-    /// Everything that it and its children wrote until now.
+    /// Returns the stdout and stderr of `up` and its children so far.
     pub fn logs(&self) -> String {
         self.logs.lock().clone()
     }
 
-    /// While this is held nobody reads what they write.
+    /// Stops draining the output pipes until the guard is dropped.
     pub fn block_logs(&self) -> MutexGuard<'_, String> {
         self.logs.lock()
     }
 
-    /// `scalwsctl wait` with a limit.
-    ///
-    /// # Errors
-    /// When it cannot be started.
+    /// Runs `scalwsctl wait` and returns its output.
     pub fn wait_output(&self, timeout: &str) -> Result<Output> {
         let state = self.state.display().to_string();
         scalwsctl(["wait", "--state", &state, "--timeout", timeout])
     }
 
-    /// `scalwsctl wait`, which must say that everything is live.
-    ///
-    /// # Errors
-    /// When it does not; the log of `up` is in the error.
+    /// Runs `scalwsctl wait`, and fails unless everything is live within 30 s.
     pub fn wait(&self) -> Result<()> {
         let output = self.wait_output("30s")?;
         if !output.status.success() {
@@ -223,10 +208,7 @@ impl Up {
         Ok(())
     }
 
-    /// `scalwsctl status -o json`.
-    ///
-    /// # Errors
-    /// When it fails or prints no JSON.
+    /// Returns the output of `scalwsctl status -o json`.
     pub fn status(&self) -> Result<Value> {
         let output = scalwsctl(["status", "--state", &self.state.display().to_string(), "-o", "json"])?;
         if !output.status.success() {
@@ -235,23 +217,17 @@ impl Up {
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 
-    /// The events of one object in the status, as `type reason: message`.
-    ///
-    /// # Errors
-    /// As [`Up::status`]; when the object is not in it.
+    /// Returns an object's events as `type reason: message`. Fails if the status does not list the object.
     pub fn events(&self, reference: &str) -> Result<Vec<String>> {
         events_in(&self.status()?, reference)
     }
 
-    /// The processes that it has started.
+    /// Returns the child processes.
     pub fn children(&self) -> Vec<Process> {
         children_of(i32::try_from(self.child.0.id()).unwrap_or_default())
     }
 
-    /// The one child of a program with an argument; an empty argument means any.
-    ///
-    /// # Errors
-    /// When there is none.
+    /// Returns the first child that runs `program` with an argument containing `argument`.
     pub fn find(&self, program: &str, argument: &str) -> Result<Process> {
         let fits =
             |c: &Process| c.is(program) && (argument.is_empty() || c.command.iter().any(|a| a.contains(argument)));
@@ -280,31 +256,22 @@ impl Up {
         self.wait_restarted(&self.kill(program, argument)?, argument)
     }
 
-    /// Sends `up` itself a signal.
-    ///
-    /// # Errors
-    /// When it is gone.
+    /// Sends a signal to `up`.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         send(i32::try_from(self.child.0.id())?, signal)
     }
 
-    /// Waits for the end of `up` and gives its status and what it said.
-    ///
-    /// # Errors
-    /// When it does not end within the limit.
+    /// Waits for `up` to exit and returns its status and output.
     pub fn ended(mut self, limit: Duration) -> Result<(ExitStatus, String)> {
         let status = self.child.wait(limit).with_context(|| self.logs())?;
         for reader in self.readers.drain(..) {
-            // Its pipes end when the last child has ended.
+            // The pipes close when the last child exits.
             let _ = reader.join();
         }
         Ok((status, self.logs()))
     }
 
-    /// SIGTERM, and a clean end within [`STOP`] with nothing left behind.
-    ///
-    /// # Errors
-    /// When it takes longer, fails, or leaves a process or its runtime directory.
+    /// Sends SIGTERM, and fails unless `up` exits cleanly within [`STOP`] and leaves nothing behind.
     pub fn stop(self) -> Result<()> {
         let runtime = self.file.runtime_dir.clone();
         let children = self.children();
@@ -332,21 +299,18 @@ fn collect(mut from: impl Read + Send + 'static, to: Arc<Mutex<String>>) -> Join
     })
 }
 
-/// Sends a signal to a process.
-///
-/// # Errors
-/// When there is no such process.
+/// Sends a signal to the process.
 pub fn send(pid: i32, signal: Signal) -> Result<()> {
     let pid = Pid::from_raw(pid).context("no process id")?;
     rustix::process::kill_process(pid, signal).with_context(|| format!("process {pid:?}"))
 }
 
-/// Whether a process still runs (a zombie does not).
+/// Returns whether the process exists and is not a zombie.
 pub fn is_running(process: &Process) -> bool {
     command_of(process.pid).is_some_and(|command| command == process.command)
 }
 
-/// The children of a process that are no zombies, by number.
+/// Returns the children of a process in PID order, without zombies.
 pub fn children_of(parent: i32) -> Vec<Process> {
     let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
     let pids = entries.flatten().filter_map(|e| e.file_name().to_str()?.parse::<i32>().ok());
@@ -363,17 +327,14 @@ fn parent_of(pid: i32) -> Option<i32> {
     stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// The arguments of a process; none for a zombie, which has none any more.
+/// Returns the command line, or `None` for a zombie.
 fn command_of(pid: i32) -> Option<Vec<String>> {
     let bytes = fs::read(format!("/proc/{pid}/cmdline")).ok().filter(|b| !b.is_empty())?;
     let words = bytes.split(|b| *b == 0).map(|w| String::from_utf8_lossy(w).into_owned());
     Some(words.filter(|w| !w.is_empty()).collect())
 }
 
-/// The events of one object in a status document, as `type reason: message`.
-///
-/// # Errors
-/// When the object is not in it.
+/// Returns an object's events as `type reason: message`. Fails if the status does not list the object.
 pub fn events_in(status: &Value, reference: &str) -> Result<Vec<String>> {
     let objects = status["objects"].as_array().context("no objects")?;
     let object = objects.iter().find(|o| o["ref"] == reference);

@@ -1,4 +1,4 @@
-//! A search for secrets in everything that somebody can look at, in whatever form they may have slipped out.
+//! This module searches logs, files and responses for leaked secrets in several encodings.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,26 +15,26 @@ use rustls::pki_types::pem::PemObject as _;
 
 use crate::http_client::Connection;
 
-/// A secret counts as seen when so many of its bytes are: fewer may be chance.
+/// The shortest fragment in bytes that counts as a leak. Shorter ones can match by coincidence.
 const PIECE: usize = 12;
-/// The characters of a line of PEM (RFC 7468, section 2).
+/// The length of a PEM line (RFC 7468, section 2).
 const PEM_LINE: usize = 64;
-/// What stands before the 32 bytes that are the secret of a key on P-256 (RFC 5915, section 3: version 1, then an octet string).
+/// The DER bytes before a P-256 private scalar (RFC 5915, section 3).
 const BEFORE_SCALAR: [u8; 5] = [2, 1, 1, 4, 32];
 
-/// Something that can be looked at: where it is, and its bytes.
+/// A location and its contents.
 pub type Artifact = (String, Vec<u8>);
 
-/// Secrets, each with a name, and all that they may look like.
+/// Named secrets and their encodings.
 #[derive(Debug, Default)]
 pub struct Secrets {
     patterns: Vec<Vec<u8>>,
-    /// Of each pattern.
+    /// The secret's name for each pattern.
     names: Vec<String>,
 }
 
 impl Secrets {
-    /// A password, a token, or whatever else is secret as a whole.
+    /// Adds a password or token.
     pub fn add(&mut self, name: &str, secret: impl AsRef<[u8]>) {
         let secret = secret.as_ref();
         let pieces = (secret.len() / PIECE).max(1);
@@ -47,10 +47,7 @@ impl Secrets {
         }
     }
 
-    /// A private key on P-256: as PEM, and as the number that it is. The rest of such a file is public or the same in all of them.
-    ///
-    /// # Errors
-    /// When it is none.
+    /// Adds the private scalar of a P-256 key in PEM. The rest of such a file is not secret.
     pub fn add_key(&mut self, name: &str, pem: &str) -> Result<()> {
         let key = PrivateKeyDer::from_pem_slice(pem.as_bytes())?;
         let der = key.secret_der();
@@ -58,7 +55,7 @@ impl Secrets {
         let at = before.with_context(|| format!("{name} is no key on P-256"))? + BEFORE_SCALAR.len();
         let scalar = der.get(at..at + 32).context("a key that ends early")?;
         self.add(name, scalar);
-        // The text is in Secrets and files, and these may be encoded once more as a whole.
+        // The PEM text itself can be encoded again, for example in a Secret.
         let text = BASE64_STANDARD.encode(der);
         let (begin, end) = ((at * 8).div_ceil(6), (at + 32) * 8 / 6);
         let lines = text.as_bytes().chunks(PEM_LINE).enumerate();
@@ -72,23 +69,20 @@ impl Secrets {
         Ok(())
     }
 
-    /// Which of them are in there.
-    ///
-    /// # Errors
-    /// When there are too many to search for.
+    /// Compiles the patterns.
     pub fn search(&self) -> Result<Search<'_>> {
         Ok(Search { automaton: AhoCorasick::new(&self.patterns)?, names: &self.names })
     }
 }
 
-/// Bytes as they are, and as base64, hexadecimal digits or numbers, also from the middle of something larger.
+/// Returns the raw, base64, hexadecimal and decimal encodings of a fragment.
 fn forms(piece: &[u8]) -> Vec<Vec<u8>> {
     let mut forms = vec![piece.to_vec()];
-    // Three bytes are four characters, so there are three ways in which a piece can lie in a text.
+    // A fragment has three possible alignments in base64.
     for before in 0..3 {
         let text = BASE64_STANDARD_NO_PAD.encode([&[0; 2][..before], piece].concat());
         let whole = (before + piece.len()) * 8 / 6;
-        // Characters that say something of a neighbour too are left out.
+        // Drop the characters that also depend on neighboring bytes.
         let text = &text[(before * 8).div_ceil(6)..whole];
         forms.push(text.into());
         forms.push(text.replace('+', "-").replace('/', "_").into());
@@ -102,7 +96,7 @@ fn forms(piece: &[u8]) -> Vec<Vec<u8>> {
     forms
 }
 
-/// A search for all of them at once.
+/// A compiled search.
 #[derive(Debug)]
 pub struct Search<'a> {
     automaton: AhoCorasick,
@@ -110,16 +104,13 @@ pub struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// The names of those that are in there.
+    /// Returns the names of the secrets found in `bytes`.
     pub fn found(&self, bytes: &[u8]) -> BTreeSet<&str> {
         let hits = self.automaton.find_overlapping_iter(bytes);
         hits.map(|hit| self.names[hit.pattern().as_usize()].as_str()).collect()
     }
 
-    /// None of them is anywhere in there. Gives how many bytes that are.
-    ///
-    /// # Errors
-    /// The first one that is, with its place and what stands before it.
+    /// Returns the number of bytes searched, or fails with the location of the first leak.
     pub fn none_in(&self, seen: &[Artifact]) -> Result<usize> {
         for (place, bytes) in seen {
             if let Some(hit) = self.automaton.find(bytes) {
@@ -132,10 +123,7 @@ impl Search<'_> {
     }
 }
 
-/// All files below a folder.
-///
-/// # Errors
-/// When one cannot be read.
+/// Reads all files under a directory.
 pub fn files(folder: &Path) -> Result<Vec<Artifact>> {
     let mut seen = Vec::new();
     for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
@@ -145,7 +133,7 @@ pub fn files(folder: &Path) -> Result<Vec<Artifact>> {
         } else if path.is_file() {
             match fs::read(&path) {
                 Ok(bytes) => seen.push((path.display().to_string(), bytes)),
-                // It went while we looked.
+                // The file was deleted concurrently.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(error).context(path.display().to_string()),
             }
@@ -154,10 +142,7 @@ pub fn files(folder: &Path) -> Result<Vec<Artifact>> {
     Ok(seen)
 }
 
-/// What is answered on a unix socket, to each of these calls.
-///
-/// # Errors
-/// When one is answered with nothing, or with another status than 200.
+/// Fetches each path over a Unix socket. Every response must be a 200 with a body.
 pub async fn views(socket: &Path, calls: &[&str]) -> Result<Vec<Artifact>> {
     let mut connection = Connection::open_unix(socket).await?;
     let mut seen = Vec::new();

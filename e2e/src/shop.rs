@@ -1,4 +1,4 @@
-//! `examples/shop` as a folder of a test's own, with endpoints that no other test uses.
+//! Each test gets a private copy of `examples/shop`, and can generate more manifests for it.
 
 use std::fs;
 use std::net::TcpListener;
@@ -18,11 +18,7 @@ pub struct Shop {
 }
 
 impl Shop {
-    /// Copies it. The endpoints get addresses in 127.0.0.0/8 that depend on the process and a counter, so that the echo
-    /// servers of several tests do not meet.
-    ///
-    /// # Errors
-    /// When the example cannot be read.
+    /// Copies the example and moves its endpoints to loopback subnets that no other test uses.
     pub fn copy() -> Result<Shop> {
         let reserve = |slot: u32| {
             let (second, third) = (slot % 250 + 2, slot / 250 % 125 * 2);
@@ -48,28 +44,22 @@ impl Shop {
         Ok(up)
     }
 
-    /// The folder of manifests.
+    /// Returns the manifest directory.
     pub fn manifests(&self) -> PathBuf {
         self.folder.path().join("manifests")
     }
 
-    /// The state directory.
+    /// Returns the state directory.
     pub fn state(&self) -> PathBuf {
         self.folder.path().join("state")
     }
 
-    /// Reads a manifest.
-    ///
-    /// # Errors
-    /// When there is none.
+    /// Reads a manifest file.
     pub fn read(&self, name: &str) -> Result<String> {
         fs::read_to_string(self.manifests().join(name)).with_context(|| name.to_owned())
     }
 
-    /// Puts a manifest in place by rename.
-    ///
-    /// # Errors
-    /// When the folder cannot be written.
+    /// Writes a manifest atomically.
     pub fn write(&self, name: &str, text: &str) -> Result<()> {
         let path = self.manifests().join(name);
         let part = path.with_extension("part");
@@ -77,18 +67,12 @@ impl Shop {
         Ok(fs::rename(part, path)?)
     }
 
-    /// Takes a manifest away.
-    ///
-    /// # Errors
-    /// When there is none.
+    /// Deletes a manifest.
     pub fn remove(&self, name: &str) -> Result<()> {
         fs::remove_file(self.manifests().join(name)).with_context(|| name.to_owned())
     }
 
-    /// The certificate in a manifest of a Secret, PEM.
-    ///
-    /// # Errors
-    /// When there is none.
+    /// Returns the PEM certificate in a Secret manifest.
     pub fn certificate(&self, name: &str) -> Result<String> {
         let text = self.read(name)?;
         let secret: serde_json::Value = serde_saphyr::from_str(&text)?;
@@ -110,7 +94,7 @@ fn copy(from: &Path, to: &Path, change: &impl Fn(&str) -> String) -> Result<()> 
     Ok(())
 }
 
-/// An Ingress with one path `/` on one host.
+/// Returns an Ingress manifest that routes `/` of one host.
 pub fn ingress(namespace: &str, name: &str, host: &str, service: &str, port: u16) -> String {
     format!(
         "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {{name: {name}, namespace: {namespace}}}\nspec:\n  \
@@ -154,7 +138,7 @@ pub fn tls_secret(namespace: &str, name: &str, host: &str) -> Result<(String, St
     Ok((pair.certificate.clone(), pair.secret(namespace, name, &pair.key)))
 }
 
-/// [`ingress`] with TLS from a Secret.
+/// Like [`ingress`], with TLS from a Secret.
 pub fn ingress_tls(namespace: &str, name: &str, host: &str, service: &str, port: u16, secret: &str) -> String {
     let tls = format!("spec:\n  tls: [{{hosts: [{host}], secretName: {secret}}}]\n");
     ingress(namespace, name, host, service, port).replace("spec:\n", &tls)

@@ -1,4 +1,4 @@
-//! An echo server for a pod. It answers on port 8080 in the name of what the environment says, until it is asked to end.
+//! This backend for test pods echoes requests on port 8080 as `$SERVICE` and `$POD`.
 
 use std::net::{Ipv4Addr, SocketAddr};
 

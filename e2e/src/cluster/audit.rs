@@ -1,4 +1,4 @@
-//! The audit log of an API server: what was really asked of it, whatever a controller counts itself.
+//! The API server's audit log shows which requests a controller really made.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Seek, SeekFrom};
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::Settings;
 
-/// What controllers write, with its contents, and when Ingresses are made.
+/// Logs the controller's writes with their bodies, and the creation of Ingresses.
 const POLICY: &str = "
 apiVersion: audit.k8s.io/v1
 kind: Policy
@@ -21,22 +21,22 @@ rules:
 - {level: Metadata, verbs: [create], resources: [{group: networking.k8s.io, resources: [ingresses]}]}
 ";
 
-/// A request that was answered.
+/// A completed API request.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// The name of the object; of an Event, that of the object which it is about.
+    /// The object's name. For an Event, the name of the object it regards.
     pub name: String,
-    /// `ingresses`, `ingresses/status` and the like; of an Event, its reason.
+    /// The resource, such as `ingresses/status`. For an Event, its reason.
     pub what: String,
-    /// Whether it came from the service account of docs/reference/controller-rights.yaml.
+    /// Whether the controller's service account made the request.
     pub is_ours: bool,
-    /// The HTTP status of the answer.
+    /// The response status code.
     pub code: u64,
-    /// When it was answered.
+    /// When the response was sent.
     pub at: Timestamp,
 }
 
-/// The log, as far as it was read.
+/// An incremental reader of the audit log.
 #[derive(Debug)]
 pub struct Audit {
     folder: TempDir,
@@ -45,10 +45,7 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// An empty one, and the settings of a control plane that writes it.
-    ///
-    /// # Errors
-    /// When there is no room for files.
+    /// Returns a reader and the control plane settings that enable its log.
     pub fn new() -> Result<(Audit, Settings)> {
         let folder = tempfile::tempdir()?;
         fs::write(folder.path().join("policy"), POLICY)?;
@@ -61,10 +58,7 @@ impl Audit {
         Ok((Audit { folder, read: 0, entries: Vec::new() }, Settings { api_server, ..Settings::default() }))
     }
 
-    /// Everything up to now.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
+    /// Returns all entries written so far.
     pub fn entries(&mut self) -> Result<&[Entry]> {
         let mut log = BufReader::new(File::open(self.folder.path().join("log"))?);
         log.seek(SeekFrom::Start(self.read))?;

@@ -1,4 +1,4 @@
-//! Connections of a test to the API server, as one who may do everything: bytes in and out, and nothing that a client adds.
+//! A connector opens raw TLS connections to the API server as the cluster administrator.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,17 +11,14 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Opens connections for a thread that is in the network of the control plane.
+/// Opens connections from a thread inside the cluster's network namespace.
 #[derive(Clone)]
 pub struct Connector {
     tls: TlsConnector,
 }
 
 impl Connector {
-    /// From the folder of keys of a control plane.
-    ///
-    /// # Errors
-    /// When a file is missing.
+    /// Loads the administrator's credentials from the control plane's PKI directory.
     pub fn admin(keys: &Path) -> Result<Connector> {
         let mut roots = RootCertStore::empty();
         let certificates = |name: &str| -> Result<Vec<CertificateDer<'static>>> {
@@ -41,10 +38,7 @@ impl Connector {
         Ok(Connector { tls: TlsConnector::from(Arc::new(config)) })
     }
 
-    /// A new connection.
-    ///
-    /// # Errors
-    /// When nobody answers.
+    /// Opens a connection.
     pub async fn open(&self) -> Result<TlsStream<TcpStream>> {
         let stream = TcpStream::connect(super::API_SERVER).await?;
         Ok(self.tls.connect(ServerName::try_from("localhost")?, stream).await?)

@@ -1,4 +1,4 @@
-//! A Kubernetes API of a test's own: kube-apiserver and etcd in a network of their own, with faults, and gone with the test.
+//! Each test gets its own kube-apiserver and etcd in private namespaces, and can inject faults into them.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -18,30 +18,28 @@ use tokio::runtime::Runtime;
 use super::prerequisites;
 use crate::process::{program, tail};
 
-/// Within this everything is up, or back after a fault, on a slow machine.
+/// The timeout for startup and for recovery from a fault.
 const UP: Duration = Duration::from_secs(60);
-/// Within this all its processes are gone.
+/// The timeout for all processes to exit.
 const GONE: Duration = Duration::from_secs(10);
-/// A node that is silent for 20 s is taken for gone, instead of after 50.
+/// Marks a silent node as not ready after 20 s instead of 50 s.
 const NOTICED: &str = "--node-monitor-grace-period=20s --node-monitor-period=1s";
-/// The address of the API server as seen from its own network, where it is also 192.0.2.10.
 const READY: &str = "https://127.0.0.1:6443/readyz";
-/// The address of the store, in the same network.
 const STORE: &str = "http://127.0.0.1:2379";
 
-/// A program of the control plane.
+/// A control plane process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
-    /// The store.
+    /// etcd.
     Etcd,
-    /// What everybody talks to.
+    /// kube-apiserver.
     ApiServer,
-    /// The controllers of Kubernetes. Only where there are nodes.
+    /// kube-controller-manager, which runs only in a cluster with nodes.
     Controllers,
 }
 
 impl Component {
-    /// Its program, and the name of its log.
+    /// Returns the name of the binary and of its log.
     pub fn name(self) -> &'static str {
         match self {
             Component::Etcd => "etcd",
@@ -51,32 +49,32 @@ impl Component {
     }
 }
 
-/// How it is started.
+/// Cluster options.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// Further arguments of kube-apiserver; none may contain a space.
+    /// Extra kube-apiserver arguments, without spaces.
     pub api_server: Vec<String>,
-    /// How many nodes there are, with containers, the controllers of Kubernetes, a scheduler and names.
+    /// The number of nodes. Nodes also enable kube-controller-manager, the scheduler and DNS.
     pub nodes: u8,
 }
 
-/// kube-apiserver and etcd. Without nodes there are no controllers either: pods stay pending, a namespace that is deleted stays, and
-/// service accounts are there only when the test makes them. Dropping it ends it, and so does the death of the test.
+/// A running cluster, which stops when it is dropped or the test process dies.
+///
+/// Without nodes there is no controller manager: pods stay pending, deleted namespaces are not finalized, and no
+/// service account is created automatically.
 #[derive(Debug)]
 pub struct ControlPlane {
     programs: PathBuf,
     state: TempDir,
-    /// The first process of its namespaces, as this machine numbers it.
+    /// The host PID of the init process of the cluster's namespaces.
     pid: i32,
-    /// While this is open the cluster lives.
+    /// Closing this pipe stops the cluster.
     lifeline: Option<ChildStdin>,
 }
 
 impl ControlPlane {
-    /// Starts one and waits until it is ready. None where this machine cannot, which is said with the name of what is not run.
-    ///
-    /// # Errors
-    /// When it does not become ready, with its logs.
+    /// Starts a cluster and waits until it is ready. If a prerequisite is missing, reports `what` as not run and
+    /// returns `None`.
     pub fn start(what: &str, settings: &Settings) -> Result<Option<ControlPlane>> {
         let programs = match prerequisites::programs(settings.nodes > 0) {
             Ok(programs) => programs,
@@ -93,7 +91,7 @@ impl ControlPlane {
         up.env("APISERVER_ARGS", settings.api_server.join(" "));
         up.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = up.spawn().context("up.sh")?;
-        // Taken first: waiting for the output would close it.
+        // `wait_with_output` would close stdin.
         let lifeline = child.stdin.take();
         let mut plane = ControlPlane { programs, state, pid: 0, lifeline };
         let output = child.wait_with_output()?;
@@ -104,20 +102,18 @@ impl ControlPlane {
         Ok(Some(plane))
     }
 
-    /// A kubeconfig that may do everything. Its address is reached from the network of the control plane only.
+    /// Returns the administrator's kubeconfig, which works only inside the cluster's network namespace.
     pub fn kubeconfig(&self) -> PathBuf {
         self.state.path().join("kubeconfig")
     }
 
-    /// The folder with keys, certificates and kubeconfigs: `ca.crt`, `sa.pub`, `admin.kubeconfig` and others.
+    /// Returns the PKI directory, which holds `ca.crt`, `sa.pub`, `admin.kubeconfig` and others.
     pub fn keys(&self) -> PathBuf {
         self.state.path().join("pki")
     }
 
-    /// Moves this thread into its network, with all threads and processes that it starts from now on.
-    ///
-    /// # Errors
-    /// When it is gone.
+    /// Moves this thread and its future children into the cluster's network namespace, and returns a runtime whose
+    /// threads are in it too.
     pub fn enter(&self) -> Result<Runtime> {
         let path = format!("/proc/{}/ns/net", self.pid);
         let file = File::open(&path).context(path)?;
@@ -125,18 +121,12 @@ impl ControlPlane {
         Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?)
     }
 
-    /// `kubectl` with these arguments; gives what it wrote to stdout.
-    ///
-    /// # Errors
-    /// When it does not exit with 0, with what it wrote to stderr.
+    /// Runs `kubectl` and returns its stdout. A nonzero exit code is an error.
     pub fn kubectl<S: AsRef<str>>(&self, arguments: &[S]) -> Result<String> {
         self.kubectl_stdin("", arguments)
     }
 
-    /// The same, with a text to read: `kubectl apply -f -`.
-    ///
-    /// # Errors
-    /// As [`ControlPlane::kubectl`].
+    /// Like [`ControlPlane::kubectl`], with `text` on stdin.
     pub fn kubectl_stdin<S: AsRef<str>>(&self, text: &str, arguments: &[S]) -> Result<String> {
         let arguments: Vec<&str> = arguments.iter().map(AsRef::as_ref).collect();
         let mut kubectl = self.inside("kubectl");
@@ -182,10 +172,7 @@ impl ControlPlane {
         self.kubectl(&["wait", "--for=condition=Established", "--all", "crds", "--timeout=30s"]).map(drop)
     }
 
-    /// Gives the API server the definition of ProxyFleet, as `scalwsctl crds` prints it, and waits until it is served.
-    ///
-    /// # Errors
-    /// When it is not taken.
+    /// Installs the ProxyFleet CRD from `scalwsctl crds` and waits until it is established.
     pub fn define_fleets(&self) -> Result<()> {
         let printed = Command::new(program("scalwsctl")?).arg("crds").output()?;
         ensure!(printed.status.success(), "scalwsctl crds: {}", describe(&printed));
@@ -195,21 +182,15 @@ impl ControlPlane {
         self.kubectl(&["wait", "--for=condition=Established", name, "--timeout=30s"]).map(drop)
     }
 
-    /// `helm` with these arguments; gives what it wrote to stdout. Only where there are nodes.
-    ///
-    /// # Errors
-    /// When it does not exit with 0, with what it wrote to stderr.
+    /// Runs `helm` and returns its stdout. Requires a cluster with nodes.
     pub fn helm(&self, arguments: &[&str]) -> Result<String> {
         let output = self.inside("helm").args(arguments).env("HOME", self.state.path()).output()?;
         ensure!(output.status.success(), "helm {}: {}", arguments.join(" "), describe(&output));
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Gives every node our images with this tag, of the programs that were built for the tests. `variables` are those of the
-    /// environment, `NAME=value` with spaces between.
-    ///
-    /// # Errors
-    /// When they cannot be made.
+    /// Packs the test build into images and loads them on every node. `variables` is their environment, as
+    /// space-separated `NAME=value` pairs.
     pub fn images(&self, tag: &str, variables: &str) -> Result<()> {
         let programs = program("scalwsd")?;
         let mut make = script("images.sh", &self.programs, self.state.path());
@@ -219,10 +200,7 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// Gives every node an image `localhost/NAME:1` with one program that was built for the tests.
-    ///
-    /// # Errors
-    /// When it cannot be made.
+    /// Packs one binary into the image `localhost/NAME:1` and loads it on every node.
     pub fn image_of(&self, name: &str) -> Result<()> {
         let root = tempfile::tempdir()?;
         fs::copy(program(name)?, root.path().join(name))?;
@@ -233,70 +211,45 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// Kills a component (SIGKILL), which stays down until it is started.
-    ///
-    /// # Errors
-    /// When the cluster is gone.
+    /// Sends SIGKILL to a component and keeps it down.
     pub fn stop(&self, component: Component) -> Result<()> {
         self.control("stop", component.name())
     }
 
-    /// Starts a component that was stopped; it is not ready yet.
-    ///
-    /// # Errors
-    /// When the cluster is gone.
+    /// Starts a stopped component without waiting for readiness.
     pub fn start_again(&self, component: Component) -> Result<()> {
         self.control("start", component.name())
     }
 
-    /// Kills a component (SIGKILL), which comes back by itself.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Sends SIGKILL to a component, which restarts automatically.
     pub fn kill(&self, component: Component) -> Result<()> {
         self.control("restart", component.name())
     }
 
-    /// Stops a component from doing anything (SIGSTOP); its connections stay open.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Sends SIGSTOP to a component. Its connections stay open.
     pub fn hang(&self, component: Component) -> Result<()> {
         self.control("hang", component.name())
     }
 
-    /// Lets a component that hangs go on.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Sends SIGCONT to a component.
     pub fn resume(&self, component: Component) -> Result<()> {
         self.control("resume", component.name())
     }
 
-    /// Takes the cable of a node out, or puts it in again. Not that of the first, which everybody else is plugged into.
-    ///
-    /// # Errors
-    /// When there is no such node.
+    /// Connects or disconnects a node's network. `node-1` hosts the bridge and cannot be disconnected.
     pub fn plug(&self, node: &str, is_in: bool) -> Result<()> {
         self.control(if is_in { "plug" } else { "unplug" }, node.trim_start_matches("node-"))
     }
 
-    /// Makes the store forget all changes up to now. The API server knows them still, for as long as it runs.
-    ///
-    /// # Errors
-    /// When it does not.
+    /// Compacts etcd up to the current revision. The API server's watch cache is unaffected.
     pub fn compact(&self) -> Result<()> {
-        // The key "\0": any answer says what the present revision is.
+        // Any response carries the current revision; this reads the key "\0".
         let now = self.ask_store("range", &json!({ "key": "AA==" }))?;
         let revision = &now["header"]["revision"];
         self.ask_store("compaction", &json!({ "revision": revision, "physical": true })).map(drop)
     }
 
-    /// Makes the store and the API server forget all changes up to now: what is asked of a version before that is answered with
-    /// 410. The API server begins anew for it (SIGKILL), since what it keeps of the past in memory it drops only after minutes.
-    ///
-    /// # Errors
-    /// When it is not ready again within a minute.
+    /// Compacts etcd and restarts the API server to clear its watch cache, so that older resource versions get 410.
     pub fn forget(&self) -> Result<()> {
         self.compact()?;
         self.stop(Component::ApiServer)?;
@@ -304,7 +257,7 @@ impl ControlPlane {
         self.wait_ready()
     }
 
-    /// A request to the store, in its own words (`/v3/kv`).
+    /// Calls etcd's `/v3/kv` JSON gateway.
     fn ask_store(&self, what: &str, body: &Value) -> Result<Value> {
         let mut ask = self.inside("curl");
         ask.args(["--silent", "--show-error", "--fail-with-body", "--max-time", "10", "--data", &body.to_string()]);
@@ -313,25 +266,19 @@ impl ControlPlane {
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 
-    /// Whether the API server says that it is ready, which it is only with its store.
-    ///
-    /// # Errors
-    /// When it cannot be asked.
+    /// Returns whether the API server's `/readyz` succeeds, which requires etcd.
     pub fn is_ready(&self) -> Result<bool> {
         let mut ask = self.inside("curl");
         let output = ask.args(["--silent", "--fail", "--insecure", "--max-time", "2", READY]).output()?;
         Ok(output.status.success())
     }
 
-    /// Waits until it is ready.
-    ///
-    /// # Errors
-    /// When it is not within a minute, with its logs.
+    /// Waits up to a minute for the API server to be ready.
     pub fn wait_ready(&self) -> Result<()> {
         until(UP, "the API server is ready", || self.is_ready()).with_context(|| self.logs())
     }
 
-    /// The end of everything that its programs wrote.
+    /// Returns the last lines of each component's log.
     pub fn logs(&self) -> String {
         let mut files: Vec<_> = fs::read_dir(self.state.path().join("log")).into_iter().flatten().flatten().collect();
         files.sort_by_key(fs::DirEntry::file_name);
@@ -339,10 +286,7 @@ impl ControlPlane {
         files.iter().map(|file| format!("{}:\n{}\n", file.file_name().display(), tail(&file.path(), 20))).collect()
     }
 
-    /// Ends it; nothing of it is left.
-    ///
-    /// # Errors
-    /// When a process of it is left.
+    /// Stops the cluster, and fails if it does not exit in time.
     pub fn end(mut self) -> Result<()> {
         let first = PathBuf::from(format!("/proc/{}", self.pid));
         self.lifeline = None;
@@ -356,10 +300,10 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// A program in its network, with the files and processes of this machine.
+    /// Returns a command that runs in the cluster's network namespace only.
     fn inside(&self, program: &str) -> Command {
         let mut command = script("enter.sh", &self.programs, self.state.path());
-        // What kubectl remembers of the kinds of a server is by its address, which all have in common.
+        // kubectl keys its discovery cache by server address, which is the same for all test clusters.
         command.env("NET_ONLY", "1").env("KUBECACHEDIR", self.state.path().join("kubectl")).arg(program);
         command
     }
@@ -368,28 +312,25 @@ impl ControlPlane {
 impl Drop for ControlPlane {
     fn drop(&mut self) {
         self.lifeline = None;
-        // Waits for the end, so that its files can go.
+        // The processes must exit before the state directory is removed.
         let _ = script("down.sh", &self.programs, self.state.path()).output();
     }
 }
 
-/// A script with its folder of programs and its state.
 fn script(name: &str, programs: &Path, state: &Path) -> Command {
     let mut command = Command::new(prerequisites::script(name));
     command.env("BIN", programs).arg(state).stdin(Stdio::null());
     command
 }
 
-/// Gives a process a text to read and waits for its end.
 fn give(mut child: Child, text: &str) -> Result<Output> {
     if let Some(mut stdin) = child.stdin.take() {
-        // One that has ended already reads nothing; its status says why.
+        // The write fails if the process has already exited; its status explains why.
         let _ = stdin.write_all(text.as_bytes());
     }
     Ok(child.wait_with_output()?)
 }
 
-/// How a process ended and what it wrote.
 fn describe(output: &Output) -> String {
     let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).trim().to_owned());
     format!("{}\n{out}\n{err}", output.status)

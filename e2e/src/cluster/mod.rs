@@ -1,4 +1,4 @@
-//! A real Kubernetes of a test's own, in namespaces that nothing else is in; `cargo xtask cluster build` builds its programs.
+//! This module runs a real, isolated Kubernetes cluster from the binaries of `cargo xtask cluster build`.
 
 pub mod audit;
 mod connection;

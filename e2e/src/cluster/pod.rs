@@ -1,5 +1,4 @@
-//! A controller as it runs in a pod, at a real API server: with the credentials of a service account where a pod has them, in a mount
-//! namespace of its own, and without a kubeconfig.
+//! This module runs a controller as if in a pod, with mounted service account credentials and no kubeconfig.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,14 +18,13 @@ use super::ControlPlane;
 use crate::http_client::{metric, unix_get};
 use crate::process::{ChildGuard, program};
 
-/// Makes the folder of the credentials, which no other process of this machine sees, and becomes the program: FOLDER PROGRAM...
+/// Mounts `$1` as the service account directory and executes the remaining arguments.
 const MOUNT: &str = "mount -t tmpfs tmpfs /run && mkdir -p /run/secrets/kubernetes.io/serviceaccount && \
     mount --bind \"$1\" /run/secrets/kubernetes.io/serviceaccount && shift && exec \"$@\"";
 
-/// The folder of its authority.
 const AUTHORITY: &str = "authority";
 
-/// The controller and its files. Dropping it kills it.
+/// A controller process, killed on drop.
 #[derive(Debug)]
 pub struct Pod {
     runtime: Handle,
@@ -35,11 +33,8 @@ pub struct Pod {
 }
 
 impl Pod {
-    /// Starts one that reaches the API server at this address, with this token and these further arguments, and with an authority in a
-    /// folder unless they name a Secret. This thread has to be in the control plane's network.
-    ///
-    /// # Errors
-    /// When it cannot be started.
+    /// Starts a controller, with a CA directory unless `arguments` name a CA Secret. The calling thread must be in the
+    /// cluster's network namespace.
     pub fn start(
         runtime: &Handle,
         plane: &ControlPlane,
@@ -50,10 +45,7 @@ impl Pod {
         Pod::start_logging(runtime, plane, api, token, arguments, None)
     }
 
-    /// The same, with a filter for its log (`SCALWS_LOG`) unless there is none.
-    ///
-    /// # Errors
-    /// As [`Pod::start`].
+    /// Like [`Self::start`], with an optional `SCALWS_LOG` filter.
     pub fn start_logging(
         runtime: &Handle,
         plane: &ControlPlane,
@@ -93,52 +85,40 @@ impl Pod {
         Ok(Pod { runtime: runtime.clone(), folder, child })
     }
 
-    /// The socket of its local API.
+    /// Returns the path of the admin socket.
     pub fn socket(&self) -> PathBuf {
         self.folder.path().join("c.sock")
     }
 
-    /// The folder of its state.
+    /// Returns the state directory.
     pub fn state(&self) -> PathBuf {
         self.folder.path().join("state")
     }
 
-    /// The certificate of its authority, PEM.
-    ///
-    /// # Errors
-    /// When it cannot be read.
+    /// Returns the CA certificate in PEM.
     pub fn trust(&self) -> Result<String> {
         Ok(fs::read_to_string(self.folder.path().join(AUTHORITY).join(ca_dir::CERTIFICATE))?)
     }
 
-    /// Replaces its token, as a kubelet does.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
+    /// Replaces the service account token, as a kubelet does.
     pub fn set_token(&self, token: &str) -> Result<()> {
         let account = self.folder.path().join("account");
         fs::write(account.join("token.new"), token)?;
         Ok(fs::rename(account.join("token.new"), account.join("token"))?)
     }
 
-    /// The status code and the text of `/readyz`.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// Returns the status code and body of `/readyz`.
     pub fn readyz(&self) -> Result<(u16, String)> {
         let reply = self.runtime.block_on(unix_get(&self.socket(), "/readyz"))?;
         Ok((reply.status.as_u16(), String::from_utf8_lossy(&reply.body).into_owned()))
     }
 
-    /// Whether it is ready and has nothing to complain of.
+    /// Returns whether `/readyz` succeeds without warnings.
     pub fn is_healthy(&self) -> bool {
         self.readyz().is_ok_and(|answer| answer == (200, "ready\n".to_owned()))
     }
 
-    /// The names of all objects that are in force.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// Returns the `Kind/namespace/name` of every active object.
     pub fn objects(&self) -> Result<BTreeSet<String>> {
         let reply = self.runtime.block_on(unix_get(&self.socket(), "/debug/objects"))?;
         let objects: Value = serde_json::from_slice(&reply.body)?;
@@ -146,23 +126,17 @@ impl Pod {
         Ok(objects.iter().filter_map(|object| object["ref"].as_str().map(str::to_owned)).collect())
     }
 
-    /// Its status document, or another view of its local API (`/v1/status`, `/debug/config`).
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// Returns the JSON of an admin endpoint such as `/v1/status`.
     pub fn view(&self, path: &str) -> Result<Value> {
         Ok(serde_json::from_slice(&self.runtime.block_on(unix_get(&self.socket(), path))?.body)?)
     }
 
-    /// The sum of a metric over all its labels in `labels`.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// Returns the sum of the series of metric `name` that contain `labels`.
     pub fn metric(&self, name: &str, labels: &str) -> Result<f64> {
         self.runtime.block_on(metric(&self.socket(), name, labels))
     }
 
-    /// Its log.
+    /// Returns the log.
     pub fn log(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
@@ -174,10 +148,7 @@ impl Pod {
         Ok(began.elapsed())
     }
 
-    /// It runs still, and nothing in it panicked.
-    ///
-    /// # Errors
-    /// Its log, if not so.
+    /// Fails if the controller has exited or panicked.
     pub fn ensure_running(&mut self) -> Result<()> {
         let ended = self.child.0.try_wait()?;
         ensure!(ended.is_none() && !self.log().contains("panicked"), "{ended:?}\n{}", self.log());

@@ -1,24 +1,19 @@
-//! Whether a cluster can run here: as root, with the programs that were built and the tools that its scripts call.
+//! These checks find the cluster's binaries and detect whether this machine can run them.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context as _;
 
-/// The tools that the scripts call; `cargo xtask cluster build` knows where to get them.
+/// The tools that the cluster scripts call.
 const TOOLS: [&str; 6] = ["curl", "ip", "nsenter", "openssl", "setsid", "unshare"];
-/// The tools that a node needs too.
 const NODE_TOOLS: [&str; 6] = ["conntrack", "containerd", "iptables", "jq", "nft", "runc"];
 
-/// The folder of the scripts.
 pub(super) fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster").join(name)
 }
 
-/// The folder of the programs, for nodes too if they are wanted.
-///
-/// # Errors
-/// What is missing and how to get it.
+/// Returns the directory of the cluster's binaries, or explains which prerequisite is missing.
 pub(super) fn programs(nodes: bool) -> Result<PathBuf, String> {
     if !rustix::process::geteuid().is_root() {
         return Err("it needs root".to_owned());
@@ -30,7 +25,7 @@ pub(super) fn programs(nodes: bool) -> Result<PathBuf, String> {
     let missing = |tool: &&str| !std::env::split_paths(&path).any(|folder| folder.join(tool).is_file());
     let tools = TOOLS.into_iter().chain(NODE_TOOLS.into_iter().filter(|_| nodes));
     let missing: Vec<_> = tools.filter(missing).collect();
-    // Helm is the last one that is built.
+    // Helm is built last.
     match folder_with(if nodes { "helm" } else { "kube-apiserver" }) {
         Some(programs) if missing.is_empty() => Ok(programs),
         _ => {
@@ -41,14 +36,14 @@ pub(super) fn programs(nodes: bool) -> Result<PathBuf, String> {
     }
 }
 
-/// The folder of the programs, if this one is among them: some levels above this test, target/debug/deps.
+/// Looks for `cluster/current/bin/PROGRAM` in the ancestors of the test binary.
 fn folder_with(program: &str) -> Option<PathBuf> {
     let this = std::env::current_exe().unwrap_or_default();
     let mut folders = this.ancestors().map(|folder| folder.join("cluster/current/bin"));
     folders.find(|folder| folder.join(program).is_file())
 }
 
-/// Whether the kernel lets us make what a container is made of.
+/// Checks for overlayfs and writable cgroups.
 fn holds_containers() -> Result<(), String> {
     if !std::fs::read_to_string("/proc/filesystems")
         .is_ok_and(|text| text.lines().any(|line| line.ends_with("overlay")))
@@ -56,17 +51,14 @@ fn holds_containers() -> Result<(), String> {
         return Err("this kernel has no overlay file system".to_owned());
     }
     let groups = Path::new("/sys/fs/cgroup");
-    // The first is that of version 1.
+    // The `memory` hierarchy exists only in cgroup v1.
     let group = [groups.join("memory"), groups.to_owned()].into_iter().find(|folder| folder.is_dir());
     let probe = group.unwrap_or_default().join(format!("scalws-probe-{}", std::process::id()));
     let made = std::fs::create_dir(&probe).and_then(|()| std::fs::remove_dir(&probe));
     made.map_err(|error| format!("no control group can be made here: {}: {error}", probe.display()))
 }
 
-/// Runs `helm` without a cluster; gives what it wrote to stdout, or to stderr when it fails.
-///
-/// # Errors
-/// When it is not there, with the way to get it.
+/// Runs `helm` without a cluster. The inner result is its stdout or stderr; the outer one fails if it is not built.
 pub fn helm(arguments: &[&str]) -> anyhow::Result<Result<String, String>> {
     let programs = folder_with("helm").context("helm is not built; `cargo xtask cluster build` builds it")?;
     let home = tempfile::tempdir()?;

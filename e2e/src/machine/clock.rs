@@ -1,4 +1,4 @@
-//! The time of day that programs see, set by a test while they run; the machine's clock is left alone.
+//! An `LD_PRELOAD` shim offsets the wall clock of running processes without changing the system clock.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,10 +8,10 @@ use tempfile::TempDir;
 
 use super::native;
 
-/// All programs of an `up`.
+/// The binaries that `scalwsctl up` consists of.
 pub const PROGRAMS: [&str; 4] = ["scalwsctl", "scalws-controller", "scalws-agent", "scalwsd"];
 
-/// The clocks of the programs that are started with its variables.
+/// One wall clock offset per binary.
 #[derive(Debug)]
 pub struct Clocks {
     folder: TempDir,
@@ -19,10 +19,7 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// All clocks are right.
-    ///
-    /// # Errors
-    /// When the part in C cannot be built.
+    /// Compiles the shim and sets all offsets to zero.
     pub fn new() -> Result<Clocks> {
         let folder = tempfile::tempdir()?;
         let shim = native::compile("clock.c", folder.path(), &["-shared", "-fPIC"])?;
@@ -31,16 +28,13 @@ impl Clocks {
         Ok(clocks)
     }
 
-    /// What programs need in their environment to see these clocks.
+    /// Returns the environment variables that load the shim.
     pub fn variables(&self) -> Vec<(String, String)> {
         let folder = self.folder.path().display().to_string();
         vec![("LD_PRELOAD".to_owned(), self.shim.display().to_string()), ("SCALWS_TEST_CLOCKS".to_owned(), folder)]
     }
 
-    /// Sets the clock of programs so many seconds before (negative) or after the right time.
-    ///
-    /// # Errors
-    /// When it cannot be told to them.
+    /// Sets the clock offset of `programs`.
     pub fn set(&self, programs: &[&str], seconds: i64) -> Result<()> {
         for program in programs {
             let part = self.folder.path().join("part");

@@ -1,4 +1,4 @@
-//! How many descriptors a running process may open.
+//! This module changes the file descriptor limit of a running process.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,14 +8,11 @@ use rustix::process::{Pid, Resource, Rlimit};
 
 use crate::process::Process;
 
-/// Leaves a process so many descriptors more than it has open; none lifts the limit.
-///
-/// # Errors
-/// When there is no such process.
+/// Lets a process open only `more` additional file descriptors. `None` lifts the limit.
 pub fn allow_more(process: &Process, more: Option<usize>) -> Result<()> {
     let entries = fs::read_dir(format!("/proc/{}/fd", process.pid))?;
     let open: BTreeSet<u64> = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-    // The limit is on the number of a descriptor: below it only so many may be free.
+    // RLIMIT_NOFILE bounds descriptor numbers, so count the unused numbers.
     let free = |more| (0..).filter(|number| !open.contains(number)).nth(more);
     let pid = Pid::from_raw(process.pid);
     let limits = fs::read_to_string(format!("/proc/{}/limits", process.pid))?;

@@ -1,6 +1,6 @@
-//! A link between two networks whose packets this process carries: slow, lossy, narrow or cut, as a test wants it.
+//! A link forwards packets between two network namespaces, with configurable delay, loss and bandwidth.
 //!
-//! Both ends are TUN devices, so that the kernel's own TCP runs over it on both sides.
+//! Both ends are TUN devices, so connections use the kernel's TCP.
 
 use std::net::Shutdown;
 use std::os::fd::OwnedFd;
@@ -24,23 +24,22 @@ use super::native;
 use super::network::Network;
 use super::programs::Programs;
 
-/// The device's name at both ends.
 const DEVICE: &str = "carried";
-/// The address of the near end, and of the far one.
+/// The near and far addresses.
 const ADDRESSES: [&str; 2] = ["10.77.0.1", "10.77.0.2"];
-/// Packets that may be under way in one direction; more are lost.
+/// The most packets in flight per direction.
 const UNDER_WAY: usize = 16_384;
 
-/// What the link does to packets, in both directions.
+/// Link properties, which apply in each direction.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Conditions {
-    /// How long each takes.
+    /// The one-way delay.
     pub delay: Duration,
-    /// The share that is lost, 0 to 1.
+    /// The probability of dropping a packet.
     pub loss: f64,
-    /// How many bytes pass in a second; none is no limit.
+    /// The bandwidth, or `None` for no limit.
     pub bytes_per_second: Option<u64>,
-    /// How long packets may queue for their turn before they are lost, as in the buffer of a router.
+    /// The longest queueing delay before packets are dropped.
     pub queue: Duration,
 }
 
@@ -50,7 +49,6 @@ impl Default for Conditions {
     }
 }
 
-/// What all threads of a link share.
 #[derive(Debug)]
 struct Shared {
     conditions: Mutex<Conditions>,
@@ -60,8 +58,7 @@ struct Shared {
     crowded: AtomicU64,
 }
 
-/// Two networks and the link between them. What listens on a loopback address of the near one is reached under the same address
-/// from the far one, which has no loopback interface of its own.
+/// Two linked network namespaces. The far one reaches the loopback addresses of the near one over the link.
 #[derive(Debug)]
 pub struct Link {
     near: Network,
@@ -73,22 +70,19 @@ pub struct Link {
     _built: TempDir,
 }
 
-/// Packets that went over a link.
+/// Packet counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Packets {
-    /// Arrived.
+    /// Delivered.
     pub carried: u64,
-    /// Lost by the rng.
+    /// Dropped at random or during a partition.
     pub lost: u64,
-    /// Lost because too many waited.
+    /// Dropped because the queue was full.
     pub crowded: u64,
 }
 
 impl Link {
-    /// Makes both. None without root, iproute2 and `/dev/net/tun`; why not is said.
-    ///
-    /// # Errors
-    /// When they can be made but not joined.
+    /// Creates the link. Without root, iproute2 and `/dev/net/tun`, reports `what` as not run and returns `None`.
     pub fn new(conditions: Conditions, seed: u64, what: &str) -> Result<Option<Link>> {
         let device = Path::new("/dev/net/tun").exists();
         let (Some(near), Some(far), true) = (Network::new(true), Network::new(false), device) else {
@@ -99,7 +93,7 @@ impl Link {
             network.ip(&["tuntap", "add", "dev", DEVICE, "mode", "tun"])?;
             network.ip(&["addr", "add", own, "peer", other, "dev", DEVICE])?;
             network.ip(&["link", "set", "dev", DEVICE, "up"])?;
-            // Loopback addresses may come and go over it.
+            // Allow 127.0.0.0/8 on this device.
             network.set(&format!("ipv4/conf/{DEVICE}/route_localnet"), "1")?;
         }
         far.ip(&["route", "add", "127.0.0.0/8", "dev", DEVICE, "src", ADDRESSES[1]])?;
@@ -140,32 +134,29 @@ impl Link {
         Ok(Some(link))
     }
 
-    /// The network with loopback addresses.
+    /// Returns the namespace that owns the loopback addresses.
     pub fn near(&self) -> &Network {
         &self.near
     }
 
-    /// The programs as they were built, but the agents of some replicas run behind the link: those that a pattern of `sh` names.
-    ///
-    /// # Errors
-    /// When they have not been built.
+    /// Returns binaries that run an agent in the far namespace if its arguments match the shell pattern `agents`.
     pub fn behind(&self, agents: &str) -> Result<Programs> {
         let far = self.far.within().join(" ");
         let lines = format!("case \"$*\" in *{agents}*) exec {far} \"$program\" \"$@\";; esac");
         Programs::new(&[("scalws-agent", &lines)])
     }
 
-    /// What it does to packets that come from now on.
+    /// Changes the conditions for subsequent packets.
     pub fn set(&self, conditions: Conditions) {
         *self.shared.conditions.lock() = conditions;
     }
 
-    /// Loses every packet, or none for this reason any more.
+    /// Starts or stops dropping every packet.
     pub fn cut(&self, cut: bool) {
         self.shared.cut.store(cut, Ordering::SeqCst);
     }
 
-    /// What went over it until now.
+    /// Returns the packet counters.
     pub fn packets(&self) -> Packets {
         let Shared { carried, lost, crowded, .. } = &*self.shared;
         let [carried, lost, crowded] = [carried, lost, crowded].map(|count| count.load(Ordering::SeqCst));
@@ -180,14 +171,14 @@ impl Drop for Link {
             let _ = end.wait();
         }
         for socket in &self.sockets {
-            // Ends the threads: nothing comes any more.
+            // This unblocks the forwarding threads.
             let _ = socket.shutdown(Shutdown::Both);
         }
         self.threads.drain(..).for_each(|thread| drop(thread.join()));
     }
 }
 
-/// Takes packets in, and says of each when it arrives, or loses it.
+/// Receives packets, and drops each or queues it with its delivery time.
 fn take_packets(socket: &UnixDatagram, shared: &Shared, mut rng: StdRng, queue: &SyncSender<(Instant, Vec<u8>)>) {
     let mut packet = vec![0; 65_536];
     let mut free = Instant::now();
@@ -211,7 +202,6 @@ fn take_packets(socket: &UnixDatagram, shared: &Shared, mut rng: StdRng, queue: 
     }
 }
 
-/// Gives packets out when it is their time.
 fn give_packets(socket: &UnixDatagram, shared: &Shared, queue: &Receiver<(Instant, Vec<u8>)>) {
     while let Ok((arrives, packet)) = queue.recv() {
         // sleep: the delay is the input of the test.

@@ -1,4 +1,4 @@
-//! What a test changes of the machine that its programs see: their network, the link between them, their clock.
+//! These modules control the environment of a process: its network, clock and resource limits.
 
 pub mod clock;
 pub mod descriptors;

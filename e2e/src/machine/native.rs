@@ -1,14 +1,11 @@
-//! Builds the small parts in C (`e2e/native`) that tests need where Rust would take `unsafe`.
+//! This module compiles the C code in `e2e/native`, which does what would need `unsafe` in Rust.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// Compiles one file into a folder, with the C compiler that building the programs needs too. Gives the path of the result.
-///
-/// # Errors
-/// When there is no C compiler, or it says no.
+/// Compiles `source` with `$CC` or `cc` and returns the output path.
 pub fn compile(source: &str, into: &Path, options: &[&str]) -> Result<PathBuf> {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("native").join(source);
     let built = into.join(Path::new(source).with_extension("built"));

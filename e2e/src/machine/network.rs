@@ -1,4 +1,4 @@
-//! A network namespace of a test's own: nothing in it reaches the machine's network.
+//! A network namespace isolates a test from the host network.
 
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use anyhow::{Context, Result, ensure};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-/// A network namespace, until it is dropped.
+/// A network namespace, deleted on drop.
 #[derive(Debug)]
 pub struct Network(String);
 
 impl Network {
-    /// With nothing but a loopback interface, which is up or never was: only then is no loopback address its own. None without
-    /// root and iproute2.
+    /// Creates a namespace. Without `loopback`, `lo` is never brought up, so 127.0.0.0/8 can be routed elsewhere.
+    /// Returns `None` without root and iproute2.
     pub fn new(loopback: bool) -> Option<Network> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -24,32 +24,23 @@ impl Network {
         ready.then_some(network)
     }
 
-    /// `ip` in it.
-    ///
-    /// # Errors
-    /// What `ip` says.
+    /// Runs `ip` in the namespace.
     pub fn ip(&self, words: &[&str]) -> Result<()> {
         ip(&[&["-n", &self.0], words].concat())
     }
 
-    /// What stands before a command that is to run in it and become that command.
+    /// Returns a prefix that executes a command in the namespace.
     pub fn within(&self) -> [&str; 4] {
         ["ip", "netns", "exec", &self.0]
     }
 
-    /// Sets a value below `/proc/sys/net`.
-    ///
-    /// # Errors
-    /// When there is no such value.
+    /// Sets a sysctl under `/proc/sys/net`.
     pub fn set(&self, path: &str, value: &str) -> Result<()> {
         let script = format!("echo {value} > /proc/sys/net/{path}");
         run(Command::new("ip").args(["netns", "exec", &self.0, "sh", "-c", &script]))
     }
 
-    /// Moves this thread into it, with all threads and processes that it starts from now on.
-    ///
-    /// # Errors
-    /// When this user may not.
+    /// Moves this thread and its future children into the namespace.
     pub fn enter(&self) -> Result<()> {
         let path = format!("/run/netns/{}", self.0);
         let file = File::open(&path).context(path)?;
@@ -59,7 +50,6 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // One that could not be made cannot be deleted.
         let _ = ip(&["netns", "delete", &self.0]);
     }
 }

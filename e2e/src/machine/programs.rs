@@ -1,4 +1,4 @@
-//! A folder with our programs in which some are started in another way: in another network, with other variables.
+//! Wrapper scripts change how `scalwsctl up` starts its children.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -9,20 +9,15 @@ use tempfile::TempDir;
 
 use crate::process::program;
 
-/// The folder, until it is dropped.
+/// A temporary directory of binaries and wrapper scripts.
 #[derive(Debug)]
 pub struct Programs(TempDir);
 
 impl Programs {
-    /// The programs as they were built, and in the place of some of them a script: the lines given, and then the program, which
-    /// the script becomes (`exec`). The lines find its path in `$program`, and its arguments in `"$@"`.
-    ///
-    /// # Errors
-    /// When a program has not been built, or the folder cannot be written.
+    /// Wraps each named binary in a script that runs the given shell lines and then executes `"$program" "$@"`.
     pub fn new(scripts: &[(&str, &str)]) -> Result<Programs> {
         let first = program("scalwsctl")?;
-        // On the file system of the programs: `up` looks for the others beside its own file, which a symbolic link would lead
-        // away from here.
+        // `up` finds its children next to its resolved path, so it needs a hard link on the same file system.
         let folder = TempDir::with_prefix_in("e2e-", first.parent().context("no folder")?)?;
         fs::hard_link(&first, folder.path().join("scalwsctl"))?;
         for name in ["scalws-controller", "scalws-agent", "scalwsd"] {
@@ -39,12 +34,12 @@ impl Programs {
         Ok(Programs(folder))
     }
 
-    /// The folder.
+    /// Returns the directory.
     pub fn path(&self) -> &Path {
         self.0.path()
     }
 
-    /// The same as a value of `process::Options`.
+    /// Returns the directory as a value for `Options::programs`.
     pub fn folder(&self) -> Option<PathBuf> {
         Some(self.path().to_owned())
     }

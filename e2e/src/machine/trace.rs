@@ -1,4 +1,4 @@
-//! What programs write, as the kernel saw it: strace(1) follows a command and all that it starts.
+//! This module uses strace(1) to record the file writes of a command and its descendants.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,20 +10,20 @@ use testkit::until;
 
 use crate::process::TIMEOUT;
 
-/// Every call by which bytes come into a file of a name. A file that is mapped has to be opened for writing, too.
+/// The system calls that can write to a named file. Writing through mmap(2) also needs a writable open.
 const CALLS: &str = "open,openat,openat2,creat,write,writev,pwrite64,pwritev,pwritev2,sendfile,copy_file_range,splice,chmod,fchmod,\
                      fchmodat,chown,fchown,lchown,fchownat,open_by_handle_at,io_uring_setup";
-/// The longest text of a call that is kept, in bytes; a longer one is an error.
+/// The longest string argument in bytes. A longer one is an error.
 const LONGEST: &str = "4194304";
 
-/// A trace that is being written. It may hold keys itself, so it is in memory.
+/// A trace in progress. It is kept on tmpfs because it can contain keys.
 #[derive(Debug)]
 pub struct Trace(TempDir);
 
-/// What was done to a file.
+/// An operation on a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// It was opened for writing; if it had to be made, with this mode.
+    /// Opened for writing, with the creation mode if one was given.
     Open(Option<u32>),
     /// These bytes were written.
     Write(Vec<u8>),
@@ -32,10 +32,7 @@ pub enum Act {
 }
 
 impl Trace {
-    /// A trace, if this machine can make one; else why not.
-    ///
-    /// # Errors
-    /// When there is no place for it.
+    /// Prepares a trace. If strace does not work, reports `what` as not run and returns `None`.
     pub fn new(what: &str) -> Result<Option<Trace>> {
         let trace = Trace(TempDir::with_prefix_in("trace-", "/dev/shm")?);
         let mut words = trace.within().into_iter();
@@ -49,17 +46,14 @@ impl Trace {
         Ok(None)
     }
 
-    /// The command that runs another one, which takes its place and its process id.
+    /// Returns a prefix that traces a command and preserves its PID.
     pub fn within(&self) -> Vec<String> {
         let file = self.0.path().join("of").display().to_string();
         let options = format!("strace -D -ff --seccomp-bpf -y -xx -s {LONGEST} -e trace={CALLS} -o");
         options.split(' ').map(str::to_owned).chain([file]).collect()
     }
 
-    /// What was done to files, once all that was started has ended: path and act.
-    ///
-    /// # Errors
-    /// When something does not end, or did what cannot be followed.
+    /// Waits for all traced processes to exit and returns their file operations. An unsupported call is an error.
     pub fn end(self) -> Result<Vec<(PathBuf, Act)>> {
         let mut texts = Vec::new();
         until(TIMEOUT, "every process that is traced has ended", || {
@@ -77,24 +71,22 @@ impl Trace {
     }
 }
 
-/// What a line says of a file.
 fn read(line: &str) -> Result<Option<(PathBuf, Act)>> {
     let (call, rest) = line.split_once('(').context("no call")?;
     let unfinished = || Some((rest.strip_suffix(" <unfinished ...>")?, "?"));
     let (arguments, result) = rest.rsplit_once(" = ").or_else(unfinished).context("no result")?;
-    // Where `?` stands the process was killed meanwhile, and it may have been done.
+    // A result of `?` means that the process was killed during the call, which may have completed.
     if result.starts_with('-') || result.starts_with('?') && call.starts_with("open") {
         return Ok(None);
     }
     ensure!(!arguments.contains("\"..."), "a text is longer than {LONGEST} bytes");
     match act(line, call, arguments, result) {
-        // It died before strace could read its registers or descriptors. A call is made only after that, so this one never was.
+        // The process died before strace read the arguments, so the call never ran.
         Err(_) if result.starts_with('?') => Ok(None),
         act => act,
     }
 }
 
-/// What a call did to a file.
 fn act(line: &str, call: &str, arguments: &str, result: &str) -> Result<Option<(PathBuf, Act)>> {
     match call {
         "open" | "openat" | "openat2" | "creat" => {
@@ -107,7 +99,6 @@ fn act(line: &str, call: &str, arguments: &str, result: &str) -> Result<Option<(
             Ok(Some((path(result)?, Act::Open(mode))))
         }
         "write" | "writev" | "pwrite64" | "pwritev" | "pwritev2" => {
-            // Sockets and pipes are no files.
             let path = path(arguments)?;
             Ok(path.is_absolute().then(|| (path, Act::Write(texts(arguments)))))
         }
@@ -116,12 +107,12 @@ fn act(line: &str, call: &str, arguments: &str, result: &str) -> Result<Option<(
             let path = if named.is_empty() { path(arguments)? } else { as_path(&named) };
             Ok(Some((path, Act::Change(line.to_owned()))))
         }
-        // Nothing here does that. If it has to, this has to learn what it writes.
+        // No binary uses the other calls; parse them here if that changes.
         _ => bail!("bytes were written in a way that is not followed"),
     }
 }
 
-/// The file of the first descriptor: it stands behind the number, in angle brackets.
+/// Returns the path that `strace -y` prints after the first descriptor.
 fn path(text: &str) -> Result<PathBuf> {
     let (_, rest) = text.split_once('<').context("no descriptor")?;
     Ok(as_path(&bytes(rest.split_once('>').context("no end")?.0)))
@@ -131,7 +122,7 @@ fn as_path(bytes: &[u8]) -> PathBuf {
     Path::new(&*String::from_utf8_lossy(bytes)).to_owned()
 }
 
-/// All quoted texts, one behind the other.
+/// Returns the concatenation of all string arguments.
 fn texts(arguments: &str) -> Vec<u8> {
     arguments.split('"').skip(1).step_by(2).flat_map(bytes).collect()
 }

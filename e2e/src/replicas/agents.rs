@@ -1,4 +1,4 @@
-//! Many agents in one process that know several controllers: the shipped link and session, volumes in memory and no proxy.
+//! An agent group runs the real connection and session code against several controller replicas, without proxies.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::controller::{ENROLL, PUSH, advertised_ip};
 use crate::swarm::agent::{StreamControl, SwarmAgent};
 use crate::swarm::progress::Progress;
 
-/// Agents that run until this is dropped.
+/// In-process agents, stopped on drop.
 #[derive(Debug)]
 pub struct AgentGroup {
     progress: Arc<Progress>,
@@ -22,7 +22,6 @@ pub struct AgentGroup {
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// The link that may hand over another stream.
 struct Linked {
     answer_ms: u64,
     unsure: tokio::sync::watch::Sender<bool>,
@@ -48,10 +47,7 @@ impl StreamControl for Linked {
 }
 
 impl AgentGroup {
-    /// Starts so many agents on this runtime; the files hold what each joins with, by its number.
-    ///
-    /// # Errors
-    /// When a file is missing.
+    /// Starts one agent per join token file.
     pub fn start(runtime: &Handle, controllers: u8, trust: &Path, tokens: &[std::path::PathBuf]) -> Result<AgentGroup> {
         let progress: Arc<Progress> = Arc::default();
         let mut tasks = Vec::new();
@@ -68,7 +64,6 @@ impl AgentGroup {
             let (hand_over, mut opened) = mpsc::channel(1);
             let member = SwarmAgent::new(number, Arc::clone(&progress));
             tasks.push(runtime.spawn(async move {
-                // It ends only when nobody takes its streams.
                 connection::keep(bootstrap, hand_over, Arc::default()).await;
             }));
             tasks.push(runtime.spawn(async move {
@@ -78,7 +73,7 @@ impl AgentGroup {
                 while let Some(Opened { link, answer_ms, ended, unsure }) = next {
                     let mut linked = Linked { answer_ms, unsure, opened, next: None };
                     let end = member.run_session(link, &mut linked).await;
-                    // A link that was replaced is not listened to any more.
+                    // A replaced stream has no receiver.
                     let _ = ended.send(end);
                     opened = linked.opened;
                     next = match linked.next {
@@ -91,13 +86,13 @@ impl AgentGroup {
         Ok(AgentGroup { progress, agents: tokens.len(), tasks })
     }
 
-    /// How many there are.
+    /// Returns the number of agents.
     #[allow(clippy::len_without_is_empty, reason = "a crowd of nobody is of no use")]
     pub fn len(&self) -> usize {
         self.agents
     }
 
-    /// What they have reached.
+    /// Returns the agents' progress.
     pub fn progress(&self) -> &Arc<Progress> {
         &self.progress
     }

@@ -1,4 +1,4 @@
-//! One replica of the controller: a process whose ways to the API server and to its agents a test can cut.
+//! This module runs a controller replica that a test can partition from the API server or from its agents.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -14,76 +14,69 @@ use super::relay::{Relay, RelayMode};
 use crate::http_client::{metric, unix_get};
 use crate::process::{ChildGuard, program, tail};
 
-/// The port for enrollment at every address.
+/// The enrollment port.
 pub const ENROLL: u16 = 9443;
-/// The port for the push.
+/// The push port.
 pub const PUSH: u16 = 9444;
-/// The port of a replica's own way to the API server.
+/// The port of the relay to the API server.
 const API: u16 = 7443;
-/// How long a controller may take to end when it is asked to.
+/// The timeout for a graceful shutdown.
 const END: Duration = Duration::from_secs(15);
 
-/// What replicas have in common.
+/// The settings shared by all controller replicas.
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
-    /// The folder with the authority.
+    /// The CA directory.
     pub authority: PathBuf,
-    /// A kubeconfig whose server is replaced by the replica's own way to it.
+    /// The kubeconfig template. Each replica replaces the server with its relay.
     pub kubeconfig: PathBuf,
-    /// The API server as that names it.
+    /// The server address in `kubeconfig`.
     pub api: SocketAddr,
-    /// The folder for everything that they write.
+    /// The directory for state and logs.
     pub folder: PathBuf,
-    /// Lease duration, renew deadline and retry period, as arguments.
+    /// The lease duration, renew deadline and retry period.
     pub times: [String; 3],
-    /// Further arguments.
+    /// Extra arguments.
     pub more: Vec<String>,
 }
 
 impl ReplicaConfig {
-    /// Writes a kubeconfig that reaches the API server over a relay at this address.
-    ///
-    /// # Errors
-    /// When the kubeconfig names another server.
+    /// Writes a kubeconfig that reaches the API server through `relay`.
     pub fn kubeconfig_through(&self, relay: SocketAddr, to: &Path) -> Result<()> {
         let text = fs::read_to_string(&self.kubeconfig)?;
         let server = |at: SocketAddr| format!("server: \"https://{at}\"");
         ensure!(text.contains(&server(self.api)), "{} does not name {}", self.kubeconfig.display(), self.api);
-        // The certificate names the server's own addresses.
+        // The server certificate does not cover the relay's address.
         let text = text.replace(&server(self.api), &format!("{}, tls-server-name: localhost", server(relay)));
         Ok(fs::write(to, text)?)
     }
 }
 
-/// A replica. It listens on an address of its own; agents and the API server are reached over relays.
+/// A controller replica whose connections all pass through relays. It is killed on drop.
 #[derive(Debug)]
 pub struct Replica {
     number: u8,
     config: ReplicaConfig,
     child: Option<ChildGuard>,
-    /// To the API server.
+    /// The relay to the API server.
     pub api: Relay,
-    /// From agents: enrollment and push.
+    /// The relays for enrollment and push.
     agents: [Relay; 2],
 }
 
-/// The address that agents know a replica by.
+/// Returns the address at which agents reach a controller replica.
 pub fn advertised_ip(number: u8) -> IpAddr {
     Ipv4Addr::new(127, 0, 2, number).into()
 }
 
-/// The address that it listens on.
 fn listen_ip(number: u8) -> IpAddr {
     Ipv4Addr::new(127, 0, 1, number).into()
 }
 
 impl Replica {
-    /// Starts one, with its relays on this runtime.
-    ///
-    /// # Errors
-    /// When something cannot be started.
+    /// Starts the replica and its relays.
     pub fn start(runtime: &Handle, number: u8, config: &ReplicaConfig) -> Result<Replica> {
-        // The API server has its own port on every address.
+        // The API server binds port 6443 on all addresses.
         let to_api = SocketAddr::new(Ipv4Addr::new(127, 0, 3, number).into(), API);
         let relay = |port| {
             Relay::start(
@@ -109,20 +102,17 @@ impl Replica {
         self.config.folder.join(format!("controller-{}", self.number))
     }
 
-    /// The socket of its local API.
+    /// Returns the path of the admin socket.
     pub fn socket(&self) -> PathBuf {
         self.folder().join("c.sock")
     }
 
-    /// The file with its log lines.
+    /// Returns the path of the log.
     pub fn log(&self) -> PathBuf {
         self.folder().join("log")
     }
 
-    /// Starts the process, which must not run.
-    ///
-    /// # Errors
-    /// When there is no program.
+    /// Starts the process, which must be stopped.
     pub fn start_again(&mut self) -> Result<()> {
         ensure!(self.child.is_none(), "controller {} runs already", self.number);
         let log = fs::OpenOptions::new().create(true).append(true).open(self.log())?;
@@ -151,7 +141,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Its further arguments from the next start on.
+    /// Sets the extra arguments for subsequent starts.
     pub fn set_args(&mut self, more: Vec<String>) {
         self.config.more = more;
     }
@@ -160,34 +150,22 @@ impl Replica {
         Pid::from_raw(i32::try_from(self.process()?)?).context("no process")
     }
 
-    /// Its process.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Returns the PID.
     pub fn process(&self) -> Result<u32> {
         Ok(self.child.as_ref().with_context(|| format!("controller {} does not run", self.number))?.0.id())
     }
 
-    /// Sends a signal.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Sends a signal to the process.
     pub fn send(&self, signal: Signal) -> Result<()> {
         Ok(kill_process(self.pid()?, signal)?)
     }
 
-    /// Kills it (SIGKILL) and waits for that.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill(&mut self) -> Result<()> {
         self.child.take().map(drop).context("it does not run")
     }
 
-    /// Asks it to end (SIGTERM) and waits until it has, with exit code 0.
-    ///
-    /// # Errors
-    /// When it does not, with its log.
+    /// Sends SIGTERM, and fails unless the process exits with code 0 in time.
     pub fn end(&mut self) -> Result<()> {
         self.send(Signal::TERM)?;
         let mut child = self.child.take().context("it does not run")?;
@@ -196,37 +174,33 @@ impl Replica {
         Ok(())
     }
 
-    /// Changes its way to the agents.
+    /// Sets the mode of the relays that agents connect through.
     pub fn set_agents(&self, mode: RelayMode) {
         self.agents.iter().for_each(|relay| relay.set(mode));
     }
 
-    /// The end of its log.
+    /// Returns the last log lines.
     pub fn logs(&self) -> String {
         format!("controller {}:\n{}", self.number, tail(&self.log(), 25))
     }
 
-    /// The sum of a metric over all its labels in `labels`.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// Returns the sum of the series of metric `name` that contain `labels`.
     pub async fn metric(&self, name: &str, labels: &str) -> Result<f64> {
         metric(&self.socket(), name, labels).await
     }
 
-    /// Whether it leads in this epoch; not when it does not answer.
+    /// Returns whether the replica reports that it leads in `epoch`.
     pub async fn leads_in(&self, epoch: u64) -> bool {
         if self.child.is_none() {
             return false;
         }
         let (leader, current) =
             (self.metric("scalws_controller_leader", "").await, self.metric("scalws_controller_epoch", "").await);
-        // Epochs of a test are small.
         leader.is_ok_and(|leader| leader == 1.0)
             && current.is_ok_and(|current| format!("{current}") == epoch.to_string())
     }
 
-    /// Whether it says that it is ready to take over.
+    /// Returns whether `/readyz` succeeds.
     pub async fn is_ready(&self) -> bool {
         unix_get(&self.socket(), "/readyz").await.is_ok_and(|reply| reply.status == 200)
     }

@@ -1,4 +1,4 @@
-//! What controllers need before they start: an API server, a Lease, an authority, and a join token for each agent.
+//! An environment provides what controller replicas need: an API server, a Lease, a CA and join tokens.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,41 +15,34 @@ use tokio::runtime::Runtime;
 use super::controller::ReplicaConfig;
 use crate::cluster::{self, ControlPlane};
 
-/// How long tokens and authority are good for.
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// See the module. Everything ends when it is dropped.
+/// A cluster prepared for controllers and agents, stopped on drop.
 pub struct Environment {
-    /// Everything of the test's own that runs on tokio, in the control plane's network.
+    /// A runtime inside the cluster's network namespace.
     pub runtime: Runtime,
-    /// A client of the API server.
+    /// An administrator's API client.
     pub client: Client,
-    /// What the controllers have in common.
+    /// The settings shared by all controller replicas.
     pub config: ReplicaConfig,
-    /// The certificate that agents trust.
+    /// The CA certificate file.
     pub trust: PathBuf,
-    /// A file with a join token for each agent.
+    /// One join token file per agent.
     pub tokens: Vec<PathBuf>,
-    /// The folder of all files.
+    /// The directory for state and logs.
     pub folder: TempDir,
-    /// The API server and its store.
+    /// The cluster.
     pub plane: ControlPlane,
 }
 
 impl Environment {
-    /// Prepares for so many agents. None where this machine has no API server, which is said with the name of what is not run.
-    /// `times` are lease duration, renew deadline and retry period. This thread moves into the control plane's network.
-    ///
-    /// # Errors
-    /// When a part does not come up.
+    /// Starts a cluster as [`ControlPlane::start`] does and enters its network namespace. `times` are the lease
+    /// duration, renew deadline and retry period.
     pub fn start(what: &str, agents: usize, times: [&str; 3]) -> Result<Option<Environment>> {
         Environment::start_with(what, agents, times, &cluster::Settings::default())
     }
 
-    /// The same, on a control plane with these settings.
-    ///
-    /// # Errors
-    /// As [`Ground::start`].
+    /// Like [`Environment::start`], with cluster options.
     pub fn start_with(
         what: &str,
         agents: usize,
@@ -60,7 +53,7 @@ impl Environment {
         let runtime = plane.enter()?;
         let api_server = ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None };
         let client = runtime.block_on(api_server.client())?;
-        // As the chart does: a Lease without a holder is free at once.
+        // Like the chart, create a Lease without a holder, which can be acquired immediately.
         plane.kubectl(&["create", "namespace", "scalws"])?;
         let lease =
             "{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: scalws-controller, namespace: scalws}}";
@@ -83,7 +76,6 @@ impl Environment {
     }
 }
 
-/// Files with a join token for each agent.
 fn tokens(authority: &Path, count: usize, folder: &Path) -> Result<Vec<PathBuf>> {
     let key = JoinKey::of(&ca_dir::read(authority)?);
     let not_after = (SystemTime::UNIX_EPOCH.elapsed()? + DAY).as_secs();

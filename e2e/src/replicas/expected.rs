@@ -1,4 +1,4 @@
-//! What every agent has to hold: the objects that the API server has now, translated from nothing.
+//! The expected state of every agent is a fresh translation of the API server's objects.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use push::fleet::Fleet;
 use serde_json::Value;
 use translate::{Change, Object, Settings};
 
-/// The lists that are read, with the kind and version that their items do not say.
+/// List paths, with the `apiVersion` and `kind` that list items omit.
 const LISTS: [(&str, &str, &str); 7] = [
     ("/apis/networking.k8s.io/v1/ingresses", "networking.k8s.io/v1", "Ingress"),
     ("/apis/networking.k8s.io/v1/ingressclasses", "networking.k8s.io/v1", "IngressClass"),
@@ -23,10 +23,7 @@ const LISTS: [(&str, &str, &str); 7] = [
     ("/api/v1/namespaces", "v1", "Namespace"),
 ];
 
-/// The roots of configuration and member sets that a cold start over the API server's objects comes to.
-///
-/// # Errors
-/// When something cannot be listed.
+/// Returns the expected configuration root and member root.
 pub(super) async fn roots(client: &Client, settings: &Settings) -> Result<(Digest, Digest)> {
     let mut changes = Vec::new();
     for (path, version, kind) in LISTS {

@@ -1,4 +1,4 @@
-//! Several controllers at a real API server, many agents that know all of them, and one real proxy under traffic.
+//! This module runs several controller replicas against a real API server, with many agents and a proxy under traffic.
 
 pub mod agents;
 pub mod controller;
@@ -30,52 +30,47 @@ use workload::{STILL, Workload};
 use crate::cluster::ControlPlane;
 use crate::traffic::{Plan, Target, Traffic};
 
-/// Controllers.
+/// The number of controller replicas.
 pub const CONTROLLERS: u8 = 3;
-/// Where the endpoint that nobody changes answers: an address of the control plane's own network.
+/// The backend of the route that never changes.
 const STILL_ENDPOINT: &str = "198.51.100.20";
-/// The port of the proxy; the endpoint has 8080 on an address of its own.
+/// The proxy's HTTP port.
 pub const HTTP: u16 = 8088;
-/// How long anything may take that is not a fault.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The whole. Everything ends when it is dropped.
+/// A highly available deployment under traffic, stopped on drop.
 pub struct HaFixture {
     /// Traffic to the real proxy.
     pub traffic: Traffic,
-    /// The controllers, by number from 1.
+    /// The controller replicas.
     pub replicas: Vec<Replica>,
-    /// The objects.
+    /// The Kubernetes objects.
     pub workload: Workload,
     agent_group: AgentGroup,
     proxy: Proxy,
     client: Client,
     settings: Settings,
     _echo: JoinHandle<()>,
-    /// Everything of the test's own that runs on tokio.
+    /// A runtime inside the cluster's network namespace.
     pub runtime: Runtime,
     _folder: TempDir,
-    /// The API server and its store.
+    /// The cluster.
     pub plane: ControlPlane,
 }
 
-/// How large it is, and how quick the election.
+/// The size and election timing of a deployment.
 #[derive(Clone, Debug)]
 pub struct Size {
-    /// Agents beside the real one.
+    /// The number of in-process agents.
     pub agents: usize,
-    /// Routes that change.
+    /// The number of routes that change.
     pub routes: u64,
-    /// Lease duration, renew deadline and retry period, as arguments.
+    /// The lease duration, renew deadline and retry period.
     pub times: [&'static str; 3],
 }
 
 impl HaFixture {
-    /// Starts everything and waits until all agents are current. None where this machine has no API server, which is said with
-    /// the name of what is not run. This thread moves into the control plane's network.
-    ///
-    /// # Errors
-    /// When a part does not come up.
+    /// Starts the deployment in a new [`Environment`] and waits until all agents are current.
     pub fn start(what: &str, size: &Size) -> Result<Option<HaFixture>> {
         let Some(environment) = Environment::start(what, size.agents + 1, size.times)? else { return Ok(None) };
         let Environment { runtime, client, config, trust, tokens, folder, plane } = environment;
@@ -124,11 +119,8 @@ impl HaFixture {
         Ok(Some(fixture))
     }
 
-    /// The place of the controller that leads and serves the agents. One that just woke up may think that it leads, in an older
+    /// Waits for the leader of the agents' epoch and returns its index. A resumed replica may still claim an older
     /// epoch.
-    ///
-    /// # Errors
-    /// When none does in time.
     pub fn leader(&self) -> Result<usize> {
         let mut found = None;
         until(LIMIT, "a controller leads", || {
@@ -141,10 +133,7 @@ impl HaFixture {
         found.context("none leads")
     }
 
-    /// Waits until all controllers could take over.
-    ///
-    /// # Errors
-    /// When one could not in time.
+    /// Waits until all controller replicas are ready.
     pub fn all_ready(&self) -> Result<()> {
         until(LIMIT, "all controllers are ready", || {
             Ok(self.replicas.iter().all(|replica| self.runtime.block_on(replica.is_ready())))
@@ -152,10 +141,7 @@ impl HaFixture {
         .with_context(|| self.logs())
     }
 
-    /// Waits until all agents are served and hold exactly what a cold start over the API server's objects comes to.
-    ///
-    /// # Errors
-    /// When they do not in time.
+    /// Waits until every agent has what a fresh translation of the API server's objects produces.
     pub fn wait_converged(&self) -> Result<()> {
         let roots = self.runtime.block_on(expected::roots(&self.client, &self.settings))?;
         let (progress, agents) = (self.agent_group.progress(), self.agent_group.len());
@@ -164,15 +150,12 @@ impl HaFixture {
         )
     }
 
-    /// The epoch that agents are served in.
+    /// Returns the highest epoch of any agent.
     pub fn epoch(&self) -> u64 {
         self.agent_group.progress().epoch()
     }
 
-    /// Waits until all agents are served in an epoch above this one. Gives when that was.
-    ///
-    /// # Errors
-    /// When they are not in time.
+    /// Waits until all agents are connected in an epoch after `epoch`, and returns that time.
     pub fn served_above(&self, epoch: u64) -> Result<Instant> {
         let (progress, agents) = (self.agent_group.progress(), self.agent_group.len());
         until(
@@ -184,15 +167,12 @@ impl HaFixture {
         Ok(Instant::now())
     }
 
-    /// Transfers of configuration that came to agents so far.
+    /// Returns the number of configuration transfers so far.
     pub fn transfers(&self) -> u64 {
         self.agent_group.progress().counts().transfers
     }
 
-    /// No agent ever went back, and no request failed.
-    ///
-    /// # Errors
-    /// What did.
+    /// Stops the traffic and returns the number of responses. Fails if an agent rolled back or a request failed.
     pub fn end(self) -> Result<usize> {
         let logs = self.logs();
         let back = self.agent_group.progress().counts().back;
@@ -203,7 +183,7 @@ impl HaFixture {
         Ok(report.responses())
     }
 
-    /// The logs of everything.
+    /// Returns the last log lines.
     pub fn logs(&self) -> String {
         let mut logs: Vec<String> = self.replicas.iter().map(Replica::logs).collect();
         logs.push(self.proxy.logs());
@@ -211,17 +191,17 @@ impl HaFixture {
     }
 }
 
-/// How long something took, for a histogram.
+/// Duration samples.
 #[derive(Clone, Debug, Default)]
 pub struct Times(Vec<Duration>);
 
 impl Times {
-    /// Adds one.
+    /// Adds a sample.
     pub fn add(&mut self, time: Duration) {
         self.0.push(time);
     }
 
-    /// Least, median, longest, and how many fall into each half second.
+    /// Formats the minimum, median and maximum, and counts per half second.
     pub fn histogram(&self) -> String {
         let mut sorted = self.0.clone();
         sorted.sort();

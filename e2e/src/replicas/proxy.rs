@@ -1,4 +1,4 @@
-//! A real proxy with its agent, as in a pod: `scalwsd run` and `scalws-agent`, which knows several controllers.
+//! This module runs `scalwsd` and `scalws-agent` on a shared volume, as a proxy pod does.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::process::{ChildGuard, Process, children_of, program, tail};
 
-/// The pair. Dropping it kills both.
+/// A proxy and its agent, killed on drop.
 #[derive(Debug)]
 pub struct Proxy {
     children: Vec<ChildGuard>,
@@ -18,19 +18,12 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Starts both, in `folder` with their log; the agent knows these controllers by their ports for enrollment and push, joins with this
-    /// token and trusts this authority.
-    ///
-    /// # Errors
-    /// When a program is missing.
+    /// Starts both processes, which log to `proxy.log`. `ports` are the controllers' enrollment and push ports.
     pub fn start(folder: &Path, controllers: &[String], ports: [u16; 2], trust: &Path, token: &str) -> Result<Proxy> {
         Proxy::start_logging(folder, controllers, ports, trust, token, None)
     }
 
-    /// The same, with a filter for the log of both (`SCALWS_LOG`) unless there is none.
-    ///
-    /// # Errors
-    /// As [`Proxy::start`].
+    /// Like [`Self::start`], with an optional `SCALWS_LOG` filter.
     pub fn start_logging(
         folder: &Path,
         controllers: &[String],
@@ -70,7 +63,7 @@ impl Proxy {
         Ok(())
     }
 
-    /// What they share: the volume, with the sockets `admin.sock` of `scalwsd` and `agent.sock` of the agent.
+    /// Returns the volume, which also holds the sockets `admin.sock` and `agent.sock`.
     pub fn volume(&self) -> &Path {
         self.volume.path()
     }
@@ -82,17 +75,14 @@ impl Proxy {
         children.find(|child| child.is(program) && child.command.contains(&volume)).context("it does not run")
     }
 
-    /// Where Prometheus finds the metrics of both, `IP:PORT`.
-    ///
-    /// # Errors
-    /// When the agent has not said so yet.
+    /// Returns the `IP:PORT` of the metrics endpoint, or fails if the agent has not logged it yet.
     pub fn metrics_address(&self) -> Result<String> {
         let text = fs::read_to_string(&self.logs)?;
         let message = text.lines().rev().find_map(|line| line.split_once("serving health and metrics address="));
         message.map(|(_, address)| address.to_owned()).with_context(|| self.logs())
     }
 
-    /// What both said.
+    /// Returns the last log lines.
     pub fn logs(&self) -> String {
         format!("the proxy and its agent:\n{}", tail(&self.logs, 15))
     }

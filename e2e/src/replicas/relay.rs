@@ -1,4 +1,4 @@
-//! A way between two ends over TCP that a test can cut, or let go silent.
+//! A relay forwards TCP connections, and lets a test close or stall them.
 
 use std::net::SocketAddr;
 
@@ -9,19 +9,18 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-/// What becomes of bytes.
+/// How a relay treats connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RelayMode {
-    /// They pass.
+    /// Forwards data.
     Open,
-    /// They stay where they are, and connections stay open: a link that drops packets.
+    /// Keeps connections open but forwards nothing, like a link that drops packets.
     Silent,
-    /// Connections end, and new ones are closed at once.
+    /// Closes existing and new connections.
     Cut,
 }
 
-/// How it stands: what becomes of bytes, how often the way was cut, and how often it forgot its connections. Who looks too late still
-/// sees that there was one.
+/// The counters let a connection notice a fault that ended before it was polled.
 #[derive(Clone, Copy, Debug)]
 struct State {
     mode: RelayMode,
@@ -29,7 +28,7 @@ struct State {
     blackholes: u64,
 }
 
-/// A listening end whose connections go to another address. Dropping it ends them.
+/// A TCP forwarder. Dropping it closes its connections.
 #[derive(Debug)]
 pub struct Relay {
     state: watch::Sender<State>,
@@ -37,18 +36,12 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// Listens here and connects there, on this runtime.
-    ///
-    /// # Errors
-    /// When the address cannot be had.
+    /// Listens on `from` and forwards to `to`.
     pub fn start(runtime: &Handle, from: SocketAddr, to: SocketAddr) -> Result<Relay> {
         runtime.block_on(Relay::bind(from, to))
     }
 
-    /// As [`Relay::start`], on the runtime of whoever calls.
-    ///
-    /// # Errors
-    /// When the address cannot be had.
+    /// Like [`Relay::start`], on the current runtime.
     pub async fn bind(from: SocketAddr, to: SocketAddr) -> Result<Relay> {
         let listener = TcpListener::bind(from).await.with_context(|| format!("a relay on {from}"))?;
         let state = watch::Sender::new(State { mode: RelayMode::Open, cuts: 0, blackholes: 0 });
@@ -56,7 +49,7 @@ impl Relay {
         Ok(Relay { state, task })
     }
 
-    /// Changes what becomes of bytes from now on. A cut ends all connections, however soon it is over.
+    /// Sets the mode. Even a momentary [`RelayMode::Cut`] closes all connections.
     pub fn set(&self, mode: RelayMode) {
         self.state.send_modify(|state| {
             state.mode = mode;
@@ -64,8 +57,7 @@ impl Relay {
         });
     }
 
-    /// Connections that are there stay open, and nothing passes on them any more; new ones are as if nothing had been: a firewall
-    /// that lost its table.
+    /// Stalls existing connections forever while new ones work, like a firewall that lost its connection table.
     pub fn blackhole_existing(&self) {
         self.state.send_modify(|state| state.blackholes += 1);
     }
@@ -101,17 +93,14 @@ async fn forward(near: TcpStream, to: SocketAddr, state: watch::Receiver<State>)
     };
     tokio::select! {
         () = both => {}
-        // An error is a relay that is gone.
         _ = cut.wait_for(|state| state.mode == RelayMode::Cut || state.cuts != cuts) => {}
     }
 }
 
 async fn wait_open(state: &mut watch::Receiver<State>) {
-    // An error is a relay that is gone; the caller ends with it.
     let _ = state.wait_for(|state| state.mode == RelayMode::Open).await;
 }
 
-/// Carries bytes until either side ends. While the way is silent, they wait; once the connection is forgotten, for ever.
 async fn copy(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
@@ -123,7 +112,7 @@ async fn copy(
     loop {
         let read = from.read(&mut buffer).await;
         if state.borrow().blackholes != blackholes {
-            // Not even the end is told.
+            // Not even EOF is forwarded.
             std::future::pending::<()>().await;
         }
         let Ok(length @ 1..) = read else { return };

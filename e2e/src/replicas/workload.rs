@@ -1,4 +1,4 @@
-//! Objects in an API server that change all the time, and what the last of each change was.
+//! A workload creates routes in a real API server and keeps changing them.
 
 use std::time::{Duration, Instant};
 
@@ -11,20 +11,17 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// The namespace of everything.
+/// The namespace of all objects.
 pub const NAMESPACE: &str = "team";
-/// A host whose route and endpoint nobody changes.
+/// A host whose route and endpoint never change.
 pub const STILL: &str = "still.example.com";
-/// How long a write may take, through faults of the API server.
+/// How long a write is retried while the API server is down.
 const WRITE: Duration = Duration::from_secs(60);
-/// How long one request may take.
 const REQUEST: Duration = Duration::from_secs(2);
-/// How many routes are created at a time.
 const AT_ONCE: usize = 16;
-/// The pause after a write that failed.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The objects, and who writes them.
+/// A writer of Ingresses, Services and EndpointSlices.
 #[derive(Clone)]
 pub struct Workload {
     client: Client,
@@ -32,12 +29,12 @@ pub struct Workload {
     endpoints: u64,
 }
 
-/// The host of a route.
+/// Returns the host of a route.
 pub fn host(number: u64) -> String {
     format!("app-{number}.example.com")
 }
 
-/// The address by which a member says its serial.
+/// Encodes a serial number as an IP address.
 fn serial_address(serial: u64) -> String {
     format!("11.{}.{}.{}", serial / 65_536 % 256, serial / 256 % 256, serial % 256)
 }
@@ -72,11 +69,7 @@ fn ingress(name: &str, host: &str, paths: &[String]) -> Value {
 }
 
 impl Workload {
-    /// Creates so many routes, each with a Service and a slice of so many endpoints, and one that stays as it is, whose endpoint
-    /// is `still`.
-    ///
-    /// # Errors
-    /// When the API server refuses something.
+    /// Creates `routes` routes with `endpoints` endpoints each, and the route [`STILL`] to the address `still`.
     pub async fn create(client: Client, routes: u64, endpoints: u64, still: &str) -> Result<Workload> {
         let workload = Workload { client, routes, endpoints };
         let class = json!({
@@ -98,10 +91,7 @@ impl Workload {
         Ok(workload)
     }
 
-    /// Creates so many Secrets that nothing refers to, each of so many bytes, like those of Helm releases.
-    ///
-    /// # Errors
-    /// When the API server refuses something.
+    /// Creates unreferenced Secrets like those of Helm releases.
     pub async fn add_secrets(&self, count: u64, bytes: usize) -> Result<()> {
         let all = stream::iter(0..count).map(|number| async move {
             let secret = json!({
@@ -114,7 +104,7 @@ impl Workload {
         all.buffer_unordered(AT_ONCE).try_collect().await
     }
 
-    /// The endpoints of a route: the last says the serial.
+    /// Returns a route's endpoints, the last of which encodes `serial`.
     fn addresses(&self, number: u64, serial: u64) -> Vec<String> {
         let plain = (1..self.endpoints).map(|at| format!("10.{at}.{}.{}", number / 250 % 250, number % 250 + 1));
         plain.chain([serial_address(serial)]).collect()
@@ -128,10 +118,7 @@ impl Workload {
             .await
     }
 
-    /// Gives the endpoints of a route this serial.
-    ///
-    /// # Errors
-    /// When the API server does not take it for a minute.
+    /// Changes an endpoint of a route to encode `serial`.
     pub async fn move_endpoint(&self, number: u64, serial: u64) -> Result<()> {
         let name = format!("app-{number}");
         let endpoints = slice(&name, &self.addresses(number, serial))["endpoints"].clone();
@@ -139,10 +126,7 @@ impl Workload {
         self.patch(&path, &json!({ "endpoints": endpoints })).await
     }
 
-    /// Gives a path of a route this serial.
-    ///
-    /// # Errors
-    /// When the API server does not take it for a minute.
+    /// Changes a path of a route to encode `serial`.
     pub async fn change_path(&self, number: u64, serial: u64) -> Result<()> {
         let name = format!("app-{number}");
         let spec = ingress(&name, &host(number), &["/".to_owned(), format!("/v{serial}")])["spec"].clone();
@@ -150,7 +134,7 @@ impl Workload {
         self.patch(&path, &json!({ "spec": spec })).await
     }
 
-    /// Changes something every so often until it is told to stop, on this runtime: endpoints, and each tenth time a path.
+    /// Starts changing an endpoint at each interval, and a path at every tenth.
     pub fn churn(&self, runtime: &Handle, every: Duration, first: u64) -> Churn {
         let (workload, stop) = (self.clone(), CancellationToken::new());
         let stopped = stop.clone();
@@ -182,10 +166,7 @@ impl Workload {
         self.send(Method::PATCH, path, "application/merge-patch+json", patch).await
     }
 
-    /// Sends a request, whose content type is `kind`, until the API server says yes or no.
-    ///
-    /// # Errors
-    /// When it says no, or nothing for a minute.
+    /// Sends a request with content type `kind`, retrying transient failures for up to a minute.
     pub async fn send(&self, method: Method, path: &str, kind: &str, body: &Value) -> Result<()> {
         let end = Instant::now() + WRITE;
         loop {
@@ -193,7 +174,7 @@ impl Workload {
             let request = request.body(serde_json::to_vec(body)?)?;
             let why = match tokio::time::timeout(REQUEST, self.client.request::<Value>(request)).await {
                 Ok(Ok(_)) => return Ok(()),
-                // It is there: a request before was done, and its answer was lost.
+                // An earlier attempt succeeded but its response was dropped.
                 Ok(Err(kube::Error::Api(status))) if status.code == 409 && method == Method::POST => return Ok(()),
                 Ok(Err(kube::Error::Api(status))) if status.code == 404 && method == Method::DELETE => return Ok(()),
                 Ok(Err(kube::Error::Api(status))) if (400..500).contains(&status.code) && status.code != 429 => {
@@ -203,13 +184,13 @@ impl Workload {
                 Err(_) => format!("no answer within {REQUEST:?}"),
             };
             ensure!(Instant::now() < end, "{method} {path}: {why}, for {WRITE:?}");
-            // sleep: a client that waits before it asks again.
+            // sleep: backoff.
             tokio::time::sleep(PAUSE).await;
         }
     }
 }
 
-/// Changes under way.
+/// A task that keeps changing a workload.
 #[derive(Debug)]
 pub struct Churn {
     stop: CancellationToken,
@@ -217,10 +198,7 @@ pub struct Churn {
 }
 
 impl Churn {
-    /// Ends them; gives the last serial.
-    ///
-    /// # Errors
-    /// When a write failed.
+    /// Stops the task and returns the last serial number.
     pub async fn end(self) -> Result<u64> {
         self.stop.cancel();
         self.task.await.context("the writer panicked")?

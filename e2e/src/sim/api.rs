@@ -1,4 +1,4 @@
-//! The objects at the API server: a revision, a version and a uid for each of them, and what was seen to happen.
+//! The simulated API server stores versioned objects and an event log per kind.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,6 @@ use translate::Object;
 
 use super::manifests::Objects;
 
-/// The kinds that there are objects of.
 pub(crate) const KINDS: [&str; 5] = ["Ingress", "IngressClass", "Service", "EndpointSlice", "Secret"];
 
 #[derive(Debug)]
@@ -19,7 +18,6 @@ struct Stored {
     version: u64,
 }
 
-/// The API server.
 #[derive(Debug, Default)]
 pub(crate) struct Api {
     /// Counts every write.
@@ -29,19 +27,17 @@ pub(crate) struct Api {
     log: BTreeMap<&'static str, Vec<(u64, Event)>>,
 }
 
-/// What the answer to a list shows.
+/// How complete a list response is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum List {
-    /// Everything that is there.
     Whole,
-    /// A few objects, less than half of any guarded kind. The number says which.
+    /// Up to three objects from this offset, which is less than half of any guarded kind.
     Part(usize),
-    /// Nothing.
     Empty,
 }
 
 impl Api {
-    /// Takes in what was edited.
+    /// Updates the store to match `objects` and logs the events.
     pub(crate) fn follow(&mut self, objects: &Objects) {
         let gone = |reference: &&ObjectRef| !objects.contains_key(*reference);
         let gone: Vec<ObjectRef> = self.held.keys().filter(gone).cloned().collect();
@@ -77,7 +73,6 @@ impl Api {
         self.held.iter().filter(move |(reference, _)| reference.kind == kind).map(|(_, stored)| stored)
     }
 
-    /// A list of a kind.
     pub(crate) fn list(&self, kind: &str, list: List) -> Vec<Item> {
         let all: Vec<Item> = self.of(kind).map(item).collect();
         match list {
@@ -90,12 +85,11 @@ impl Api {
         }
     }
 
-    /// The uids and versions of a kind.
     pub(crate) fn traces(&self, kind: &str) -> Vec<Trace> {
         self.of(kind).map(|stored| trace(&stored.object, stored.uid, stored.version)).collect()
     }
 
-    /// What happened to a kind.
+    /// Returns a kind's events with their revisions.
     pub(crate) fn log(&self, kind: &str) -> &[(u64, Event)] {
         self.log.get(kind).map_or(&[], Vec::as_slice)
     }

@@ -1,4 +1,4 @@
-//! One controller process: the shipped elector, office and pipeline, wired as the shipped process wires them.
+//! A candidate is one controller process, built from the production election and pipeline code.
 
 use controller::leader::election::{Effect, Elector, Input, Moment, Settings, Standing};
 use controller::leader::leadership::Office;
@@ -14,13 +14,13 @@ use super::ledger::Ledger;
 use super::pipeline::{Memory, Pipeline};
 use super::watches::Watches;
 
-/// Lease duration, renew deadline and retry period, in milliseconds: short, as runs are.
+/// The lease duration, renew deadline and retry period in milliseconds.
 pub(crate) const TIMES: (u64, u64, u64) = (1_000, 600, 150);
 
-/// What a candidate works with in a turn.
+/// A candidate's environment during one turn.
 pub(crate) struct Context<'a> {
     pub(crate) now: u64,
-    /// What its own clocks show.
+    /// The pod's local time.
     pub(crate) moment: Moment,
     pub(crate) lease: &'a mut Lease,
     pub(crate) api: &'a Api,
@@ -31,7 +31,7 @@ pub(crate) struct Context<'a> {
     pub(crate) reachable: bool,
 }
 
-/// A request that waits for its answer, and until when by our clock.
+/// A pending Lease request and its deadline in local time.
 #[derive(Clone, Copy, Debug)]
 struct Call {
     number: u64,
@@ -39,33 +39,31 @@ struct Call {
     until_ms: u64,
 }
 
-/// One process.
 pub(crate) struct Candidate {
-    /// Which; another one for each start.
+    /// Unique for each process start.
     pub(crate) number: u64,
     elector: Elector,
     office: Office,
     call: Option<Call>,
-    /// What the sessions are told.
+    /// The role announced to sessions.
     pub(crate) role: Role,
     pub(crate) pipeline: Pipeline,
     pub(crate) watches: Watches,
-    /// The epoch for which our view is being proven, and the ticket of that.
+    /// The epoch and ticket of the pending check that the watch caches are current.
     proving: Option<(u64, u64)>,
     /// The highest epoch that an agent reported, and whether the elector knows.
     reported: (u64, bool),
     step_down: bool,
-    /// It was asked to end, and whether the elector has yet to hear of it.
+    /// Shutdown has started. `asked_to_end` stays set until the elector is notified.
     releasing: bool,
     asked_to_end: bool,
-    /// It gave the Lease back, and ends.
+    /// The Lease is released and the process exits.
     pub(crate) ended: bool,
-    /// Stopped: its clock goes on, and it does nothing.
+    /// The process is suspended until this time, while its clock runs.
     pub(crate) paused_until: u64,
 }
 
 impl Candidate {
-    /// A process that begins at this time of its own clock.
     pub(crate) fn new(number: u64, own_ms: u64, memory: &Memory, late: bool, rng: &mut Rng) -> Candidate {
         let (lease_ms, renew_deadline_ms, retry_ms) = TIMES;
         let (identity, address) = (format!("controller-{number}"), number.to_string());
@@ -89,12 +87,11 @@ impl Candidate {
         }
     }
 
-    /// Whether it is stopped.
     pub(crate) fn is_paused(&self, now: u64) -> bool {
         now < self.paused_until
     }
 
-    /// Whether it leads by what its elector says.
+    /// Returns the epoch if the elector considers itself the leader.
     pub(crate) fn stands(&self) -> Option<u64> {
         match self.elector.standing() {
             Standing::Leading { epoch } => Some(*epoch),
@@ -102,12 +99,11 @@ impl Candidate {
         }
     }
 
-    /// Its agents are gone: another one should lead.
+    /// Gives up leadership, as after losing all agents.
     pub(crate) fn step_down(&mut self) {
         self.step_down = true;
     }
 
-    /// It is asked to end.
     pub(crate) fn release(&mut self) {
         if !self.releasing {
             (self.releasing, self.asked_to_end) = (true, true);
@@ -116,7 +112,7 @@ impl Candidate {
         }
     }
 
-    /// One turn. Gives whether anything happened.
+    /// Runs one turn and returns whether anything happened.
     pub(crate) fn turn(&mut self, context: &mut Context, memory: &mut Memory) -> bool {
         let mut busy = self.elect(context);
         let own_ms = context.moment.ms;
@@ -130,7 +126,7 @@ impl Candidate {
         }
         if let Some((epoch, _)) = self.proving.take_if(|(_, ticket)| *ticket <= self.watches.seen()) {
             busy = true;
-            // What is held back is as it was when it was last seen, which may be long ago.
+            // While updates are paused, the leader's state can be arbitrarily old.
             context.ledger.blind |= self.pipeline.is_held();
             let role = self.office.proven(epoch);
             self.set(role);
@@ -141,7 +137,7 @@ impl Candidate {
     fn elect(&mut self, context: &mut Context) -> bool {
         let own_ms = context.moment.ms;
         let mut busy = false;
-        // The clock first: after a pause a leader finds out that it leads no more before anything else.
+        // Tick first, so that a resumed leader notices its expired Lease before it acts.
         if self.elector.deadline().is_some_and(|at| at <= own_ms) {
             self.step(context, Input::Tick);
         }
@@ -191,7 +187,7 @@ impl Candidate {
         }
     }
 
-    /// As the shipped task does with what the election says.
+    /// Handles an election state change as the production task does.
     fn follow(&mut self, context: &mut Context, standing: &Standing) {
         context.ledger.unsure += u64::from(*standing == Standing::Unsure);
         let duty = self.office.stands(standing);
@@ -210,13 +206,13 @@ impl Candidate {
     }
 
     fn set(&mut self, role: Role) {
-        // Whoever ends serves nobody again.
+        // A process that is shutting down never leads again.
         if !self.releasing {
             self.role = role;
         }
     }
 
-    /// Does with an event of a session what the shipped sessions do.
+    /// Handles a session event as the production handler does.
     pub(crate) fn event(&mut self, fleet: &FleetName, agent: &str, event: Event) {
         match event {
             Event::EpochReported(epoch) => {
@@ -243,7 +239,7 @@ impl Candidate {
         }
     }
 
-    /// When it next does something by its own clock, and in virtual time.
+    /// Returns the next wake-up in local time and in virtual time.
     pub(crate) fn next_at(&self) -> (Option<u64>, Option<u64>) {
         let (own, real) = self.watches.next_at();
         let call = self.call.map(|call| call.until_ms);

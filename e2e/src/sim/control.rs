@@ -1,4 +1,4 @@
-//! The control plane: several pods with a controller each, the Lease and the API server.
+//! The simulated control plane consists of the controller pods, the Lease and the API server.
 
 use std::collections::BTreeSet;
 
@@ -14,9 +14,8 @@ use super::ledger::Ledger;
 use super::manifests::Objects;
 use super::pipeline::Memory;
 
-/// Rates of clocks, in percent, that never differ by more than the lease duration does from the renew deadline.
+/// Clock rates in percent whose ratio stays within that of the lease duration to the renew deadline.
 const ALIKE: (u64, u64) = (80, 125);
-/// Any rates.
 const ANY: (u64, u64) = (50, 200);
 
 /// A pod: its clocks and its state directory outlive the process.
@@ -29,19 +28,16 @@ struct Pod {
     cut_until: u64,
 }
 
-/// The control plane.
 pub(crate) struct Control {
     pods: Vec<Pod>,
     pub(crate) lease: Lease,
     pub(crate) api: Api,
     pub(crate) ledger: Ledger,
-    /// The rates that clocks may have.
     rates: (u64, u64),
     born: u64,
 }
 
 impl Control {
-    /// Pods that start now.
     pub(crate) fn new(now: u64, rng: &mut Rng, objects: &Objects) -> Control {
         let mut memory = Memory::new();
         objects.keys().for_each(|reference| *memory.entry(reference.kind.clone()).or_default() += 1);
@@ -58,23 +54,20 @@ impl Control {
         }
     }
 
-    /// A process that runs.
     pub(crate) fn get_mut(&mut self, number: u64) -> Option<&mut Candidate> {
         self.pods.iter_mut().filter_map(|pod| pod.process.as_mut()).find(|process| process.number == number)
     }
 
-    /// Every process that runs.
     pub(crate) fn running(&self) -> impl Iterator<Item = &Candidate> {
         self.pods.iter().filter_map(|pod| pod.process.as_ref())
     }
 
-    /// The one that leads; none when nobody or more than one does.
+    /// Returns the leader if there is exactly one.
     pub(crate) fn leader(&self) -> Option<&Candidate> {
         let mut leaders = self.running().filter(|process| process.role == Role::Leading);
         leaders.next().filter(|_| leaders.next().is_none())
     }
 
-    /// The pod of a process.
     pub(crate) fn pod_of(&self, number: u64) -> Option<usize> {
         self.pods.iter().position(|pod| pod.process.as_ref().is_some_and(|process| process.number == number))
     }
@@ -119,7 +112,7 @@ impl Control {
         }
     }
 
-    /// One turn of all of them. Gives whether anything happened.
+    /// Runs one turn and returns whether anything happened.
     pub(crate) fn turn(&mut self, now: u64, rng: &mut Rng, faults: Faults, objects: &Objects) -> bool {
         self.api.follow(objects);
         let mut busy = self.lease.turn(now);
@@ -155,7 +148,7 @@ impl Control {
         busy
     }
 
-    /// When something next happens by itself.
+    /// Returns the time of the next scheduled event.
     pub(crate) fn next_at(&self, now: u64) -> u64 {
         let pods = self.pods.iter().map(|pod| match &pod.process {
             None => pod.starts_at,
@@ -169,7 +162,7 @@ impl Control {
         pods.chain(self.lease.next_at()).min().unwrap_or(u64::MAX)
     }
 
-    /// Nothing goes wrong from here on, and all clocks are set right.
+    /// Clears all faults and corrects the clocks.
     pub(crate) fn heal(&mut self, now: u64, rng: &mut Rng) {
         for pod in &mut self.pods {
             pod.clock.set_right(now);
@@ -182,13 +175,13 @@ impl Control {
                 for kind in super::api::KINDS {
                     process.watches.set_next(kind, List::Whole);
                 }
-                // As somebody does who wants to be sure, or as a controller does by itself every ten minutes.
+                // Trigger the resync that a controller otherwise runs every ten minutes.
                 process.watches.ask(own_ms, None, rng);
             }
         }
     }
 
-    /// Every process dies. These pods start another one, the others never.
+    /// Kills every controller and restarts only those in these pods.
     pub(crate) fn restart_only(&mut self, now: u64, which: &BTreeSet<usize>) {
         for (number, pod) in self.pods.iter_mut().enumerate() {
             pod.process = None;
@@ -196,31 +189,30 @@ impl Control {
         }
     }
 
-    /// The watches of all others show nothing from now on.
+    /// Stalls the watches of all other controllers.
     pub(crate) fn silence_others(&mut self, number: u64) {
         let others = self.pods.iter_mut().filter_map(|pod| pod.process.as_mut()).filter(|other| other.number != number);
         others.for_each(|other| other.watches.silent = true);
     }
 
-    /// A process dies, and its pod starts no other one.
+    /// Kills a controller without restarting it.
     pub(crate) fn kill_for_good(&mut self, number: u64) {
         if let Some(pod) = self.pod_of(number).and_then(|pod| self.pods.get_mut(pod)) {
             (pod.process, pod.starts_at) = (None, u64::MAX);
         }
     }
 
-    /// The clocks of a pod stand still for its controller, and the Lease is out of its reach.
+    /// Freezes a pod's clock and partitions it from the Lease.
     pub(crate) fn strand(&mut self, now: u64, pod: usize) {
         self.rates = ANY;
         self.pods[pod].clock.set_rate(now, 0);
         self.pods[pod].cut_until = u64::MAX;
     }
 
-    /// What a pod shows of its own time.
     pub(crate) fn own_ms(&self, now: u64, pod: usize) -> u64 {
         self.pods[pod].clock.moment(now).ms
     }
 
-    /// How long a leader that went away is waited for at most, in milliseconds of a clock that goes right.
+    /// The longest wait for a failed leader's Lease to expire.
     pub(crate) const WAIT_MS: u64 = TIMES.0 * 2;
 }

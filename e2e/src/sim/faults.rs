@@ -1,21 +1,20 @@
-//! How often what goes wrong: one in so many times; 0 is never.
+//! Each fault has a rate `n`: it occurs with probability `1 / n`, or never if `n` is 0.
 
 use std::collections::VecDeque;
 
 use testkit::Rng;
 
-/// The faults of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Faults {
-    /// A message is lost.
+    /// A message is dropped.
     pub(crate) lose: u64,
-    /// A message comes twice.
+    /// A message is duplicated.
     pub(crate) double: u64,
     /// A message overtakes the one before it.
     pub(crate) swap: u64,
-    /// A stream is cut.
+    /// A stream is closed.
     pub(crate) cut: u64,
-    /// A stream is cut without anybody being told.
+    /// A stream silently drops all messages.
     pub(crate) dead_link: u64,
     /// An agent stops reading for a while.
     pub(crate) slow: u64,
@@ -23,7 +22,7 @@ pub(crate) struct Faults {
     pub(crate) die_at_effect: u64,
     /// A proxy dies.
     pub(crate) proxy: u64,
-    /// A watch of a controller is too old, and the list after it shows too little.
+    /// A watch expires and the next list is incomplete.
     pub(crate) list: u64,
     /// A watch of a controller breaks.
     pub(crate) watch: u64,
@@ -31,21 +30,21 @@ pub(crate) struct Faults {
     pub(crate) kill: u64,
     /// A controller stops for a while.
     pub(crate) pause: u64,
-    /// A controller gives the Lease back and ends.
+    /// A controller releases the Lease and exits.
     pub(crate) release: u64,
-    /// A leader lets others lead.
+    /// A leader steps down.
     pub(crate) step_down: u64,
-    /// The clocks of a controller go at another rate, and perhaps show another time of day.
+    /// A controller's clock drifts or jumps.
     pub(crate) clock: u64,
     /// The Lease is out of reach of one controller for a while.
     pub(crate) unreachable: u64,
-    /// A request about the Lease is lost, or its answer.
+    /// A Lease request or response is dropped.
     pub(crate) lose_api: u64,
-    /// A request about the Lease takes long, or its answer.
+    /// A Lease request or response is delayed.
     pub(crate) slow_api: u64,
-    /// Somebody else holds the Lease for a while.
+    /// A foreign holder takes the Lease.
     pub(crate) stranger: u64,
-    /// Somebody writes on the Lease what changes nothing.
+    /// An unrelated write bumps the Lease's resource version.
     pub(crate) annotate: u64,
     /// The Lease is deleted, or restored from a copy.
     pub(crate) forget: u64,
@@ -56,7 +55,7 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    /// A mixture that differs from seed to seed: some faults are often, some are not there at all.
+    /// Picks random rates, and disables about a third of the faults.
     pub(crate) fn of(rng: &mut Rng) -> Faults {
         let mut rate = |often: u64| if rng.one_in(3) { 0 } else { often * (1 + rng.below(8)) };
         Faults {
@@ -86,7 +85,7 @@ impl Faults {
         }
     }
 
-    /// Puts a message on its way.
+    /// Enqueues a message, subject to loss, duplication and reordering.
     pub(crate) fn carry<T: Clone>(self, rng: &mut Rng, way: &mut VecDeque<T>, message: T) {
         if rng.one_in(self.lose) {
             return;

@@ -1,5 +1,4 @@
-//! The Lease at the API server: a write names uid and resourceVersion. Requests are slow or lost, before or after the
-//! write takes effect, and answers come late. Others delete it, restore a copy of it, hold it or write on it.
+//! The simulated Lease has optimistic concurrency, delayed and dropped requests, and foreign writers.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +7,10 @@ use testkit::Rng;
 
 use super::faults::Faults;
 
-/// What is asked.
 #[derive(Clone, Debug)]
 pub(crate) enum Request {
-    /// Read it.
     Read,
-    /// Write this over what has this uid and this version; none: make it. No version: over whatever is there.
+    /// Updates the Lease with this UID and resource version (unconditionally if empty), or creates it if `None`.
     Write(Record, Option<(String, String)>),
 }
 
@@ -33,26 +30,25 @@ struct Call {
     back: u64,
 }
 
-/// The Lease and the requests about it.
 #[derive(Debug, Default)]
 pub(crate) struct Lease {
     held: Option<Observed>,
     version: u64,
     uids: u64,
-    /// What it said before, for those who restore it.
+    /// Earlier records, for restores.
     copies: Vec<Record>,
     calls: Vec<Call>,
-    /// Answers on their way, by request.
+    /// Responses in flight, by request number.
     answers: BTreeMap<u64, (u64, Input)>,
     last_call: u64,
-    /// Writes that somebody else had come before.
+    /// Lease writes that failed with a conflict.
     pub(crate) conflicts: u64,
-    /// Whether its counter of epochs was ever lost or set back: from then on only agents know which epochs there were.
+    /// Whether the epoch counter was ever deleted or rolled back.
     pub(crate) forgot: bool,
 }
 
 impl Lease {
-    /// Made beforehand, without a holder, as an installation does.
+    /// Returns a Lease without a holder, as the chart creates it.
     pub(crate) fn made() -> Lease {
         let mut lease = Lease::default();
         lease.store(None, Record::default());
@@ -86,7 +82,7 @@ impl Lease {
         }
     }
 
-    /// Sends a request and gives its number. `reachable`: it gets there at all.
+    /// Sends a request and returns its number.
     pub(crate) fn send(&mut self, now: u64, request: Request, reachable: bool, rng: &mut Rng, faults: Faults) -> u64 {
         self.last_call += 1;
         let way = |rng: &mut Rng| if rng.one_in(faults.slow_api) { rng.below(1_500) } else { 1 + rng.below(8) };
@@ -101,7 +97,7 @@ impl Lease {
         self.last_call
     }
 
-    /// Does what has arrived.
+    /// Processes the requests that have arrived.
     pub(crate) fn turn(&mut self, now: u64) -> bool {
         let mut due: Vec<Call> = self.calls.extract_if(.., |call| call.arrives <= now).collect();
         due.sort_by_key(|call| (call.arrives, call.number));
@@ -121,7 +117,6 @@ impl Lease {
         busy
     }
 
-    /// The answer to a request, if it is there.
     pub(crate) fn answer(&mut self, now: u64, number: u64) -> Option<Input> {
         let (back, _) = self.answers.get(&number)?;
         if *back > now {
@@ -130,24 +125,23 @@ impl Lease {
         self.answers.remove(&number).map(|(_, answer)| answer)
     }
 
-    /// What whoever waits for a request in vain makes of it.
+    /// Returns the elector input for a timed-out request.
     pub(crate) fn no_answer(is_read: bool) -> Input {
         if is_read { Input::Read(Err(Failed)) } else { Input::Written(Err(WriteFailed::Unknown)) }
     }
 
-    /// When something next arrives.
+    /// Returns the time of the next scheduled event.
     pub(crate) fn next_at(&self) -> Option<u64> {
         let answers = self.answers.values().map(|(back, _)| *back);
         self.calls.iter().map(|call| call.arrives).chain(answers).min()
     }
 
-    /// Somebody deletes it.
     pub(crate) fn delete(&mut self) {
         self.held = None;
         self.forgot = true;
     }
 
-    /// Somebody restores what it said at an earlier time.
+    /// Restores a random earlier record.
     pub(crate) fn restore(&mut self, rng: &mut Rng) {
         if self.copies.is_empty() {
             return;
@@ -158,7 +152,7 @@ impl Lease {
         self.forgot = true;
     }
 
-    /// Somebody else takes it, for a while.
+    /// Gives the Lease to a foreign holder.
     pub(crate) fn hold(&mut self, rng: &mut Rng) {
         let Some(Observed { uid, record, .. }) = self.held.clone() else { return };
         let lease_ms = 1_000 * (1 + rng.below(3));
@@ -167,7 +161,7 @@ impl Lease {
         self.store(Some(uid), record);
     }
 
-    /// Somebody writes on it what is no business of ours.
+    /// Bumps the resource version without changing the record.
     pub(crate) fn annotate(&mut self) {
         if let Some(Observed { uid, record, .. }) = self.held.clone() {
             self.store(Some(uid), record);

@@ -1,36 +1,34 @@
-//! Who acted in which epoch, and what must hold of all controllers together.
+//! The ledger records which controller acted in each epoch, and asserts the election invariants.
 
 use std::collections::BTreeMap;
 
-/// The ledger, and what was counted on the way.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     acted: BTreeMap<u64, u64>,
     last: Option<u64>,
-    /// A leader began with a part of its world held back.
+    /// A controller became leader while its updates were paused.
     pub(crate) blind: bool,
-    /// Another controller acted than the one before.
+    /// Changes of the acting leader.
     pub(crate) changes: u64,
-    /// Views that were not as new as the API server when their controller was to lead.
+    /// Promotions that had to wait for stale watch caches.
     pub(crate) held_back: u64,
-    /// How often a leader heard of an agent that is beyond it.
+    /// Reports of an agent that is ahead of its leader.
     pub(crate) overtaken: u64,
-    /// Leaders that found that they could not renew in time.
+    /// Leaders that missed the renew deadline.
     pub(crate) unsure: u64,
-    /// Times at which a controller was in office, or thought so, while another one was.
+    /// Turns in which two controllers considered themselves leader.
     pub(crate) overlaps: u64,
 }
 
 impl Ledger {
-    /// A controller sends something that only a leader may send. `forgot`: the counter of epochs was lost.
+    /// Records a leader-only message. An epoch has one leader unless the epoch counter was reset (`forgot`).
     pub(crate) fn acts(&mut self, controller: u64, epoch: u64, forgot: bool) {
         let first = *self.acted.entry(epoch).or_insert(controller);
         assert!(first == controller || forgot, "controllers {first} and {controller} both act in epoch {epoch}");
         self.changes += u64::from(self.last.replace(controller).is_some_and(|last| last != controller));
     }
 
-    /// These controllers act at this moment, each as far as its own clock says. `alike`: no two clocks differ by more than the
-    /// lease duration does from the renew deadline.
+    /// Records the current leaders. There is at most one if clock drift is within bounds (`alike`).
     pub(crate) fn in_office(&mut self, leaders: &[u64], alike: bool, forgot: bool) {
         assert!(
             leaders.len() < 2 || !alike || forgot,

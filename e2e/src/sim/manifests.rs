@@ -1,4 +1,4 @@
-//! Random objects of a small, crowded cluster with two fleets, and the ones that nobody ever touches.
+//! This module generates the objects and random edits of a small cluster with two fleets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,20 +8,18 @@ use serde_json::{Value, json};
 use testkit::Rng;
 use translate::{FleetName, FleetSettings, Object, Settings};
 
-/// The objects of a cluster.
 pub(crate) type Objects = BTreeMap<ObjectRef, Arc<Object>>;
 
-/// Namespaces whose Ingresses use the class of the first fleet, and of the second. They never mix, so a name of the
-/// other fleet's namespaces in an agent is a leak.
+/// The namespaces of each fleet. They are disjoint, so that a leak between fleets is detectable.
 pub(crate) const NAMESPACES: [[&str; 2]; 2] = [["a-1", "a-2"], ["b-1", "b-2"]];
 /// A Service whose routes kill the simulated proxy while it loads them.
 pub(crate) const DEADLY: &str = "deadly";
 /// A Service whose routes the simulated proxy cannot build.
 pub(crate) const UNBUILT: &str = "unbuilt";
-/// The Ingress of every namespace that nobody edits or deletes.
+/// The Ingress in each namespace that is never deleted.
 pub(crate) const KEPT: &str = "kept";
 
-/// What stands before the mark in a path of a kept Ingress.
+/// The path prefix of the edit counter (the mark) in a kept Ingress.
 const MARK: &str = "mark-";
 
 /// The fleets, in the order of [`NAMESPACES`].
@@ -29,14 +27,13 @@ pub(crate) fn fleets() -> [FleetName; 2] {
     [Settings::local(80, 443).default_fleet, FleetName::new("edge", "second")]
 }
 
-/// Settings with both fleets.
 pub(crate) fn settings() -> Settings {
     let mut settings = Settings::local(80, 443);
     settings.fleets.insert(fleets()[1].clone(), FleetSettings { http_port: 8080, https_port: 8443 });
     settings
 }
 
-/// What is there at the start and stays.
+/// Returns the initial objects.
 pub(crate) fn first() -> Objects {
     let mut objects = Objects::new();
     put(&mut objects, class());
@@ -54,7 +51,7 @@ pub(crate) fn first() -> Objects {
     objects
 }
 
-/// One edit: a few objects come, change or go.
+/// Creates, updates or deletes a few objects.
 pub(crate) fn edit(rng: &mut Rng, objects: &mut Objects, poison: bool, mark: &mut u64) {
     for _ in 0..1 + rng.below(4) {
         let fleet = rng.index(2);
@@ -93,24 +90,24 @@ pub(crate) fn edit(rng: &mut Rng, objects: &mut Objects, poison: bool, mark: &mu
     }
 }
 
-/// An edit whose only effect is new members for a Service that is always referred to.
+/// Changes only the members of the kept Service.
 pub(crate) fn move_kept(objects: &mut Objects, namespace: &str, mark: &mut u64) {
     *mark += 1;
     put(objects, slice(namespace, "kept", &[address(*mark)]));
 }
 
-/// An edit of the Ingress that is always there.
+/// Changes a path of the kept Ingress.
 pub(crate) fn touch_kept(objects: &mut Objects, fleet: usize, namespace: &str, mark: &mut u64) {
     *mark += 1;
     put(objects, kept(fleet, namespace, *mark));
 }
 
-/// The address that says which edit it came with. Marks grow.
+/// Encodes a mark as an address.
 fn address(mark: u64) -> Value {
     json!(format!("10.1.{}.{}", mark / 250, 1 + mark % 250))
 }
 
-/// The mark of an address and port; none if it has none.
+/// Decodes the mark from an `address:port`.
 pub(crate) fn mark_of_member(member: &str) -> Option<u64> {
     let (address, _) = member.strip_prefix("10.1.")?.split_once(':')?;
     let (high, low) = address.split_once('.')?;
@@ -194,8 +191,7 @@ fn secret(namespace: &str, name: &str, content: usize) -> Value {
         "metadata": {"name": name, "namespace": namespace}, "stringData": {"tls.crt": chain, "tls.key": key}})
 }
 
-/// Three self-signed certificates with their keys, made once for the simulation (`openssl req -x509`) and used nowhere
-/// else. Files, because a key made at run time would differ from run to run, and so would everything that follows.
+/// Self-signed test certificates and keys. Generating them at run time would break determinism.
 const PAIRS: [(&str, &str); 3] = [
     (include_str!("pairs/0.crt"), include_str!("pairs/0.key")),
     (include_str!("pairs/1.crt"), include_str!("pairs/1.key")),

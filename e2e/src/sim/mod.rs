@@ -1,10 +1,8 @@
-//! The simulation: one seed drives the shipped election, watches, gates, engine, hub, sessions and agents through everything
-//! that may go wrong, in virtual milliseconds, without a socket, a thread or a real clock.
+//! The simulation drives the production controller and agent state machines through seeded faults in virtual time.
 //!
-//! What must always hold is asserted at every step (an agent never goes back, never holds a name that leads nowhere, a
-//! resource of another fleet, or a configuration without a route that nobody removed; no two controllers act in one epoch).
-//! When the faults stop, one controller must come to lead, every agent must come to hold the desired state byte for byte, and
-//! the desired state must be that of a cold start.
+//! Every step asserts safety: an agent never rolls back, holds a dangling reference or another fleet's resource, or
+//! loses a route that was not deleted, and no two controllers act in one epoch. Once faults stop, one controller must
+//! lead, and every agent must converge byte for byte on what a cold start produces.
 
 mod api;
 mod candidate;
@@ -44,42 +42,41 @@ pub struct Simulation {
     faults: Faults,
     poison: bool,
     objects: Objects,
-    /// Counts the edits of what can be told from each other in their order.
+    /// The edit counter, embedded in objects to detect rollbacks.
     mark: u64,
     control: Control,
     nodes: Vec<Node>,
     readings: Readings,
-    /// Messages carried.
     messages: u64,
 }
 
-/// What happened in a run. A run in which nothing of it happens proves nothing.
+/// Coverage counters, which show that a run exercised the interesting cases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Messages carried.
+    /// Messages sent to agents.
     pub messages: u64,
-    /// Configuration journals that were written anew while their agent ran.
+    /// Completed journal compactions.
     pub compactions: u64,
-    /// How often another controller acted than the one before.
+    /// Changes of the acting leader.
     pub leader_changes: u64,
-    /// Promotions that waited for a view that was older than the API server.
+    /// Promotions that had to wait for stale watch caches.
     pub held_back: u64,
-    /// Leaders that could not renew in time.
+    /// Leaders that missed the renew deadline.
     pub unsure: u64,
-    /// Turns in which two controllers led by their own clocks.
+    /// Turns in which two controllers considered themselves leader.
     pub overlaps: u64,
-    /// Writes of the Lease that somebody else had come before.
+    /// Lease writes that failed with a conflict.
     pub conflicts: u64,
-    /// How often a leader heard of an agent that is beyond it.
+    /// Reports of an agent that is ahead of its leader.
     pub overtaken: u64,
-    /// Agents that were sent to another controller.
+    /// Redirects to another controller.
     pub redirected: u64,
-    /// Agents that had to wait at a controller that does not lead.
+    /// Connections that waited at a follower.
     pub parked: u64,
 }
 
 impl Tally {
-    /// Each count with its name.
+    /// Returns each counter with its name.
     pub fn counts(&self) -> [(&'static str, u64); 10] {
         [
             ("messages carried", self.messages),
@@ -112,7 +109,7 @@ impl std::ops::AddAssign for Tally {
 }
 
 impl Simulation {
-    /// A run whose every step follows from the seed.
+    /// Creates a deterministic simulation.
     pub fn new(seed: u64) -> Simulation {
         let mut rng = Rng::new(seed);
         let faults = Faults::of(&mut rng);
@@ -125,10 +122,10 @@ impl Simulation {
         Simulation { now, rng, faults, poison, objects, mark: 0, control, nodes, readings, messages: 0 }
     }
 
-    /// Faults and edits for so many turns, then peace until everything agrees.
+    /// Injects faults and edits for `turns` turns, and then waits for convergence.
     ///
     /// # Errors
-    /// What still differs after `limit_ms` of virtual time without faults.
+    /// Describes what has not converged after `limit_ms` of virtual time.
     pub fn run(mut self, turns: u64, limit_ms: u64) -> Result<Simulation, String> {
         for _ in 0..turns {
             self.now += 1 + self.rng.below(40);
@@ -142,7 +139,7 @@ impl Simulation {
         Ok(self)
     }
 
-    /// What happened.
+    /// Returns the coverage counters.
     pub fn tally(&self) -> Tally {
         let ledger = &self.control.ledger;
         let of_nodes = |count: fn(&Node) -> u64| self.nodes.iter().map(count).sum();
@@ -191,7 +188,7 @@ impl Simulation {
         self.control.inject_faults(now, &mut self.rng, faults);
     }
 
-    /// One turn of everything that can move. Gives whether anything did.
+    /// Runs one turn and returns whether anything happened.
     fn turn(&mut self) -> bool {
         let mut busy = self.control.turn(self.now, &mut self.rng, self.faults, &self.objects);
         for at in 0..self.nodes.len() {
@@ -213,7 +210,7 @@ impl Simulation {
         nodes[at].turn(now, rng, *faults, readings) || busy
     }
 
-    /// What the controller's end of a stream does.
+    /// Runs the controller's end of a stream.
     fn serve(&mut self, at: usize) -> bool {
         let Simulation { now, rng, faults, nodes, readings, control, messages, .. } = self;
         let (now, faults, forgot) = (*now, *faults, control.lease.forgot);
@@ -233,7 +230,7 @@ impl Simulation {
         let step = |candidate: &Candidate, server: &mut ServerSession, input| {
             candidate.pipeline.with(&fleet, |fleet| server.step(now, input, fleet))
         };
-        // What a session is told of its controller comes before anything else.
+        // A role change takes priority over all other inputs.
         if stream.told != candidate.role && stream.server.closed().is_none() {
             stream.told = candidate.role.clone();
             let input = server_session::Input::Role(stream.told.clone());
@@ -276,7 +273,7 @@ impl Simulation {
         busy
     }
 
-    /// A pod goes where it was sent to, or to any controller.
+    /// Connects a pod to its redirect target or to a random controller.
     fn connect(&mut self, at: usize) {
         let Simulation { now, rng, nodes, control, .. } = self;
         let node = &mut nodes[at];
@@ -293,7 +290,7 @@ impl Simulation {
         node.connect(*now, number, ServerSession::new(agent, role.clone(), *now), role);
     }
 
-    /// Ends the faults and waits for agreement.
+    /// Clears the faults and waits for convergence.
     fn settle(&mut self, limit_ms: u64) -> Result<(), String> {
         self.faults = Faults::default();
         self.control.heal(self.now, &mut self.rng);
@@ -323,7 +320,7 @@ impl Simulation {
         }
     }
 
-    /// Edits until the desired configuration of a fleet is another one.
+    /// Edits until the fleet's desired version changes.
     fn change(&mut self, fleet: &translate::FleetName) {
         let before = self.desired(fleet);
         for edits in 0.. {
@@ -358,7 +355,7 @@ impl Simulation {
         let mut world = translate::World::new(manifests::settings());
         self.objects.values().for_each(|object| world.apply(&translate::Change::Put(object.clone())));
         let cold = translate::translate(&world);
-        // Whoever follows has translated the same.
+        // Followers must have the same translation.
         let differs = |candidate: &Candidate| {
             let difference = candidate.pipeline.differs_from(&cold)?;
             Some(format!("controller {}: {difference}", candidate.number))
@@ -367,7 +364,7 @@ impl Simulation {
     }
 }
 
-/// Whether only a leader may say this.
+/// Returns whether only a leader may send this message.
 fn is_act(message: &ControllerMessage) -> bool {
     matches!(
         message.message,
@@ -375,7 +372,7 @@ fn is_act(message: &ControllerMessage) -> bool {
     )
 }
 
-/// A transfer begins only when the one before was answered or called off.
+/// Asserts that a transfer starts only after the previous one was acknowledged or aborted.
 fn one_at_a_time(message: &ControllerMessage, unanswered: &mut bool) {
     match message.message {
         Some(ToAgent::Begin(_)) => {

@@ -31,9 +31,7 @@ const COMPACTION_MS: u64 = 400;
 
 /// A stream to one of the controllers, with the session at its other end.
 pub(crate) struct Stream {
-    /// Which controller.
     pub(crate) controller: u64,
-    /// The controller's session.
     pub(crate) server: ServerSession,
     /// On their way to the agent.
     pub(crate) down: VecDeque<ControllerMessage>,
@@ -52,7 +50,6 @@ pub(crate) struct Stream {
     pub(crate) unanswered: bool,
 }
 
-/// A pod.
 pub(crate) struct Node {
     /// Its fleet, by number.
     pub(crate) fleet: usize,
@@ -60,18 +57,16 @@ pub(crate) struct Node {
     pub(crate) name: Arc<str>,
     agent: Agent,
     volume: Volume,
-    /// Its proxy.
     pub(crate) proxy: Proxy,
-    /// Its stream, if it has one.
     pub(crate) stream: Option<Stream>,
     answers: VecDeque<(u64, Input)>,
     /// The journal that is being written anew, as which and from how much, and when that is done.
     compaction: Option<(u64, Arc<str>, u64)>,
-    /// Journals that were put in their place while the agent ran.
+    /// Completed journal compactions.
     pub(crate) compactions: u64,
-    /// How often it was sent to another controller.
+    /// Redirects to another controller.
     pub(crate) redirected: u64,
-    /// How often it had to wait at a controller that does not lead.
+    /// Connections that waited at a follower.
     pub(crate) parked: u64,
     /// The controller that it was sent to.
     pub(crate) sent_to: Option<u64>,
@@ -140,12 +135,10 @@ impl Node {
         node
     }
 
-    /// The name of its fleet.
     pub(crate) fn fleet_name(&self) -> FleetName {
         super::manifests::fleets()[self.fleet].clone()
     }
 
-    /// What it applied last.
     pub(crate) fn applied(&self) -> Option<Version> {
         self.applied
     }
@@ -231,7 +224,7 @@ impl Node {
         self.answers.push_back((now + 1, Input::Up(self.proxy.config())));
     }
 
-    /// When it next does something by itself.
+    /// Returns the time of the next scheduled event.
     pub(crate) fn next_at(&self) -> u64 {
         let answers = self.answers.iter().map(|(at, _)| *at).min();
         let hello = self.waiting.as_ref().map(|(at, ..)| at + HELLO_WAIT_MS);
@@ -249,7 +242,7 @@ impl Node {
             .unwrap_or(u64::MAX)
     }
 
-    /// One turn. Gives whether anything happened.
+    /// Runs one turn and returns whether anything happened.
     pub(crate) fn turn(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) -> bool {
         self.look();
         if let Some(at) = self.starts_at {

@@ -1,4 +1,4 @@
-//! From what the watches tell to the fleets, as the shipped worker does: gates, translation, hub.
+//! The pipeline passes watch events through the mass-deletion guard and translation to the fleets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,12 +15,10 @@ use translate::{Change, FleetName, Translation};
 
 use super::{api, manifests};
 
-/// How many objects of each kind were in force: what a controller remembers of its last life.
+/// The object count per kind that a controller persists across restarts.
 pub(crate) type SavedCounts = BTreeMap<String, usize>;
 
-/// One controller's pipeline.
 pub(crate) struct Pipeline {
-    /// Its fleets.
     pub(crate) publisher: Publisher,
     gates: DeletionGuard,
     translator: Translator,
@@ -28,7 +26,6 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    /// A pipeline that has seen nothing yet, in no epoch.
     pub(crate) fn new(saved_counts: &SavedCounts) -> Pipeline {
         let before = |kind: &str| Baseline { objects: saved_counts.get(kind).copied().unwrap_or(0) };
         Pipeline {
@@ -39,12 +36,12 @@ impl Pipeline {
         }
     }
 
-    /// Whether something is held back by the shrink guard.
+    /// Returns whether the mass-deletion guard has paused updates.
     pub(crate) fn is_held(&self) -> bool {
         self.gates.paused().is_some()
     }
 
-    /// Takes in what the watches tell, as one step. Gives what is to be remembered from now on.
+    /// Processes a batch of watch output, and returns the counts to persist, if any.
     pub(crate) fn take(&mut self, own_ms: u64, outs: Vec<(&'static str, Out)>) -> Option<SavedCounts> {
         let mut passed = Vec::new();
         for (part, out) in outs {
@@ -77,22 +74,20 @@ impl Pipeline {
         self.gates.due(own_ms)
     }
 
-    /// When [`Pipeline::due`] has something to say, by its own clock.
+    /// Returns the local time of the next relist.
     pub(crate) fn next_own_ms(&self) -> Option<u64> {
         self.gates.list_again_at()
     }
 
-    /// One step with a fleet.
     pub(crate) fn with<T>(&self, fleet: &FleetName, step: impl FnOnce(&mut Fleet) -> T) -> T {
         self.publisher.fleets.get(fleet).expect("both fleets are declared").with(step)
     }
 
-    /// Why the desired state is not what a cold start gives; nothing when it is. What is quarantined is left aside on both
-    /// sides.
+    /// Describes how the desired state differs from a cold start, ignoring quarantined resources.
     pub(crate) fn differs_from(&self, cold: &Translation) -> Option<String> {
         for (name, wanted) in &cold.fleets {
             let difference = self.with(name, |fleet| {
-                // What killed a proxy stands as claims only; a cold start learns of it from the agents.
+                // A cold start learns about quarantined resources only from the agents.
                 let wants = wanted.resources.values().map(|r| (convert::key(&r.id), r.bytes.clone()));
                 let wants: BTreeMap<Key, Bytes> = wants.collect();
                 let quarantined: BTreeSet<Key> =

@@ -1,4 +1,4 @@
-//! A volume and a `scalwsd` in memory. The volume outlives both the agent and the proxy.
+//! This module simulates `scalwsd` and its volume, which outlives both the agent and the proxy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,23 +13,21 @@ use push::Version;
 
 use super::manifests::{DEADLY, UNBUILT};
 
-/// The files of a volume.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Volume {
     config: Vec<u8>,
-    /// A configuration journal that is not in its place yet, perhaps half of one.
+    /// The temporary, possibly partial, output of a compaction.
     beside: Option<Vec<u8>>,
     members: Vec<u8>,
-    /// The key files.
     pub(crate) keys: BTreeMap<Digest, Bytes>,
-    /// Whether writes find no room.
+    /// Whether writes fail for lack of space.
     pub(crate) full: bool,
 }
 
 impl Volume {
-    /// What an agent finds when it starts.
+    /// Returns what an agent reads at startup.
     pub(crate) fn image(&mut self) -> VolumeImage {
-        // As the shipped one does when it is opened.
+        // Opening a real volume also discards the temporary file.
         self.beside = None;
         VolumeImage {
             config: self.config.clone(),
@@ -45,7 +43,7 @@ impl Volume {
         }
     }
 
-    /// Writes half of an append, as a death in the middle leaves it.
+    /// Writes half of an append, as a crash would.
     pub(crate) fn tear(&mut self, effect: &Effect) {
         if let Effect::Append { file, lines } = effect {
             let half = lines.len() / 2;
@@ -53,7 +51,7 @@ impl Volume {
         }
     }
 
-    /// Writes the configuration journal anew, beside the old one, or as much of it as a death in the middle leaves.
+    /// Writes the compacted journal to the temporary file, or only `half` of it.
     pub(crate) fn compact(&mut self, journal: &str, settled: u64, half: bool) {
         self.beside = None;
         if self.full {
@@ -67,13 +65,13 @@ impl Volume {
         self.beside = Some(new);
     }
 
-    /// Puts it in the place of the old one: its length, or nothing if there is none.
+    /// Renames the temporary file into place and returns its length.
     pub(crate) fn adopt(&mut self) -> Option<u64> {
         self.config = self.beside.take()?;
         Some(self.config.len() as u64)
     }
 
-    /// Does an effect on files: whether it worked, or nothing if it is none.
+    /// Performs a file effect and returns whether it succeeded, or `None` for other effects.
     pub(crate) fn perform(&mut self, effect: &Effect) -> Option<bool> {
         let full = self.full;
         match effect {
@@ -104,10 +102,10 @@ impl Volume {
     }
 }
 
-/// What a body names and does, read once for each leaf.
+/// The properties of a decoded resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reading {
-    /// The resources it names.
+    /// The resources it refers to.
     pub(crate) names: Vec<Key>,
     /// Loading it kills the proxy.
     pub(crate) deadly: bool,
@@ -117,11 +115,11 @@ pub(crate) struct Reading {
     pub(crate) set: Option<Arc<str>>,
 }
 
-/// Readings by leaf, and what the pods of a run have to agree on.
+/// State shared by all pods, including a cache of decoded resources.
 #[derive(Debug, Default)]
 pub(crate) struct Readings {
     by_leaf: BTreeMap<Digest, Arc<Reading>>,
-    /// The root of every version that somebody applied, by fleet: one version is one configuration.
+    /// The root of each applied version per fleet, on which all pods must agree.
     pub(crate) roots: BTreeMap<(usize, Version), Digest>,
 }
 
@@ -168,20 +166,18 @@ fn read(key: &Key, body: &Bytes) -> Reading {
     reading
 }
 
-/// A `scalwsd` as far as the agent sees it.
+/// A model of the admin API of `scalwsd`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Proxy {
     starts: u64,
     journal: Option<String>,
     commit: u64,
-    /// What it runs.
+    /// The active resources.
     pub(crate) state: BTreeMap<Key, Bytes>,
-    /// Its member sets.
     pub(crate) sets: BTreeMap<Arc<str>, MemberSet>,
     not_live: Vec<NotLive>,
     /// Whether it refuses every configuration as a whole.
     pub(crate) refuses: bool,
-    /// How often it died while it loaded something.
     pub(crate) crashes: u64,
 }
 
@@ -258,10 +254,7 @@ impl Proxy {
         Some((state, puts))
     }
 
-    /// `POST /v1/reload`.
-    ///
-    /// # Errors
-    /// `Gone` when it died on something deadly.
+    /// `POST /v1/reload`. A deadly resource crashes the proxy.
     pub(crate) fn reload(
         &mut self,
         volume: &Volume,
@@ -299,10 +292,7 @@ impl Proxy {
         digest
     }
 
-    /// PATCH of a member set.
-    ///
-    /// # Errors
-    /// `Conflict` when the base is another.
+    /// PATCH of a member set, which conflicts if `base` does not match.
     pub(crate) fn patch(
         &mut self,
         set: Arc<str>,

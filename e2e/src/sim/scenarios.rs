@@ -1,4 +1,4 @@
-//! What is tried by itself, without other faults: each scenario is one thing that happens to a cluster at peace.
+//! Each scenario injects one specific fault into a converged cluster, and fails or panics on a violation.
 
 use super::api::List;
 use super::control::Control;
@@ -7,13 +7,12 @@ use std::collections::BTreeSet;
 
 use super::{Faults, Simulation};
 
-/// Virtual milliseconds in which any scenario comes to rest.
+/// The convergence timeout in virtual milliseconds.
 const AGREE_MS: u64 = 120_000;
-/// A handover without faults is over before the first heartbeat could repair it, in virtual milliseconds.
+/// The handover deadline, which is before the first heartbeat could repair anything.
 const HANDOVER_MS: u64 = 4_500;
 
 impl Simulation {
-    /// Turns for so many virtual milliseconds.
     fn pass(&mut self, ms: u64) {
         let end = self.now + ms;
         while self.now < end {
@@ -30,10 +29,7 @@ impl Simulation {
         }
     }
 
-    /// A configuration that one proxy refuses for good is sent to it once, and the next one that it can use is taken.
-    ///
-    /// # Errors
-    /// What differs in the end. Panics when the refused bytes come again.
+    /// Checks that a permanently rejected configuration is sent only once, and that the next one is applied.
     pub fn refused_bytes_stay_refused(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         let fleet = manifests::fleets()[0].clone();
@@ -45,10 +41,7 @@ impl Simulation {
         self.settle(AGREE_MS)
     }
 
-    /// While one agent's reload hangs, a member change must still reach its proxy.
-    ///
-    /// # Errors
-    /// When it does not within five seconds.
+    /// Checks that a member update reaches a proxy within five seconds while its reload hangs.
     pub fn members_pass_a_stuck_reload(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         let (namespace, fleet) = (NAMESPACES[0][0], manifests::fleets()[0].clone());
@@ -68,16 +61,13 @@ impl Simulation {
         Err("a member change waited for a configuration".to_owned())
     }
 
-    /// While one agent's reload hangs, a new configuration must still reach the others of its fleet.
-    ///
-    /// # Errors
-    /// When it does not within two seconds.
+    /// Checks that a configuration reaches the other agents within two seconds while one reload hangs.
     pub fn others_pass_a_stuck_reload(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         let fleet = manifests::fleets()[0].clone();
         self.nodes[0].reload_ms = 9_000;
         self.change(&fleet);
-        // Until the one is stuck in it, and then another one.
+        // Make the second change once the first agent is stuck.
         self.pass(500);
         self.change(&fleet);
         self.pass(2_000);
@@ -88,10 +78,7 @@ impl Simulation {
         Err("one agent that does not answer holds up the other one of its fleet".to_owned())
     }
 
-    /// What a volume without room kept from being applied is tried again, though nothing else happens.
-    ///
-    /// # Errors
-    /// What differs in the end.
+    /// Checks that a push that failed on a full volume is retried without another change.
     pub fn transient_failures_are_retried(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         self.nodes[0].set_full(true);
@@ -101,10 +88,7 @@ impl Simulation {
         self.settle(AGREE_MS)
     }
 
-    /// Edits without any fault: a pool comes after its members and goes before them.
-    ///
-    /// # Errors
-    /// What differs in the end. Panics on what came too early or went too late.
+    /// Checks that a pool is added after its members and removed before them.
     pub fn routes_and_members_come_and_go_in_order(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         self.nodes.iter_mut().for_each(|node| node.calm = true);
@@ -115,10 +99,7 @@ impl Simulation {
         self.settle(AGREE_MS)
     }
 
-    /// A new leader brings every agent up to date by what their Hellos say, also to what changed and went meanwhile.
-    ///
-    /// # Errors
-    /// What differs once that must be done.
+    /// Checks that a new leader updates every agent from its Hello, including changes made during the failover.
     pub fn a_handover_waits_for_no_heartbeat(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         self.fail_over();
@@ -142,7 +123,6 @@ impl Simulation {
         self.cut_all();
     }
 
-    /// Until there is a leader again.
     fn until_led(&mut self) -> Result<(), String> {
         let end = self.now + 2 * Control::WAIT_MS;
         while self.control.leader().is_none() {
@@ -154,10 +134,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// All lists of a new leader break off, and the next ones show a part of what was in force: nothing of the rest goes away.
-    ///
-    /// # Errors
-    /// What differs in the end. Panics when a route is gone.
+    /// Checks that a new leader deletes nothing when its lists are incomplete.
     pub fn a_new_leader_does_not_believe_a_short_list(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         self.fail_over();
@@ -170,7 +147,7 @@ impl Simulation {
             Ok::<u64, String>(number)
         };
         let number = silent(self, true)?;
-        // Its lists answer what is asked of it at its promotion only when they begin after that.
+        // Only a list that starts after the promotion proves the cache current.
         let end = self.now + Control::WAIT_MS;
         while self.now < end && self.control.running().all(|process| process.stands().is_none()) {
             self.pass(5);
@@ -180,14 +157,14 @@ impl Simulation {
         if let Some(process) = self.control.get_mut(number) {
             process.watches.break_off(own_ms, &mut self.rng);
             process.watches.set_next("Ingress", List::Empty);
-            // Either alone, so that the guard of each kind is looked at.
+            // Vary the kinds so that each guard is exercised.
             if self.rng.one_in(2) {
                 process.watches.set_next("Service", List::Part(0));
             }
         }
         silent(self, false)?;
         self.pass(500);
-        // What is seen to happen to a kind that is held back is no list of it.
+        // A watch event must not resume a paused kind.
         for (fleet, namespaces) in NAMESPACES.iter().enumerate() {
             manifests::touch_kept(&mut self.objects, fleet, namespaces[0], &mut self.mark);
         }
@@ -195,7 +172,6 @@ impl Simulation {
         self.settle(AGREE_MS)
     }
 
-    /// A change of everything that is always there.
     fn touch_all(&mut self) {
         for (fleet, namespaces) in NAMESPACES.iter().enumerate() {
             for namespace in namespaces {
@@ -205,11 +181,7 @@ impl Simulation {
         }
     }
 
-    /// The watches of those who follow show nothing for a while, and the leader dies: the next one serves nothing before it has
-    /// seen what every agent has.
-    ///
-    /// # Errors
-    /// What differs in the end. Panics when an agent goes back.
+    /// Checks that a follower with stalled watches pushes nothing until it has caught up.
     pub fn a_new_leader_first_learns_what_it_missed(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         let leader = self.control.leader().map(|process| process.number).ok_or("nobody leads")?;
@@ -222,10 +194,7 @@ impl Simulation {
         self.settle(AGREE_MS)
     }
 
-    /// Two controllers believe that they lead, and the agents come to either.
-    ///
-    /// # Errors
-    /// What differs in the end. Panics when an agent goes back.
+    /// Checks that no agent rolls back when two controllers consider themselves leader.
     pub fn a_deposed_leader_is_fenced(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         let deposed = self.control.leader().map(|process| process.number).ok_or("nobody leads")?;

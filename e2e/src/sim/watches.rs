@@ -1,4 +1,4 @@
-//! How one controller follows the API server: the shipped watch of each kind, at the end of a slow and broken line.
+//! This module connects the production watch state machines to the simulated API server over an unreliable network.
 
 use controller::source::cluster::{
     Class, Event, Failure, KINDS, KindWatch, Moment, Out, Pace, Request, RequestId, Version,
@@ -8,13 +8,13 @@ use testkit::Rng;
 use super::api::{self, Api, List};
 use super::faults::Faults;
 
-/// A list or a watch that is being answered.
+/// A list or watch in progress.
 #[derive(Debug)]
 struct Stream {
     id: RequestId,
-    /// When the answer begins.
+    /// When the response starts.
     at: u64,
-    /// How much of the log was told; none before the answer began.
+    /// The position in the event log, or `None` before the response starts.
     delivered: Option<usize>,
 }
 
@@ -24,20 +24,19 @@ struct Watched {
     watch: KindWatch,
     stream: Option<Stream>,
     look: Option<(RequestId, u64)>,
-    /// Everything up to this ticket has come.
+    /// The last completed resync ticket.
     agreed: u64,
-    /// The next list shows this.
+    /// How complete the next list is.
     next: List,
 }
 
-/// The watches of all kinds.
 #[derive(Debug)]
 pub(crate) struct Watches {
     watched: Vec<Watched>,
     last_ticket: u64,
     /// Lists take long.
     pub(crate) late: bool,
-    /// Nothing comes.
+    /// The API server sends nothing.
     pub(crate) silent: bool,
 }
 
@@ -46,7 +45,6 @@ fn moment(now_ms: u64, rng: &mut Rng) -> Moment {
 }
 
 impl Watches {
-    /// Of a controller that begins at this time of its own clock.
     pub(crate) fn new(own_ms: u64, late: bool, rng: &mut Rng) -> Watches {
         let watched = api::KINDS.map(|kind| {
             let known = KINDS.iter().find(|known| known.name == kind).expect("a kind that is followed");
@@ -56,12 +54,11 @@ impl Watches {
         Watches { watched: watched.into(), last_ticket: 0, late, silent: false }
     }
 
-    /// The next list of a kind shows this.
     pub(crate) fn set_next(&mut self, kind: &str, list: List) {
         self.watched.iter_mut().filter(|watched| watched.kind == kind).for_each(|watched| watched.next = list);
     }
 
-    /// Asks for proof that everything that there is has come: of one kind, or of all. Gives the ticket.
+    /// Requests a resync of one kind or of all, and returns its ticket.
     pub(crate) fn ask(&mut self, own_ms: u64, part: Option<&str>, rng: &mut Rng) -> u64 {
         self.last_ticket += 1;
         for watched in self.watched.iter_mut().filter(|watched| part.is_none_or(|part| part == watched.kind)) {
@@ -70,12 +67,12 @@ impl Watches {
         self.last_ticket
     }
 
-    /// Everything up to this ticket has come.
+    /// Returns the last ticket that all kinds have completed.
     pub(crate) fn seen(&self) -> u64 {
         self.watched.iter().map(|watched| watched.agreed).min().unwrap_or(u64::MAX)
     }
 
-    /// Whether something has not come yet.
+    /// Returns whether any event is undelivered.
     pub(crate) fn is_behind(&self, api: &Api) -> bool {
         let behind = |watched: &Watched| {
             let delivered = watched.stream.as_ref().and_then(|stream| stream.delivered);
@@ -84,12 +81,12 @@ impl Watches {
         self.watched.iter().any(behind)
     }
 
-    /// What breaks: a watch, or the version it goes on from. A list that begins then may show too little.
+    /// Breaks or expires watches at random. The following list may be incomplete.
     pub(crate) fn inject_faults(&mut self, own_ms: u64, rng: &mut Rng, faults: Faults) {
         for watched in &mut self.watched {
             if rng.one_in(faults.list) {
                 watched.next = match watched.kind {
-                    // The only kind of which there are always enough for the guard.
+                    // Only Services are always numerous enough to trigger the guard.
                     "Service" if rng.one_in(2) => List::Part(rng.index(64)),
                     _ => List::Empty,
                 };
@@ -101,14 +98,14 @@ impl Watches {
         }
     }
 
-    /// Every list that is under way breaks off.
+    /// Aborts every request in progress.
     pub(crate) fn break_off(&mut self, own_ms: u64, rng: &mut Rng) {
         for watched in &mut self.watched {
             watched.watch.failed(moment(own_ms, rng), Failure::new(Class::Broken, "broken"));
         }
     }
 
-    /// One turn: what the API server tells, and what comes of it.
+    /// Runs one turn, and returns whether anything happened along with the watches' output.
     pub(crate) fn turn(&mut self, now: u64, own_ms: u64, api: &Api, rng: &mut Rng) -> (bool, Vec<(&'static str, Out)>) {
         let (mut busy, mut outs) = (false, Vec::new());
         let wait = if self.late { 1_500 } else { 40 };
@@ -120,7 +117,7 @@ impl Watches {
             if !self.silent {
                 busy |= watched.look(now, own_ms, api, rng);
                 busy |= watched.listen(now, own_ms, api, rng);
-                // What it wants now is under way before it is looked at again.
+                // Send follow-up requests in the same turn.
                 watched.send(now, wait, rng);
             }
             for out in watched.watch.take() {
@@ -133,7 +130,7 @@ impl Watches {
         (busy, outs)
     }
 
-    /// When it next does something, in its own time and in virtual time.
+    /// Returns the next wake-up in local time and in virtual time.
     pub(crate) fn next_at(&self) -> (Option<u64>, Option<u64>) {
         let own = self.watched.iter().filter_map(|watched| watched.watch.wake_at()).min();
         let open = |stream: &&Stream| stream.delivered.is_none();
@@ -144,7 +141,7 @@ impl Watches {
 }
 
 impl Watched {
-    /// Gives up what is wanted no more and sends what is.
+    /// Cancels obsolete requests and sends new ones.
     fn send(&mut self, now: u64, wait: u64, rng: &mut Rng) {
         let id = self.watch.request().map(|(id, _)| id);
         if self.stream.as_ref().map(|stream| stream.id) != id {
@@ -191,7 +188,7 @@ impl Watched {
             }
             return true;
         };
-        // Each kind lags by itself.
+        // Each kind lags independently.
         if *delivered == log.len() || rng.one_in(3) {
             return *delivered < log.len();
         }

@@ -1,4 +1,4 @@
-//! One agent of the swarm: the shipped session over the shipped client, with a volume in memory and no proxy.
+//! A swarm agent runs the real session and gRPC client, with an in-memory volume and no proxy.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -25,7 +25,6 @@ use super::progress::Progress;
 use super::volume::MemoryVolume;
 use super::{manifest_set, naive};
 
-/// What an agent holds, and which serial each of its sets names.
 #[derive(Default)]
 struct Volume {
     stored: MemoryVolume,
@@ -35,12 +34,11 @@ struct Volume {
 }
 
 thread_local! {
-    /// Member roots by the root before and the digest of the set that changed. All agents go through the same states, and
-    /// 5,000 proxies on one machine must not cost what 5,000 machines would pay for themselves.
+    /// Caches member roots by previous root and changed set. All agents pass through the same states, and 5,000 of them
+    /// must fit on one machine.
     static ROOTS: RefCell<HashMap<(Digest, Digest), Digest>> = RefCell::default();
 }
 
-/// Roots that are remembered.
 const MOST_ROOTS: usize = 65_536;
 
 impl Volume {
@@ -49,8 +47,7 @@ impl Volume {
         self.stored.apply(transfer);
     }
 
-    /// Gives the serial that the set named before and the one that it names now; nothing when base or result are not as
-    /// they were promised.
+    /// Returns the set's old and new serial numbers, or `None` if the base or the digest does not match.
     fn change(&mut self, name: &Arc<str>, change: &MembersChange, digest: Prefix) -> Option<(u64, u64)> {
         if !self.stored.change(name, change, digest) {
             return None;
@@ -74,13 +71,13 @@ impl Volume {
     }
 }
 
-/// See the module.
+/// An agent's state across streams.
 pub(crate) struct SwarmAgent {
     number: usize,
     progress: Arc<Progress>,
     volume: Volume,
     member_root: Digest,
-    /// What the board is told once the answers are on their way.
+    /// Progress to record once the acknowledgements are sent.
     notes: Vec<Note>,
 }
 
@@ -89,7 +86,7 @@ enum Note {
     Members { was: u64, now: u64, sets: usize },
 }
 
-/// A member of a swarm with one controller after the other, whose addresses the supervisor knows.
+/// An enrolled agent that connects to whichever controller the supervisor runs.
 pub(super) struct Enrolled {
     member: SwarmAgent,
     supervisor: Arc<Supervisor>,
@@ -98,7 +95,6 @@ pub(super) struct Enrolled {
 }
 
 impl Enrolled {
-    /// Enrolls.
     pub(super) async fn enroll(
         number: usize,
         supervisor: Arc<Supervisor>,
@@ -107,7 +103,7 @@ impl Enrolled {
     ) -> Result<Enrolled> {
         let at = supervisor.addresses().await;
         let (token, to) = (supervisor.enrollment.token(&format!("agent-{number}"))?, at.enroll);
-        // Not counted: enrollment is not the stream.
+        // Enrollment is not metered.
         let dial = move || Meter::default().dial(to, number);
         let trust = supervisor.enrollment.ca.bundle();
         let credentials = client::enroll_with(&at.enroll.to_string(), trust, token, dial).await;
@@ -115,7 +111,7 @@ impl Enrolled {
         Ok(Enrolled { member: SwarmAgent::new(number, progress), supervisor, meter, credentials })
     }
 
-    /// Connects and serves, again and again, waiting as the shipped agent does.
+    /// Reconnects forever, with the real agent's backoff.
     pub(super) async fn run(mut self) {
         let mut rng = StdRng::seed_from_u64(self.member.number as u64);
         let mut backoff = Backoff::default();
@@ -128,12 +124,12 @@ impl Enrolled {
             if served {
                 backoff.reset();
             }
-            // sleep: what the shipped agent waits.
+            // sleep: reconnect backoff.
             tokio::time::sleep(backoff.next_wait(&mut rng)).await;
         }
     }
 
-    /// Serves a naive server until the stream ends.
+    /// Receives snapshots from the naive server until the stream closes.
     pub(super) async fn run_naive(self) {
         let at = self.supervisor.addresses().await;
         if let Ok(link) = self.connect(&at).await {
@@ -151,33 +147,31 @@ impl Enrolled {
     }
 }
 
-/// What is beside a stream.
+/// Lets the connection logic control a running stream.
 pub(crate) trait StreamControl {
-    /// How long the first answer may take, in milliseconds, if that is limited.
+    /// Returns the timeout for the first response in milliseconds.
     fn answer_ms(&self) -> Option<u64> {
         None
     }
-    /// The leader at the other end is unsure to lead, or sure again.
+    /// Reports whether the controller's leadership is uncertain.
     fn unsure(&mut self, _unsure: bool) {}
-    /// Another stream takes the place of this one.
+    /// Completes when another stream replaces this one.
     fn replaced(&mut self) -> impl Future<Output = ()> + Send {
         std::future::pending()
     }
 }
 
-/// Nothing is.
 struct NoControl;
 
 impl StreamControl for NoControl {}
 
 impl SwarmAgent {
-    /// One that holds nothing.
     pub(crate) fn new(number: usize, progress: Arc<Progress>) -> SwarmAgent {
         let member_root = MemberTree::default().root();
         SwarmAgent { number, progress, volume: Volume::default(), member_root, notes: Vec::new() }
     }
 
-    /// Until the stream ends, or another takes its place.
+    /// Runs until the stream closes or is replaced.
     pub(crate) async fn run_session(&mut self, link: Link, control: &mut impl StreamControl) -> Ended {
         let mut ended = Ended { served: false, answered: false, close: None };
         self.drive(link, control, &mut ended).await;
@@ -251,7 +245,7 @@ impl SwarmAgent {
                             let length = message.encoded_len() as u64;
                             self.progress.count(|counts| counts.payload += length);
                         }
-                        // The session looks at the whole.
+                        // The session compares the root, so bring it up to date.
                         Some(ToAgent::Heartbeat(_)) => drop(self.volume.stored.members.root()),
                         _ => {}
                     }
@@ -263,7 +257,7 @@ impl SwarmAgent {
         }
     }
 
-    /// Does an effect at once and gives what the session hears of it.
+    /// Performs an effect and returns the resulting session inputs, in reverse order.
     fn perform(&mut self, effect: Effect) -> Vec<Input> {
         let applied =
             |version, root| Input::Applied { version, root, timings: Timings::default(), not_live: Vec::new() };
@@ -286,7 +280,6 @@ impl SwarmAgent {
             }
             Effect::Members { seq, set, change, digest } => {
                 let Some((was, now)) = self.volume.change(&set, &change, digest) else {
-                    // What is asked comes before what is acknowledged; the last one here is heard first.
                     let root = self.member_root;
                     return vec![Input::MembersApplied { seq, root }, Input::MembersBaseUnknown { set }];
                 };

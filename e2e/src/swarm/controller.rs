@@ -16,15 +16,14 @@ use tokio::sync::watch;
 use super::usage::{self, Cpu};
 use crate::process;
 
-/// How long a controller may take until it listens.
 const START: Duration = Duration::from_secs(30);
 
-/// Where a controller listens.
+/// A controller's listener addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// For enrollment.
+    /// The enrollment listener.
     pub enroll: SocketAddr,
-    /// For the push stream.
+    /// The push listener.
     pub push: SocketAddr,
 }
 
@@ -35,7 +34,6 @@ pub struct Supervisor {
     pub enrollment: Enrollment,
     _ca_dir: TempDir,
     addresses: watch::Sender<Option<Addresses>>,
-    /// To its log; it is shown when something fails.
     log: PathBuf,
 }
 
@@ -50,7 +48,7 @@ impl Supervisor {
         Ok(Arc::new(Supervisor { enrollment, _ca_dir: ca_dir, addresses, log: log.to_owned() }))
     }
 
-    /// Where the controller listens, once there is one.
+    /// Waits until a controller is running and returns its addresses.
     pub async fn addresses(&self) -> Addresses {
         let mut told = self.addresses.subscribe();
         loop {
@@ -58,16 +56,12 @@ impl Supervisor {
             if let Some(addresses) = now {
                 return addresses;
             }
-            // The sender lives as long as this.
+            // `self` owns the sender, so this cannot fail.
             let _ = told.changed().await;
         }
     }
 
-    /// Starts a controller over a folder of manifests and a state directory. Call it from a thread that stays: the
-    /// controller ends with it. `cpu` binds the process to one processor.
-    ///
-    /// # Errors
-    /// When it does not come to listen.
+    /// Starts a controller, optionally pinned to `cpu`. It exits when the calling thread does.
     pub fn start(self: &Arc<Supervisor>, manifests: &Path, state: &Path, cpu: Option<usize>) -> Result<Controller> {
         fs::create_dir_all(state)?;
         let mut command = Command::new(process::program("scalws-controller")?);
@@ -77,14 +71,11 @@ impl Supervisor {
         self.start_command(command, cpu)
     }
 
-    /// Starts a program that speaks as a controller does.
-    ///
-    /// # Errors
-    /// When it does not come to listen.
+    /// Starts a server and waits until it listens on the push port.
     pub fn start_command(self: &Arc<Supervisor>, mut command: Command, cpu: Option<usize>) -> Result<Controller> {
         let log = fs::OpenOptions::new().create(true).append(true).open(&self.log)?;
         command.stdin(Stdio::piped()).stderr(log);
-        // What this thread starts is bound as it is.
+        // The child inherits this thread's CPU affinity.
         usage::bind_this_thread(cpu);
         let began = Instant::now();
         let child = command.spawn();
@@ -103,7 +94,7 @@ impl Supervisor {
     }
 }
 
-/// A running controller. Dropping it kills it.
+/// A controller process, killed on drop.
 #[derive(Debug)]
 pub struct Controller {
     child: Child,
@@ -112,38 +103,32 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Its process id.
+    /// Returns the PID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// When it was started.
+    /// Returns the start time.
     pub fn began(&self) -> Instant {
         self.began
     }
 
-    /// Writes a line to its standard input.
-    ///
-    /// # Errors
-    /// When it is gone.
+    /// Writes a line to the process's stdin.
     pub fn tell(&self, line: &str) -> Result<()> {
         Ok(writeln!(self.child.stdin.as_ref().context("no stdin")?, "{line}")?)
     }
 
-    /// What it has used so far.
+    /// Returns the CPU time used so far.
     pub fn cpu(&self) -> Cpu {
         Cpu::of(self.pid())
     }
 
-    /// Its memory now.
-    ///
-    /// # Errors
-    /// When it is gone.
+    /// Returns the memory usage of the process.
     pub fn memory(&self) -> Result<usage::Memory> {
         usage::memory(self.pid())
     }
 
-    /// Kills it as the system does when there is no memory left: no word to anybody.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill(self) {
         drop(self);
     }
@@ -152,7 +137,6 @@ impl Controller {
 impl Drop for Controller {
     fn drop(&mut self) {
         self.supervisor.addresses.send_replace(None);
-        // It may have ended by itself.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

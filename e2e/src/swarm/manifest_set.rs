@@ -1,4 +1,4 @@
-//! A generated folder of manifests: an Ingress, its Service and its EndpointSlice for each route.
+//! This module generates a manifest directory with an Ingress, a Service and an EndpointSlice per route.
 
 use std::fmt::Write;
 use std::fs;
@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-/// Where a second address of a slice says its serial.
+/// The first octet of addresses that encode a serial number.
 const SERIALS: u8 = 11;
-/// The port of every endpoint.
 const PORT: u16 = 8080;
 
-/// A folder of manifests with its size.
+/// A generated manifest directory.
 #[derive(Clone, Debug)]
 pub struct ManifestSet {
     folder: PathBuf,
@@ -20,11 +19,7 @@ pub struct ManifestSet {
 }
 
 impl ManifestSet {
-    /// Writes a folder with so many Ingresses, each with a Service of two endpoints. On one host they have a path each
-    /// and one namespace, else a host each.
-    ///
-    /// # Errors
-    /// When a file cannot be written.
+    /// Writes `routes` routes with two endpoints each. With `one_host` they share a host and a namespace.
     pub fn write(folder: &Path, routes: usize, one_host: bool) -> Result<ManifestSet> {
         fs::create_dir_all(folder)?;
         let workload = ManifestSet { folder: folder.to_owned(), routes, one_host };
@@ -51,25 +46,18 @@ impl ManifestSet {
         Ok(())
     }
 
-    /// Prepares a change beside the folder's manifests; the rename makes it.
     fn prepare(&self, name: &str, text: &str) -> Result<Change> {
         let (part, to) = (self.folder.join(format!(".{name}.part")), self.folder.join(name));
         fs::write(&part, text)?;
         Ok(Change { part, to })
     }
 
-    /// The slice of this route with this serial: one of its two endpoints moves.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
+    /// Prepares a change of one endpoint to encode `serial`.
     pub fn move_endpoint(&self, number: usize, serial: u64) -> Result<Change> {
         self.prepare(&format!("slice-{number}.yaml"), &self.slice(number, serial))
     }
 
-    /// The Ingress of this route with another second path.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
+    /// Prepares a change of one path to encode `serial`.
     pub fn change_route(&self, number: usize, serial: u64) -> Result<Change> {
         self.prepare(&format!("route-{number}.yaml"), &self.route(number, serial))
     }
@@ -97,7 +85,6 @@ impl ManifestSet {
             self.host(number),
         );
         for path in [format!("/{number}"), format!("/{number}/v{serial}")] {
-            // Writing to a string does not fail.
             let _ = writeln!(
                 text,
                 "      - path: {path}\n        pathType: Prefix\n        backend: {{service: {{name: app-{number}, port: {{number: 80}}}}}}"
@@ -119,7 +106,7 @@ impl ManifestSet {
     }
 }
 
-/// A file that is ready to take the place of another.
+/// A prepared file replacement.
 #[derive(Debug)]
 pub struct Change {
     part: PathBuf,
@@ -136,12 +123,12 @@ impl Change {
     }
 }
 
-/// The member that names a serial.
+/// Returns the `address:port` that encodes `serial`.
 pub fn member_of(serial: u64) -> String {
     format!("{SERIALS}.{}.{}.{}:{PORT}", serial / 65_536 % 256, serial / 256 % 256, serial % 256)
 }
 
-/// The serial that a member (`address:port`) names, if it is one of the moving ones.
+/// Returns the serial number that an `address:port` encodes, if any.
 pub fn serial_of(member: &str) -> Option<u64> {
     let mut octets = member.split_once(':')?.0.split('.').map(str::parse::<u64>);
     let first = octets.next()?.ok()?;

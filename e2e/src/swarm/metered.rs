@@ -1,4 +1,4 @@
-//! A connection that counts its bytes as they are on the wire: TLS records, without the headers of TCP and IP.
+//! A metered connection counts its TCP payload, including TLS overhead.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -10,10 +10,10 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Connections from one loopback address: the controller takes 1,024, and 64 enrollments at once.
+/// Agents per source address, below the controller's limit of 64 concurrent enrollments.
 const PER_SOURCE: usize = 48;
 
-/// Bytes since the beginning.
+/// Byte totals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bytes {
     /// From the controller.
@@ -22,20 +22,17 @@ pub struct Bytes {
     pub up: u64,
 }
 
-/// Counts the bytes of all connections that were made with it. Clones count together.
+/// Byte counters shared by all clones and their connections.
 #[derive(Clone, Debug, Default)]
 pub struct Meter(Arc<(AtomicU64, AtomicU64)>);
 
 impl Meter {
-    /// What was counted so far.
+    /// Returns the totals.
     pub fn read(&self) -> Bytes {
         Bytes { down: self.0.0.load(Ordering::Relaxed), up: self.0.1.load(Ordering::Relaxed) }
     }
 
-    /// A connection of this agent, from the loopback address that it shares with a few others.
-    ///
-    /// # Errors
-    /// When the other side does not take it.
+    /// Connects from a loopback address derived from the agent's number.
     pub async fn dial(self, address: SocketAddr, agent: usize) -> io::Result<Metered> {
         let number = agent / PER_SOURCE;
         let octet = |n: usize| u8::try_from(n % 250 + 1).unwrap_or(1);
@@ -48,7 +45,7 @@ impl Meter {
     }
 }
 
-/// See the module.
+/// A TCP stream that updates a [`Meter`].
 #[derive(Debug)]
 pub struct Metered {
     tcp: TcpStream,

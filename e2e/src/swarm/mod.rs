@@ -1,4 +1,4 @@
-//! A real controller process with many agents of one process: the shipped session and client, volumes in memory.
+//! A swarm connects many in-process agents to a real controller.
 
 pub mod agent;
 pub mod controller;
@@ -21,13 +21,13 @@ use controller::Supervisor;
 use metered::Meter;
 use progress::Progress;
 
-/// Enrollments at one time: an agent's start, not a storm.
+/// The number of concurrent enrollments.
 const ENROLLING: usize = 32;
 
-/// When nothing came for so long, nothing is under way.
+/// The silence after which no update is assumed to be in flight.
 const QUIET: Duration = Duration::from_millis(300);
 
-/// Agents that run until this is dropped.
+/// In-process agents, stopped on drop.
 #[derive(Debug)]
 pub struct Swarm {
     runtime: tokio::runtime::Runtime,
@@ -43,10 +43,7 @@ impl Drop for Swarm {
 }
 
 impl Swarm {
-    /// An empty swarm, on one thread of its own; `cpu` binds that thread to one processor.
-    ///
-    /// # Errors
-    /// When the thread cannot be started.
+    /// Creates an empty swarm on one thread, optionally pinned to `cpu`.
     pub fn new(cpu: Option<usize>) -> Result<Swarm> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -57,31 +54,27 @@ impl Swarm {
         Ok(Swarm { runtime, progress: Arc::default(), meter: Meter::default(), agents: Vec::new() })
     }
 
-    /// What the agents have reached.
+    /// Returns the agents' progress.
     pub fn progress(&self) -> &Arc<Progress> {
         &self.progress
     }
 
-    /// The bytes of all their connections.
+    /// Returns the byte counters of all connections.
     pub fn meter(&self) -> &Meter {
         &self.meter
     }
 
-    /// How many there are.
+    /// Returns the number of agents.
     pub fn len(&self) -> usize {
         self.agents.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether the swarm has no agents.
     pub fn is_empty(&self) -> bool {
         self.agents.is_empty()
     }
 
-    /// Adds agents until there are so many. Each enrolls with a token over the enrollment listener, and then connects and
-    /// comes again whenever its stream ends. Returns when all have enrolled.
-    ///
-    /// # Errors
-    /// When one cannot enroll.
+    /// Enrolls and starts agents until there are `count`.
     pub fn grow(&mut self, supervisor: &Arc<Supervisor>, count: usize) -> Result<()> {
         for member in self.enroll(supervisor, count)? {
             self.agents.push(self.runtime.spawn(member.run()));
@@ -89,10 +82,7 @@ impl Swarm {
         Ok(())
     }
 
-    /// Adds agents of the naive server of [`naive`]; a serial on the board is a snapshot.
-    ///
-    /// # Errors
-    /// When one cannot enroll.
+    /// Like [`Swarm::grow`], for the [`naive`] server. Serial numbers then identify snapshots.
     pub fn grow_naive(&mut self, supervisor: &Arc<Supervisor>, count: usize) -> Result<()> {
         for member in self.enroll(supervisor, count)? {
             self.agents.push(self.runtime.spawn(member.run_naive()));
@@ -116,15 +106,12 @@ impl Swarm {
         enrolling.into_iter().map(|member| self.runtime.block_on(member).context("an agent panicked")?).collect()
     }
 
-    /// Waits until no member set has come for a while: what was made is everywhere.
-    ///
-    /// # Errors
-    /// When that does not come within the limit.
+    /// Waits until member updates stop arriving.
     pub fn drained(&self, limit: Duration) -> Result<()> {
         let end = Instant::now() + limit;
         let mut seen = self.progress.counts().members;
         loop {
-            // sleep: the pause is what is waited for.
+            // sleep: waits for a quiet period.
             std::thread::sleep(QUIET);
             let now = self.progress.counts().members;
             if now == seen {
@@ -137,10 +124,7 @@ impl Swarm {
         }
     }
 
-    /// Waits until all agents run the newest configuration that one of them was told of, with so many member sets.
-    ///
-    /// # Errors
-    /// When that does not come within the limit.
+    /// Waits until all agents run the newest announced version and have `sets` member sets.
     pub fn settled(&self, epoch: u64, sets: usize, limit: Duration) -> Result<()> {
         if self.progress.wait_current(epoch, sets, self.len(), limit) {
             return Ok(());

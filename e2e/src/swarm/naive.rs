@@ -1,7 +1,7 @@
-//! A naive control plane of our own, to compare with: after each change it encodes all it has anew for every agent.
+//! This baseline for the benchmarks encodes a full snapshot for every agent after every change.
 //!
-//! It has the same listeners, certificates, messages and client; what it lacks is deltas, shared encoding and content
-//! addresses. It does not even translate: it is told which endpoint moved.
+//! It uses the real listeners, certificates and messages, but no deltas, shared encoding or content addressing. It does
+//! not translate changes; the benchmark names the endpoint that moved.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -37,7 +37,6 @@ use tonic::{Request, Response, Status, Streaming};
 use translate::{Engine, Settings};
 use zeroize::Zeroizing;
 
-/// All of the desired state, as a naive server keeps it.
 type State = Arc<Mutex<FleetChange>>;
 
 /// Runs the server until its input ends. It listens on `addresses` (enrollment, push) and reads lines `NUMBER SERIAL`.
@@ -108,7 +107,6 @@ async fn listen(authority: Ca, addresses: [SocketAddr; 2], serving: Naive) -> Re
             tokio::spawn(async move {
                 let _ = tcp.set_nodelay(true);
                 if let Ok(connection) = acceptor.accept(tcp).await {
-                    // The server is ending.
                     let _ = ready.send(Ok::<_, Infallible>(connection)).await;
                 }
             });
@@ -159,7 +157,7 @@ impl Push for Naive {
     }
 }
 
-/// Everything, encoded anew.
+/// Encodes the full state.
 fn snapshot(state: &FleetChange, transfer: u64) -> Vec<ControllerMessage> {
     let mut data = Vec::new();
     for item in &state.puts {
@@ -170,7 +168,6 @@ fn snapshot(state: &FleetChange, transfer: u64) -> Vec<ControllerMessage> {
             secrets: Vec::new(),
         };
         let change = Change { change: Some(change::Change::Put(put)) };
-        // A vector grows as needed.
         let _ = change.encode_length_delimited(&mut data);
     }
     let mut messages = vec![ToAgent::Begin(Begin { bytes: data.len() as u64, transfer, ..Begin::default() })];
@@ -189,7 +186,7 @@ fn snapshot(state: &FleetChange, transfer: u64) -> Vec<ControllerMessage> {
     messages.into_iter().map(|message| ControllerMessage { message: Some(message), ..Default::default() }).collect()
 }
 
-/// The naive agent: keeps all it is sent, and acknowledges each snapshot. Gives `told` the number of each.
+/// Stores and acknowledges each snapshot, and passes its number to the callback.
 pub(super) async fn follow(mut link: Link, mut told: impl FnMut(u64)) {
     let (mut resources, mut sets) = (std::collections::HashMap::new(), std::collections::HashMap::new());
     let mut data = Vec::new();

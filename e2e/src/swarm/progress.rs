@@ -1,4 +1,4 @@
-//! What the agents of a swarm have reached, and when the last of them reached it.
+//! This module tracks what each agent has acknowledged, and when.
 
 use std::time::{Duration, Instant};
 
@@ -15,18 +15,18 @@ struct Reached {
     target: u64,
     sets: usize,
     live: bool,
-    /// What it holds: the roots of its configuration and of its member sets.
+    /// The configuration root and the member root.
     roots: Option<(Digest, Digest)>,
-    /// The highest version that it ever ran.
+    /// The highest version ever applied.
     highest: Version,
 }
 
 /// What is waited for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
-    /// The acknowledgement of a member set that holds this serial or a later one.
+    /// A member set with this serial number or a later one.
     Serial(u64),
-    /// The verdict about a generation above this one.
+    /// A generation after this one.
     Above(u64),
 }
 
@@ -43,31 +43,31 @@ struct State {
     reached_at: Option<Instant>,
 }
 
-/// Messages since the beginning.
+/// Totals over all agents.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
     /// Changes of member sets.
     pub members: u64,
-    /// Configurations that came over the wire.
+    /// Configuration transfers.
     pub transfers: u64,
-    /// Their bytes, with those of the member messages.
+    /// Bytes of transfers and member updates.
     pub payload: u64,
     /// Streams that were served.
     pub welcomes: u64,
     /// Streams that ended.
     pub ends: u64,
-    /// Times that an agent ran something lower than before, or was served in a lower epoch.
+    /// Rollbacks to an older version or epoch.
     pub back: u64,
 }
 
-/// How old the newest state was when an agent acknowledged it, one figure for each change and agent.
+/// A histogram of how stale an agent was when it acknowledged a member update.
 #[derive(Debug)]
 struct Staleness {
-    /// When each serial was written, from the first one on; the sets take turns, so many of them.
+    /// The serial number of `written[0]`. Updates go to `sets` member sets in turn.
     first: u64,
     sets: u64,
     written: Vec<Instant>,
-    /// Counts by 100 microseconds.
+    /// Each bucket covers 100 microseconds.
     buckets: Vec<u64>,
     samples: u64,
 }
@@ -101,7 +101,7 @@ impl Progress {
         }
     }
 
-    /// A controller serves this agent and wants this generation of it.
+    /// Records that a controller accepted the agent and announced `target`.
     pub fn welcomed(&self, agent: usize, target: Version) {
         self.with_agent(agent, |state, agent| {
             state.counts.welcomes += 1;
@@ -115,7 +115,7 @@ impl Progress {
         });
     }
 
-    /// The stream of this agent ended.
+    /// Records that the agent's stream closed.
     pub fn ended(&self, agent: usize) {
         self.with_agent(agent, |state, agent| {
             state.counts.ends += u64::from(state.agents[agent].live);
@@ -123,7 +123,7 @@ impl Progress {
         });
     }
 
-    /// This agent runs a version and said so.
+    /// Records that the agent acknowledged a version.
     pub fn applied(&self, agent: usize, version: Version) {
         self.with_agent(agent, |state, agent| {
             let entry = &mut state.agents[agent];
@@ -140,7 +140,7 @@ impl Progress {
         });
     }
 
-    /// This agent acknowledged a member set; `was` and `now` are the serials that the set named before and names now.
+    /// Records that the agent acknowledged a member set whose serial number changed from `was` to `now`.
     pub fn members(&self, agent: usize, was: u64, now: u64, sets: usize) {
         self.with_agent(agent, |state, agent| {
             let grew = std::mem::replace(&mut state.agents[agent].sets, sets) != sets;
@@ -157,22 +157,22 @@ impl Progress {
         });
     }
 
-    /// What this agent holds now: the roots of its configuration and of its member sets.
+    /// Records the agent's configuration root and member root.
     pub fn holds(&self, agent: usize, root: Digest, member_root: Digest) {
         self.with_agent(agent, |state, agent| state.agents[agent].roots = Some((root, member_root)));
     }
 
-    /// How many agents have a stream that is served and hold this.
+    /// Returns the number of connected agents with these roots.
     pub fn holding(&self, roots: (Digest, Digest)) -> usize {
         self.state.lock().agents.iter().filter(|agent| agent.live && agent.roots == Some(roots)).count()
     }
 
-    /// How many agents are served in this epoch or a later one.
+    /// Returns the number of agents connected in `epoch` or later.
     pub fn served(&self, epoch: u64) -> usize {
         self.state.lock().agents.iter().filter(|agent| agent.live && agent.epoch >= epoch).count()
     }
 
-    /// The highest epoch that an agent is served in.
+    /// Returns the highest epoch of any agent.
     pub fn epoch(&self) -> u64 {
         self.state.lock().agents.iter().map(|agent| agent.epoch).max().unwrap_or(0)
     }
@@ -187,12 +187,12 @@ impl Progress {
         self.state.lock().counts
     }
 
-    /// The highest generation that an agent runs.
+    /// Returns the highest generation of any agent.
     pub fn generation(&self) -> u64 {
         self.state.lock().agents.iter().map(|agent| agent.generation).max().unwrap_or(0)
     }
 
-    /// Begins to wait for a mark. Call it before the change.
+    /// Sets the mark for [`Progress::wait_passed`]. Call this before making the change.
     pub fn expect(&self, mark: Mark) {
         let mut state = self.state.lock();
         state.mark = Some(mark);
@@ -200,15 +200,15 @@ impl Progress {
         (state.count, state.last) = (0, None);
     }
 
-    /// Waits until so many agents passed the mark; gives when the last one did.
+    /// Waits until `agents` agents pass the mark, and returns when the last one did.
     pub fn wait_passed(&self, agents: usize, limit: Duration) -> Option<Instant> {
         let mut state = self.state.lock();
         let timeout = self.changed.wait_while_for(&mut state, |state| state.count < agents, limit);
         if timeout.timed_out() { None } else { state.last }
     }
 
-    /// Waits until so many agents run what they were told, in this epoch or a later one, with so many member sets. Looks
-    /// now and then only, so that waiting takes little from what is measured; [`Board::reached_at`] is exact.
+    /// Waits until `agents` agents are current in `epoch` or later and have `sets` member sets. This polls, to disturb
+    /// measurements less; [`Progress::reached_at`] has the exact time.
     pub fn wait_current(&self, epoch: u64, sets: usize, agents: usize, limit: Duration) -> bool {
         let all_current = || {
             let state = self.state.lock();
@@ -221,12 +221,12 @@ impl Progress {
         testkit::until(limit, "all agents are current", all_current).is_ok()
     }
 
-    /// When an agent last reached a configuration or a further member set.
+    /// Returns when an agent last applied a configuration or gained a member set.
     pub fn reached_at(&self) -> Option<Instant> {
         self.state.lock().reached_at
     }
 
-    /// Where the agents are, for people.
+    /// Returns a summary for error messages.
     pub fn describe(&self) -> String {
         let state = self.state.lock();
         let live = state.agents.iter().filter(|agent| agent.live).count();
@@ -234,20 +234,20 @@ impl Progress {
         format!("{live} live, the least has (epoch, generation, sets) {least:?}, {:?}", state.counts)
     }
 
-    /// Begins to measure staleness, for serials from this one on, which so many sets take in turn.
+    /// Starts measuring staleness from serial number `first`, with updates to `sets` member sets in turn.
     pub fn measure_staleness(&self, first: u64, sets: u64) {
         let (written, buckets) = (Vec::new(), vec![0; BUCKETS]);
         self.state.lock().staleness = Some(Staleness { first, sets, written, buckets, samples: 0 });
     }
 
-    /// The next serial is written now.
+    /// Records the write time of the next serial number.
     pub fn written(&self) {
         if let Some(staleness) = &mut self.state.lock().staleness {
             staleness.written.push(Instant::now());
         }
     }
 
-    /// The percentiles of staleness (shares of 1), to 0.1 ms.
+    /// Returns staleness quantiles (0 to 1) at a resolution of 0.1 ms.
     pub fn staleness(&self, shares: &[f64]) -> Vec<Duration> {
         let state = self.state.lock();
         let Some(staleness) = &state.staleness else { return Vec::new() };
@@ -256,8 +256,7 @@ impl Progress {
 }
 
 impl Staleness {
-    /// With this acknowledgement the serials of a set above `was`, up to `now`, came to be current. What was shown before
-    /// was as old as the first of them.
+    /// Records the age of the oldest update that this acknowledgement covers.
     fn sample(&mut self, was: u64, now: u64) {
         if now <= was || now < self.first {
             return;

@@ -1,4 +1,4 @@
-//! What a process uses: CPU time by the scheduler's count, memory by the kernel's.
+//! This module reads the CPU time and memory usage of a process from `/proc`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 pub struct Cpu(BTreeMap<u32, u64>);
 
 impl Cpu {
-    /// Now. Empty when the process is gone.
+    /// Takes a sample, which is empty if the process has exited.
     pub fn of(pid: u32) -> Cpu {
         let entries = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
         let threads = entries.filter_map(|entry| {
@@ -23,13 +23,13 @@ impl Cpu {
         Cpu(threads.collect())
     }
 
-    /// What was used since an earlier look. A thread that ended in between is missing, which few do.
+    /// Returns the CPU time since `earlier`, without threads that exited in between.
     pub fn since(&self, earlier: &Cpu) -> Duration {
         let used = |(tid, now): (&u32, &u64)| now.saturating_sub(earlier.0.get(tid).copied().unwrap_or(0));
         Duration::from_nanos(self.0.iter().map(used).sum())
     }
 
-    /// Since the process began.
+    /// Returns the CPU time since the process started.
     pub fn total(&self) -> Duration {
         self.since(&Cpu::default())
     }
@@ -38,16 +38,13 @@ impl Cpu {
 /// The memory of a process, in KiB.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Memory {
-    /// Resident now.
+    /// The resident set size.
     pub resident: u64,
-    /// The most that was resident.
+    /// The peak resident set size.
     pub peak: u64,
 }
 
-/// The memory of a process now.
-///
-/// # Errors
-/// When it is gone.
+/// Returns the memory usage of the process.
 pub fn memory(pid: u32) -> Result<Memory> {
     let text = fs::read_to_string(format!("/proc/{pid}/status")).context("the process is gone")?;
     let field = |name: &str| {
@@ -57,33 +54,33 @@ pub fn memory(pid: u32) -> Result<Memory> {
     Ok(Memory { resident: field("VmRSS:"), peak: field("VmHWM:") })
 }
 
-/// How many runnable processes there were in the last minute: says how far the machine was shared.
+/// Returns the one-minute load average.
 pub fn load() -> String {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     text.split_whitespace().next().unwrap_or("?").to_owned()
 }
 
-/// Binds this thread, and what it starts from now on, to one processor; none means to all.
+/// Pins this thread and its future children to `cpu`, or unpins it.
 pub fn bind_this_thread(cpu: Option<usize>) {
     let mut set = CpuSet::new();
     match cpu {
         Some(cpu) => set.set(cpu),
         None => (0..CpuSet::MAX_CPU).for_each(|cpu| set.set(cpu)),
     }
-    // A machine with fewer processors is measured unbound.
+    // If that CPU does not exist, run unpinned.
     let _ = sched_setaffinity(None, &set);
 }
 
-/// How many processors this thread may use.
+/// Returns the number of CPUs available to this thread.
 pub fn processors() -> usize {
     sched_getaffinity(None).map_or(1, |set| set.count() as usize)
 }
 
-/// Lets this process open as many descriptors as the system permits; children inherit it. Gives how many.
+/// Raises the file descriptor limit to the hard limit and returns it.
 pub fn raise_descriptors() -> u64 {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
-    // What is refused shows when a connection cannot be opened.
+    // A failure surfaces later as a connection error.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
     limit.maximum.unwrap_or(u64::MAX)
 }

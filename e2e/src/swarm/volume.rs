@@ -1,4 +1,4 @@
-//! What a played agent holds, in memory: digests, bodies and member sets.
+//! Fake agents keep their resources and member sets in memory.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
@@ -10,7 +10,7 @@ use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::Prefix;
 use push::agent_session::{LocalState, MembersChange, Transfer};
 
-/// See the module. It is said to have every secret that is asked about.
+/// An in-memory volume, which claims to have every secret.
 #[derive(Debug, Default)]
 pub struct MemoryVolume {
     /// The digests of the configuration.
@@ -42,7 +42,7 @@ impl LocalState for MemoryVolume {
 }
 
 thread_local! {
-    /// Bodies by their leaves: thousands of agents on one machine hold the same ones.
+    /// Interns bodies by leaf digest, because thousands of agents hold the same ones.
     static BODIES: RefCell<HashMap<Digest, Bytes>> = RefCell::default();
 }
 
@@ -72,7 +72,7 @@ impl MemoryVolume {
         self.tree.root();
     }
 
-    /// Changes a member set. False, and nothing done, when base or result are not the promised ones.
+    /// Updates a member set. Returns `false` and changes nothing if the base or the digest does not match.
     pub fn change(&mut self, name: &Arc<str>, change: &MembersChange, digest: Prefix) -> bool {
         if *change == MembersChange::Drop {
             self.sets.remove(name);

@@ -1,4 +1,4 @@
-//! One connection of the traffic, and what its end or answer means.
+//! This module opens the traffic generator's connections and classifies their failures.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -22,32 +22,26 @@ use tokio_rustls::TlsConnector;
 
 use super::{FailureKind, Protocol, Target, websocket};
 
-/// The certificates that may be shown at the moment.
+/// The server certificates that a handshake may currently present.
 #[derive(Clone, Debug, Default)]
 pub struct AllowedCertificates(Arc<Mutex<Vec<CertificateDer<'static>>>>);
 
 impl AllowedCertificates {
-    /// Only this one (PEM; the first certificate counts).
-    ///
-    /// # Errors
-    /// When there is none in it.
+    /// Allows only the first certificate in `pem`.
     pub fn only(pem: &str) -> Result<AllowedCertificates> {
         let trusted = AllowedCertificates::default();
         trusted.also(pem)?;
         Ok(trusted)
     }
 
-    /// This one may be shown from now on, too.
-    ///
-    /// # Errors
-    /// When there is none in it.
+    /// Also allows the first certificate in `pem`.
     pub fn also(&self, pem: &str) -> Result<()> {
         let certificate = CertificateDer::pem_slice_iter(pem.as_bytes()).next().context("no certificate")??;
         self.0.lock().push(certificate);
         Ok(())
     }
 
-    /// None but the newest may be shown in handshakes that begin from now on.
+    /// Allows only the newest certificate in handshakes that start from now on.
     pub fn newest_only(&self) {
         let mut all = self.0.lock();
         let newest = all.pop();
@@ -60,20 +54,15 @@ impl AllowedCertificates {
     }
 }
 
-/// An open connection.
 #[derive(Debug)]
 pub(super) enum Sender {
-    /// Of HTTP/1.1.
     Http1(http1::SendRequest<Empty<Bytes>>),
-    /// Of HTTP/2.
     Http2(http2::SendRequest<Empty<Bytes>>),
 }
 
-/// Ends when the connection does.
 pub(super) type Driver = BoxFuture<'static, Result<(), hyper::Error>>;
 
 impl Sender {
-    /// Whether the other side has closed it.
     pub(super) fn is_closed(&self) -> bool {
         match self {
             Sender::Http1(sender) => sender.is_closed(),
@@ -81,7 +70,7 @@ impl Sender {
         }
     }
 
-    /// One request, and what is wrong with its answer.
+    /// Sends one request and checks its response.
     pub(super) async fn request(&mut self, target: &Target) -> Result<(), FailureKind> {
         let broken = |error: hyper::Error| FailureKind::Reset(error.to_string());
         let answer = match self {
@@ -98,7 +87,7 @@ impl Sender {
                 let request = Request::get(format!("https://{}{}", target.host, target.path)).body(Empty::new());
                 let request = request.map_err(|error| FailureKind::Reset(error.to_string()))?;
                 let sent = sender.try_send_request(request).await;
-                // One that the server said it would not look at may be sent again (RFC 9113, section 8.7).
+                // An unprocessed request is safe to retry (RFC 9113, section 8.7).
                 sent.map_err(
                     |error| if error.message().is_some() { FailureKind::Unsent } else { broken(error.into_error()) },
                 )?
@@ -112,7 +101,7 @@ impl Sender {
         if head.status != StatusCode::OK {
             return Err(FailureKind::Status(head.status.as_u16()));
         }
-        // The echo servers answer with JSON that is printed for people.
+        // The echo servers return pretty-printed JSON.
         let text = String::from_utf8_lossy(&body);
         let service = text.split("\"service\": \"").nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default();
         if target.services.iter().any(|known| known == service) {
@@ -123,7 +112,7 @@ impl Sender {
     }
 }
 
-/// Opens a connection; the second value has to be polled for anything to happen on it.
+/// Opens a connection. The caller must poll the returned driver.
 pub(super) async fn open(target: &Target, tls: &Arc<ClientConfig>) -> Result<(Sender, Driver), FailureKind> {
     let stream = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, target.port))).await;
     let stream = stream.map_err(|error| match error.kind() {
@@ -145,7 +134,7 @@ pub(super) async fn open(target: &Target, tls: &Arc<ClientConfig>) -> Result<(Se
         _ => FailureKind::Tls(error.to_string()),
     })?;
     let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    // It may have become right, or wrong, during the handshake.
+    // The allowed set can change during the handshake.
     if !shown.is_some_and(|shown| before.contains(shown) || trusted.now().contains(shown)) {
         return Err(FailureKind::WrongCertificate);
     }
@@ -165,8 +154,7 @@ where
     Ok((Sender::Http1(sender), connection.with_upgrades().boxed()))
 }
 
-/// TLS that looks at no authority: which certificate was shown is compared afterwards. Without resumption, so that each
-/// handshake shows one.
+/// Disables resumption so that every handshake presents a certificate, which [`open`] checks.
 pub(super) fn tls() -> Arc<ClientConfig> {
     let mut config = testkit::trust_all_client().with_no_client_auth();
     config.resumption = Resumption::disabled();

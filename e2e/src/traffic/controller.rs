@@ -1,4 +1,4 @@
-//! A real controller whose supervisor is played by the test, so that the test decides who its agents are.
+//! This module runs a controller without `scalwsctl up`, so that a test can connect its own agents.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::http_client::metric;
 use crate::process::{TIMEOUT, program};
 
-/// A running controller. Dropped, it is killed.
+/// A controller process, killed on drop.
 #[derive(Debug)]
 pub struct LocalController {
     folder: TempDir,
@@ -21,10 +21,7 @@ pub struct LocalController {
 }
 
 impl LocalController {
-    /// Starts it on an empty folder of manifests.
-    ///
-    /// # Errors
-    /// When it does not come up.
+    /// Starts the controller on an empty manifest directory.
     pub fn start() -> Result<LocalController> {
         let folder = tempfile::tempdir_in("/dev/shm")?;
         for part in ["manifests", "state", "run"] {
@@ -41,47 +38,35 @@ impl LocalController {
         Ok(plane)
     }
 
-    /// Puts a manifest in place by rename.
-    ///
-    /// # Errors
-    /// When the folder cannot be written.
+    /// Writes a manifest atomically.
     pub fn write(&self, name: &str, text: &str) -> Result<()> {
         let part = self.folder.path().join("part");
         fs::write(&part, text)?;
         Ok(fs::rename(part, self.folder.path().join("manifests").join(name))?)
     }
 
-    /// Enrolls an agent of a name of its own.
-    ///
-    /// # Errors
-    /// When it is refused.
+    /// Enrolls an agent.
     pub async fn enroll(&self, name: &str) -> Result<Credentials> {
         let Enrollment { enroll, ca, .. } = &self.enrollment;
         Ok(client::enroll(&enroll.to_string(), ca.bundle(), self.enrollment.token(name)?).await?)
     }
 
-    /// Opens the stream of an agent.
-    ///
-    /// # Errors
-    /// When it is refused.
+    /// Opens a push stream.
     pub async fn connect(&self, credentials: &Credentials) -> Result<Link> {
         Ok(client::connect(&self.enrollment.push.to_string(), credentials).await?)
     }
 
-    /// The socket of its local API.
+    /// Returns the path of the admin socket.
     pub fn socket(&self) -> PathBuf {
         self.folder.path().join("run/controller.sock")
     }
 
-    /// Bytes that it sent to agents, of one lane or of all.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// Returns the bytes sent to agents in the series that contain the label `lane`.
     pub async fn sent(&self, lane: &str) -> Result<f64> {
         metric(&self.socket(), "scalws_controller_sent_bytes_total", lane).await
     }
 
-    /// Its process.
+    /// Returns the PID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }

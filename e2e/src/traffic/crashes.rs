@@ -1,4 +1,4 @@
-//! When programs of an `up` died, and which requests died with them: those under way on connections that they had accepted.
+//! This module records when processes crash, so that failed requests can be attributed to a crash.
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -13,30 +13,28 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use super::{ConnectionUse, FailedRequest};
 use crate::process::children_of;
 
-/// How long until a client has heard of a death, and how long a dying process may take to be gone.
+/// The allowed delay between a crash and the client seeing its connection close.
 const CLOSE_DELAY: Duration = Duration::from_millis(50);
-/// How often it is looked for processes that were started.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 2_000_000 };
 
-/// A death, on the clock of the traffic.
+/// The time span of a crash, relative to the start of the traffic.
 #[derive(Clone, Copy, Debug)]
 pub struct Crash {
-    /// It was not dying yet.
+    /// When the process was last seen running.
     pub before: Duration,
-    /// All its sockets were closed.
+    /// When it had exited.
     pub gone: Duration,
 }
 
 impl Crash {
-    /// Whether a request died of it: its connection was cut, and it was sent before the process was gone, or, over a kept
-    /// connection, before the client had heard that it was.
+    /// Returns whether the request was aborted while in flight during this crash.
     pub fn explains(&self, failed: &FailedRequest) -> bool {
         let late = if failed.connection_use == ConnectionUse::KeepAlive { CLOSE_DELAY } else { Duration::ZERO };
         failed.is_aborted() && failed.began <= self.gone + late && failed.ended + CLOSE_DELAY >= self.before
     }
 }
 
-/// Sees every death of a program, until it is stopped.
+/// Records every exit of a binary.
 #[derive(Debug)]
 pub struct CrashWatcher {
     over: Arc<AtomicBool>,
@@ -44,21 +42,18 @@ pub struct CrashWatcher {
 }
 
 impl CrashWatcher {
-    /// Watches the children of a process that are this program. `began` is the beginning of the traffic.
+    /// Watches the children of `parent` that run `program`. `began` is the start of the traffic.
     pub fn watch(parent: u32, program: &str, began: Instant) -> CrashWatcher {
         let over = Arc::new(AtomicBool::new(false));
         let (stop, program, parent) = (Arc::clone(&over), program.to_owned(), parent.cast_signed());
-        // Those that run now are known before anything is done to them.
+        // Find the current processes before the caller can kill one.
         let mut alive = Vec::new();
         find(parent, &program, &mut alive, began.elapsed());
         let thread = std::thread::spawn(move || watch_exits(parent, &program, began, alive, &stop));
         CrashWatcher { over, thread: Some(thread) }
     }
 
-    /// Every death until now.
-    ///
-    /// # Errors
-    /// When the processes could not be watched.
+    /// Stops watching and returns the crashes.
     pub fn stop(mut self) -> Result<Vec<Crash>> {
         self.over.store(true, Ordering::SeqCst);
         let thread = self.thread.take();
@@ -72,19 +67,17 @@ impl Drop for CrashWatcher {
     }
 }
 
-/// A process that runs, or whose end is not told yet.
 struct Alive {
     pid: i32,
-    /// Tells of its end.
+    /// A pidfd, which becomes readable on exit.
     descriptor: OwnedFd,
-    /// When it was not dying yet.
     last_alive: Duration,
 }
 
 /// `PF_EXITING` of include/linux/sched.h, among the flags of `/proc/PID/stat`.
 const EXITING: u64 = 0x4;
 
-/// Whether a process began to die. On a busy machine its sockets are closed long before its end is told.
+/// Returns whether a process is exiting. Under load, its sockets close long before its pidfd becomes readable.
 fn is_dying(pid: i32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     // The flags are the ninth field; the second is the name, in brackets, and may hold anything.
@@ -92,7 +85,6 @@ fn is_dying(pid: i32) -> bool {
     flags.is_none_or(|flags| flags & EXITING != 0)
 }
 
-/// Adds those that are not known yet.
 fn find(parent: i32, program: &str, alive: &mut Vec<Alive>, last_alive: Duration) {
     for child in children_of(parent).iter().filter(|child| child.is(program)) {
         if !alive.iter().any(|known| known.pid == child.pid)
@@ -112,7 +104,7 @@ fn watch_exits(
     over: &AtomicBool,
 ) -> Result<Vec<Crash>> {
     let mut crashes = Vec::new();
-    // Once more after the end is asked for, so that none is missed.
+    // Poll once more after the stop request so that no exit is missed.
     let mut last = false;
     while !last {
         last = over.load(Ordering::SeqCst);

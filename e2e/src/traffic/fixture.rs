@@ -1,4 +1,4 @@
-//! The running example under traffic, and what a test does to it: signals, metrics, how large a run is.
+//! This fixture runs `examples/shop` under traffic while a test injects faults.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -11,31 +11,25 @@ use crate::http_client::metric;
 use crate::process::{Options, TIMEOUT, Up};
 use crate::shop::Shop;
 
-/// `examples/shop` under traffic to hosts that the test leaves alone.
+/// `examples/shop` with traffic to hosts that the test does not change.
 #[derive(Debug)]
 pub struct ShopFixture {
-    /// The example.
+    /// The manifests.
     pub shop: Shop,
-    /// The programs.
+    /// The processes.
     pub up: Up,
     /// The traffic.
     pub traffic: Traffic,
 }
 
 impl ShopFixture {
-    /// Starts the example and traffic to hosts of it, HTTP and HTTPS, and to `more`, which is told the ports.
-    ///
-    /// # Errors
-    /// When it does not start or does not become live.
+    /// Starts `up` and the traffic. `more` receives the HTTP and HTTPS ports and returns extra targets.
     pub fn start(shop: Shop, options: &Options, more: impl FnOnce(u16, u16) -> Vec<Target>) -> Result<ShopFixture> {
         let up = shop.up(options)?;
         ShopFixture::over(shop, up, more)
     }
 
-    /// The same over programs that run.
-    ///
-    /// # Errors
-    /// When requests are not answered.
+    /// Like [`ShopFixture::start`], for a running `up`.
     pub fn over(shop: Shop, up: Up, more: impl FnOnce(u16, u16) -> Vec<Target>) -> Result<ShopFixture> {
         let (http, https) = (up.file().http, up.file().https);
         let mut targets = untouched(&shop, http, https)?;
@@ -45,20 +39,14 @@ impl ShopFixture {
         Ok(fixture)
     }
 
-    /// Waits for so many more answers, so that there is traffic while something is in a state.
-    ///
-    /// # Errors
-    /// When they do not come in time.
+    /// Waits for `more` successful responses.
     pub fn wait_responses(&self, more: usize) -> Result<()> {
         let wanted = self.traffic.responses() + more;
         let limit = TIMEOUT + Duration::from_millis(10) * u32::try_from(more).unwrap_or(u32::MAX);
         until(limit, "requests are answered", || Ok(self.traffic.responses() >= wanted)).with_context(|| self.up.logs())
     }
 
-    /// Ends everything in order, and gives what the traffic met. No process may have panicked.
-    ///
-    /// # Errors
-    /// When it does not end cleanly.
+    /// Shuts down and returns the traffic report. Fails if a process panicked or does not exit cleanly.
     pub fn end(self) -> Result<Report> {
         let report = self.traffic.stop()?;
         ensure!(!self.up.logs().contains("panicked"), "{}", self.up.logs());
@@ -66,26 +54,17 @@ impl ShopFixture {
         Ok(report)
     }
 
-    /// The sum of a metric of the controller over all its labels in `labels`, such as `lane="members"`; all when empty.
-    ///
-    /// # Errors
-    /// When the controller does not answer.
+    /// Returns the sum of the controller's series that contain `labels`, such as `lane="members"`.
     pub async fn controller_metric(&self, name: &str, labels: &str) -> Result<f64> {
         metric(&self.up.file().controller_socket, name, labels).await
     }
 
-    /// The same of a replica's `scalwsd`.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// Returns the sum of a proxy's series that contain `labels`.
     pub async fn proxy_metric(&self, replica: u16, name: &str, labels: &str) -> Result<f64> {
         metric(&self.up.file().runtime_dir.join(format!("r{replica}/admin.sock")), name, labels).await
     }
 
-    /// The names of the key files on a replica's volume.
-    ///
-    /// # Errors
-    /// When the volume cannot be read.
+    /// Returns the names of the key files on a proxy's volume.
     pub fn keys(&self, replica: u16) -> Result<Vec<String>> {
         let folder = self.up.file().runtime_dir.join(format!("r{replica}/keys"));
         let names = fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
@@ -93,7 +72,6 @@ impl ShopFixture {
     }
 }
 
-/// Targets that no test changes.
 fn untouched(shop: &Shop, http: u16, https: u16) -> Result<Vec<Target>> {
     let (shop_pem, blog_pem) = (shop.certificate("shop/certificate.yaml")?, shop.certificate("blog/certificate.yaml")?);
     Ok(vec![
@@ -103,10 +81,7 @@ fn untouched(shop: &Shop, http: u16, https: u16) -> Result<Vec<Target>> {
     ])
 }
 
-/// Runs something again and again at a fixed rate, on this thread; gives how late the last one was.
-///
-/// # Errors
-/// When one of them fails.
+/// Calls `step` at a fixed rate and returns how late the last call started.
 pub fn at_rate(per_second: u32, count: u32, mut step: impl FnMut(u32) -> Result<()>) -> Result<Duration> {
     let began = Instant::now();
     let mut late = Duration::ZERO;

@@ -1,4 +1,4 @@
-//! Traffic at a constant rate against a running `up`, without retries: what fails, when, and what the run was doing then.
+//! The traffic generator sends requests at a constant rate, without retries, and records every failure.
 
 mod client;
 pub mod controller;
@@ -22,74 +22,72 @@ pub use client::AllowedCertificates;
 use client::Sender;
 pub use report::{ClosedConnection, ConnectionUse, FailedRequest, FailureKind, Report};
 
-/// What is spoken.
+/// The application protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// HTTP/1.1.
     Http1,
     /// HTTP/2, only with TLS.
     Http2,
-    /// A WebSocket of its own for each message.
+    /// One message over a new WebSocket.
     WebSocket,
 }
 
-/// What is asked for, and who has to answer.
+/// A request and its expected backends.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// What is spoken.
+    /// The application protocol.
     pub protocol: Protocol,
     /// A port on the loopback interface.
     pub port: u16,
-    /// The `Host` field and, with TLS, the name in the handshake.
+    /// The `Host` header and the SNI name.
     pub host: String,
     /// The path.
     pub path: String,
-    /// The certificates that may be shown; none means plain HTTP.
+    /// The allowed server certificates, or `None` for plain HTTP.
     pub tls: Option<AllowedCertificates>,
-    /// `namespace/name` of the Service whose echo server has to answer, or of several.
+    /// The `namespace/name` of each Service that may respond.
     pub services: Vec<String>,
 }
 
 impl Target {
-    /// Plain HTTP for `/`. One of the Services has to answer.
+    /// Returns a target for `/` over HTTP.
     pub fn http(port: u16, host: &str, services: &[&str]) -> Target {
         let services = services.iter().map(|service| (*service).to_owned()).collect();
         Target { protocol: Protocol::Http1, port, host: host.to_owned(), path: "/".to_owned(), tls: None, services }
     }
 
-    /// HTTPS for `/`.
+    /// Returns a target for `/` over HTTPS.
     pub fn https(port: u16, host: &str, services: &[&str], trusted: &AllowedCertificates) -> Target {
         Target { tls: Some(trusted.clone()), ..Target::http(port, host, services) }
     }
 }
 
-/// How much traffic, and where to.
+/// The targets and rate of the traffic.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Asked in turn.
+    /// The targets, used in round-robin order.
     pub targets: Vec<Target>,
-    /// Requests per second over all targets, whatever the answers take (an open loop). Of each two to one target, one
-    /// goes over a kept connection and one over a new one.
+    /// The total open-loop request rate. Requests alternate between keep-alive and new connections.
     pub per_second: u32,
-    /// Kept connections for each target, opened before the first request. With 0 every request has one of its own.
+    /// The keep-alive connections per target. With 0, every request opens a new connection.
     pub kept: usize,
-    /// After this a request has failed.
+    /// The request timeout.
     pub limit: Duration,
 }
 
 impl Plan {
-    /// A moderate rate, for two cores that also run everything else.
+    /// Returns a plan whose rate suits a shared two-core machine.
     pub fn of(targets: Vec<Target>) -> Plan {
         Plan { targets, per_second: 200, kept: 4, limit: Duration::from_secs(5) }
     }
 
-    /// How many connections to this target are kept. What was a WebSocket carries nothing else afterwards.
+    /// An upgraded connection cannot be reused.
     fn kept(&self, target: &Target) -> usize {
         if target.protocol == Protocol::WebSocket { 0 } else { self.kept }
     }
 }
 
-/// What all requests of a run share.
 #[derive(Debug)]
 struct Run {
     plan: Plan,
@@ -97,13 +95,13 @@ struct Run {
     began: Instant,
     phase: Mutex<Arc<str>>,
     report: Mutex<Report>,
-    /// Idle kept connections of each target.
+    /// The idle keep-alive connections of each target.
     idle: Vec<Mutex<Vec<Sender>>>,
-    /// Closed connections do not count any more.
+    /// Set at shutdown, after which closed connections are not recorded.
     over: AtomicBool,
 }
 
-/// Running traffic. Dropping it ends it.
+/// A running traffic generator, stopped on drop.
 #[derive(Debug)]
 pub struct Traffic {
     run: Arc<Run>,
@@ -112,10 +110,7 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// Opens the kept connections and begins, on a thread of its own.
-    ///
-    /// # Errors
-    /// When the thread cannot be started.
+    /// Starts the generator on its own thread.
     pub fn start(plan: Plan) -> Result<Traffic> {
         let idle = plan.targets.iter().map(|_| Mutex::default()).collect();
         let run = Arc::new(Run {
@@ -137,12 +132,12 @@ impl Traffic {
         Ok(Traffic { run, stop, thread: Some(thread) })
     }
 
-    /// Says what the run does from now on; failures are noted with it.
+    /// Sets the label that is recorded with subsequent failures.
     pub fn set_phase(&self, what: &str) {
         *self.run.phase.lock() = what.into();
     }
 
-    /// When the traffic began, for who measures on its clock.
+    /// Returns the start time, to which the report's times are relative.
     pub fn began(&self) -> Instant {
         self.run.began
     }
@@ -152,22 +147,18 @@ impl Traffic {
         self.run.began.elapsed()
     }
 
-    /// How many requests were answered until now.
+    /// Returns the number of successful responses.
     pub fn responses(&self) -> usize {
         self.run.report.lock().responses()
     }
 
-    /// Ends it: no more requests, those under way are waited for. Gives what happened.
-    ///
-    /// # Errors
-    /// When the traffic could not run.
+    /// Stops sending, waits for requests in flight and returns the report.
     pub fn stop(mut self) -> Result<Report> {
         self.end()?;
         Ok(std::mem::take(&mut *self.run.report.lock()))
     }
 
     fn end(&mut self) -> Result<()> {
-        // Nobody listens when it has ended by itself.
         let _ = self.stop.send(true);
         match self.thread.take() {
             Some(thread) => thread.join().map_err(|_| anyhow!("the traffic panicked"))?,
@@ -191,7 +182,7 @@ impl Run {
             }
         }
         let mut tick = tokio::time::interval(Duration::from_secs(1) / self.plan.per_second.max(1));
-        // What could not be sent in time is sent late, so that the rate holds.
+        // Catch up on missed ticks to maintain the rate.
         tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
         let mut in_flight = JoinSet::new();
         let mut number = 0;
@@ -215,7 +206,6 @@ impl Run {
         Ok(())
     }
 
-    /// One request, from the decision to send it to the whole answer.
     async fn send_one(self: Arc<Run>, number: usize, connection_use: ConnectionUse) {
         let target = &self.plan.targets[number];
         let (began, phase) = (self.began.elapsed(), self.phase.lock().clone());
@@ -261,7 +251,7 @@ impl Run {
         Ok(())
     }
 
-    /// A kept connection that is idle and was not closed. Those that were are let go: their end is counted.
+    /// Takes an idle connection, discarding closed ones.
     fn idle(&self, number: usize) -> Option<Sender> {
         let mut idle = self.idle[number].lock();
         // The oldest first, so that each is used.
@@ -278,7 +268,7 @@ impl Run {
         let (open, driver) = client::open(target, &self.tls).await?;
         let (run, host) = (Arc::clone(self), target.host.clone());
         tokio::spawn(async move {
-            // How it ended is told by the request on it, if there is one.
+            // A request in flight reports the error itself.
             let _ended = driver.await;
             if kept && !run.over.load(Ordering::SeqCst) {
                 let phase = run.phase.lock().clone();

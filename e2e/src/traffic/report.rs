@@ -1,105 +1,104 @@
-//! What traffic met: counts, every failed request, every kept connection that was closed.
+//! A report lists the traffic's latencies, failed requests and closed keep-alive connections.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Over which connection a request goes.
+/// The kind of connection that a request used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionUse {
-    /// One that is kept.
+    /// A reused connection.
     KeepAlive,
-    /// One of its own.
+    /// A new connection.
     New,
 }
 
 /// How a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FailureKind {
-    /// Nobody listens.
+    /// The connection was refused.
     Refused,
-    /// The connection ended before the whole answer.
+    /// The connection closed before the response was complete.
     Reset(String),
-    /// The connection ended before the request was on it. Clients take another one.
+    /// The connection closed before the request was sent, so it can be retried.
     Unsent,
-    /// Another status than 200.
+    /// The status was not 200.
     Status(u16),
-    /// An answer of somebody else.
+    /// An unexpected Service responded.
     WrongBackend(String),
-    /// No whole answer within the limit.
+    /// The request timed out.
     Timeout,
     /// The handshake failed.
     Tls(String),
-    /// A certificate that is not one of those which may be shown.
+    /// The server certificate was not an allowed one.
     WrongCertificate,
 }
 
 /// A request that failed.
 #[derive(Clone, Debug)]
 pub struct FailedRequest {
-    /// When it was to be sent, since the traffic began.
+    /// When the request started, relative to the start of the traffic.
     pub began: Duration,
-    /// When it had failed.
+    /// When it failed.
     pub ended: Duration,
-    /// How.
+    /// How it failed.
     pub kind: FailureKind,
-    /// Over which connection.
+    /// The kind of connection that a request used.
     pub connection_use: ConnectionUse,
-    /// The host that it was for.
+    /// The target host.
     pub host: String,
-    /// What the run was doing when it was to be sent.
+    /// The test phase when it started.
     pub phase: Arc<str>,
-    /// What the run was doing when it had failed.
+    /// The test phase when it failed.
     pub after: Arc<str>,
 }
 
 impl FailedRequest {
-    /// Whether its connection was cut, as that of a request which a killed process was about to answer.
+    /// Returns whether the connection was closed during the handshake or the request.
     pub fn is_aborted(&self) -> bool {
         matches!(self.kind, FailureKind::Reset(_)) || matches!(&self.kind, FailureKind::Tls(why) if why.contains("cut"))
     }
 }
 
-/// A kept connection that was closed from the other side.
+/// A keep-alive connection that the server closed.
 #[derive(Clone, Debug)]
 pub struct ClosedConnection {
-    /// When, since the traffic began.
+    /// The time since the start of the traffic.
     pub at: Duration,
-    /// The host of its requests.
+    /// The target host.
     pub host: String,
-    /// What the run was doing.
+    /// The test phase.
     pub phase: Arc<str>,
 }
 
-/// What happened to all requests of a run.
+/// The results of a traffic run.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// Good answers over kept connections, and over new ones.
+    /// Successful responses on keep-alive and on new connections.
     pub good: [usize; 2],
-    /// How many of all good answers came over TLS.
+    /// Successful responses over TLS.
     pub over_tls: usize,
     /// Every request that failed.
     pub failed: Vec<FailedRequest>,
-    /// Every kept connection that was closed.
+    /// Every keep-alive connection that was closed.
     pub closed: Vec<ClosedConnection>,
-    /// What good answers took, in microseconds.
+    /// The latencies of successful responses in microseconds.
     took: Vec<u32>,
 }
 
 impl Report {
-    /// Notes a good answer.
     pub(super) fn answer(&mut self, connection_use: ConnectionUse, tls: bool, took: Duration) {
         self.good[usize::from(connection_use == ConnectionUse::New)] += 1;
         self.over_tls += usize::from(tls);
         self.took.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
     }
 
-    /// Good answers.
+    /// Returns the number of successful responses.
     pub fn responses(&self) -> usize {
         self.good[0] + self.good[1]
     }
 
-    /// The time within which this share of the good answers came; zero when there are none.
+    /// Returns a latency quantile (0 to 1), or zero if no request succeeded.
     pub fn percentile(&self, share: f64) -> Duration {
         let mut took = self.took.clone();
         took.sort_unstable();
@@ -116,7 +115,7 @@ impl Report {
         Ok(())
     }
 
-    /// The failed requests that `explains` does not explain.
+    /// Returns the failed requests for which `explains` is false.
     pub fn unexplained(&self, explains: impl Fn(&FailedRequest) -> bool) -> Vec<&FailedRequest> {
         self.failed.iter().filter(|failed| !explains(failed)).collect()
     }

@@ -1,4 +1,4 @@
-//! The client's side of one WebSocket message that has to come back (RFC 6455).
+//! This client sends one WebSocket message and expects its echo (RFC 6455).
 
 use http::header::{CONNECTION, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
@@ -8,12 +8,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::FailureKind;
 
-/// "Hello", masked, and how it comes back: the examples of section 5.7. A close frame follows.
+/// The masked and unmasked "Hello" frames of section 5.7.
 const HELLO: &[u8] = &[0x81, 0x85, 0x37, 0xfa, 0x21, 0x3d, 0x7f, 0x9f, 0x4d, 0x51, 0x58];
 const ANSWER: &[u8] = b"\x81\x05Hello";
 const CLOSE: &[u8] = &[0x88, 0x80, 0, 0, 0, 0];
 
-/// What a request has to say to be a handshake (section 4.1).
+/// Adds the handshake headers (section 4.1).
 pub(super) fn request(headers: &mut HeaderMap) {
     headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
@@ -21,7 +21,7 @@ pub(super) fn request(headers: &mut HeaderMap) {
     headers.insert(SEC_WEBSOCKET_KEY, HeaderValue::from_static("dGhlIHNhbXBsZSBub25jZQ=="));
 }
 
-/// Sends the message over the connection of this answer, and waits for it and for the end.
+/// Upgrades the connection, sends the message and reads until the server closes.
 pub(super) async fn echo(answer: Response<Incoming>) -> Result<(), FailureKind> {
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
         return Err(FailureKind::Status(answer.status().as_u16()));

@@ -31,7 +31,7 @@ use zeroize::Zeroizing;
 const CONTROLLER: &str = "127.0.0.1";
 const ENROLL: u16 = 9443;
 const PUSH: u16 = 9444;
-/// Within this anything happens that needs no waiting, on a slow machine.
+/// The timeout for operations that should be immediate, with a margin for slow machines.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// A stream whose reason is gone ends within this.
 const REVOKED: Duration = Duration::from_secs(10);
@@ -241,7 +241,7 @@ impl Fixture {
             let codec = SmallBuffers::<EnrollRequest, EnrollResponse>::default();
             match client.unary(request, method.parse()?, codec).await {
                 Ok(_) => bail!("{method} at port {port} answered"),
-                // The client is done with TLS 1.3 before the server has looked at its certificate.
+                // In TLS 1.3 the client can finish its handshake before the server verifies the client certificate.
                 Err(status) if std::error::Error::source(&status).is_some() => Ok(None),
                 Err(status) => Ok(Some(status.message().to_owned())),
             }

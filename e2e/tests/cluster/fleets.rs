@@ -9,7 +9,7 @@ use e2e::process::scalwsctl;
 use serde_json::{Value, json};
 use testkit::until;
 
-/// Within this anything happens that needs no waiting, on a slow machine.
+/// The timeout for operations that should be immediate, with a margin for slow machines.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The fleet of the test.
 const FLEET: &str = "proxies/edge";

@@ -10,7 +10,7 @@ use fake_apiserver::changes::{NAMESPACE, SAMPLES};
 use testkit::until;
 use tokio::runtime::Runtime;
 
-/// Within this anything happens that needs no waiting, on a slow machine.
+/// The timeout for operations that should be immediate, with a margin for slow machines.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait between two tries of a watch is 10 s; the rest is for a slow machine.
 const TRIED_AGAIN: Duration = Duration::from_secs(25);

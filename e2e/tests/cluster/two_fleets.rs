@@ -26,7 +26,7 @@ const SECOND: &str = include_str!("../../../charts/scalws/snapshots/another-flee
 const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
 /// Where the controllers are.
 const HOME: &str = "scalws-system";
-/// Within this anything happens that needs no waiting, on a slow machine.
+/// The timeout for operations that should be immediate, with a margin for slow machines.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the certificate of a proxy is valid, in seconds. Each step of a change of the authority takes as long.
 const CERTIFICATE: u64 = 10;

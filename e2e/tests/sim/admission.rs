@@ -1,4 +1,4 @@
-//! What a controller says to strangers and to crowds, message by message, without sockets.
+//! These tests check how a server session responds to reconnect storms and unsupported protocol versions.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +11,9 @@ use push::fleet::{Fleet, FleetChange, Item};
 use push::limits;
 use push::server_session::{Agent, Input, Role, ServerSession};
 
-/// Agents that call at once after a failover.
+/// The number of agents that reconnect at once.
 const CROWD: u64 = 400;
-/// The most that may be brought up from nothing, or from an unknown state, at one time.
+/// The limit on concurrent full synchronizations.
 const PLACES: usize = 64;
 
 fn fleet() -> Fleet {
@@ -29,7 +29,7 @@ fn hello() -> Hello {
     Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root, ..Hello::default() }
 }
 
-/// Says Hello; gives what comes at once.
+/// Sends Hello and returns the immediate responses.
 fn answers(session: &mut ServerSession, hello: Hello, fleet: &mut Fleet, now: u64) -> Vec<ToAgent> {
     let message = AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() };
     session.step(now, Input::Received(message), fleet);
@@ -64,7 +64,7 @@ fn reconnecting_agents_are_admitted_in_batches() -> Result<(), String> {
             let mut session = session(number, now);
             let mut hello = hello();
             if number % 4 != 0 {
-                // It runs what nobody here remembers.
+                // The agent runs a version that this controller does not know.
                 let root = Digest::of(&number.to_le_bytes());
                 hello.applied = Some(Version { epoch: 2, generation: 7 });
                 hello.applied_root = Bytes::copy_from_slice(&root.0);
@@ -84,7 +84,7 @@ fn reconnecting_agents_are_admitted_in_batches() -> Result<(), String> {
         if away.len() > 100 && waits.len() < away.len() / 2 {
             return Err(format!("{} agents are told only {} different waits", away.len(), waits.len()));
         }
-        // Those that were served are done, and make room.
+        // Ending the admitted sessions frees their slots.
         drop(served);
         waiting = away;
         now += 3_000;

@@ -1,4 +1,4 @@
-//! Attacks on both listeners of a controller, over loopback with real TLS: nobody gets a byte that is not their fleet's.
+//! These tests attack the enrollment and push listeners over real TLS.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -31,14 +31,13 @@ use tokio::sync::watch;
 use tonic::transport::Channel;
 use zeroize::Zeroizing;
 
-/// Ends an attack that gets no answer at all.
 const LIMIT: Duration = Duration::from_secs(20);
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// The fleets, each with one resource whose bytes hold its name.
+/// Each fleet has one resource that contains the fleet's name.
 const FLEETS: [&str; 2] = ["default", "second"];
-/// What a refusal may say.
+/// The only messages that a rejection may carry.
 const FIXED: [&str; 3] = ["no credentials", "not permitted", "the certificate has ended"];
-/// Methods of the two services, and some that other servers have.
+/// The two real methods, and some that other gRPC servers expose.
 const METHODS: [&str; 7] = [
     "/scalws.push.v1.Push/Sync",
     "/scalws.push.v1.Enrollment/Enroll",
@@ -72,7 +71,7 @@ impl SessionHandler for Fleets {
     fn event(&self, _: &AgentIdentity, (): &(), _: u64, _: Event) {}
 }
 
-/// Knows one token, of an agent of the second fleet.
+/// Accepts one token, for an agent of the second fleet.
 struct OneToken;
 
 impl enroll::Authenticator for OneToken {
@@ -95,7 +94,6 @@ fn signed(ca: &Ca, agent: &AgentIdentity, now: SystemTime) -> Result<ClientIdent
     Ok((ca.sign(&request, agent, now)?.chain, key))
 }
 
-/// A controller with two fleets and both listeners.
 struct Controller {
     ca: Arc<ArcSwap<Ca>>,
     push: SocketAddr,
@@ -135,9 +133,9 @@ impl Controller {
         Ok(client::channel(&at.to_string(), tls::client(&self.trust(), own)?).await?)
     }
 
-    /// Says Hello as an agent would, and gives all bytes of configuration that come; nothing when it is refused.
+    /// Sends Hello and returns the configuration received, or `None` if rejected.
     async fn listen(&self, own: Option<&ClientIdentity>) -> Result<Option<String>> {
-        // In TLS 1.3 a client may be done before the server has looked at its certificate.
+        // In TLS 1.3 the client can finish its handshake before the server verifies the client certificate.
         let Ok(channel) = self.channel(self.push, own).await else { return Ok(None) };
         let member_root = Bytes::copy_from_slice(&MemberTree::default().root().0);
         let hello = Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root, ..Hello::default() };
@@ -166,7 +164,7 @@ impl Controller {
         Ok(Some(received.chars().filter(|c| c.is_ascii_alphanumeric() || *c == ' ').collect()))
     }
 
-    /// Calls a method without a message; what the refusal says, or that it is none.
+    /// Calls a method with an empty body and returns the rejection message.
     async fn call(&self, at: SocketAddr, own: Option<&ClientIdentity>, method: &str) -> Result<String> {
         let Ok(mut channel) = self.channel(at, own).await else { return Ok(FIXED[0].to_owned()) };
         let request = http::Request::post(format!("https://{CONTROLLER_NAME}{method}"))
@@ -186,14 +184,13 @@ impl Controller {
     }
 }
 
-/// A refused handshake has a source on this side; every other refusal is a fixed text.
+/// Accepts a transport error or one of the fixed messages.
 fn refused(status: &tonic::Status) -> Result<()> {
     let handshake = std::error::Error::source(status).is_some();
     ensure!(handshake || FIXED.contains(&status.message()), "a refusal says {status:?}");
     Ok(())
 }
 
-/// Runs on this thread alone, so that a planted bug is on for all of it.
 fn block_on<T>(what: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async { tokio::time::timeout(LIMIT, what).await.context("no answer")? })

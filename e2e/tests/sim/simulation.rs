@@ -8,7 +8,7 @@ use testkit::scaled;
 
 /// Turns with faults and edits in each seed.
 const TURNS: u64 = 300;
-/// Virtual milliseconds that agreement may take once the faults are over.
+/// The convergence timeout in virtual milliseconds.
 const AGREE_MS: u64 = 90_000;
 
 fn number(name: &str) -> Option<u64> {

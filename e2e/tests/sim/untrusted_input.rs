@@ -1,4 +1,4 @@
-//! Text from outside at two edges: names of files on a volume, and headers that a client names in Connection.
+//! These tests check that untrusted input can neither choose a file name nor remove a proxy header.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,6 @@ use push::Secret;
 use scalwsd::edge::Authority;
 use scalwsd::headers::{Origin, prepare_request};
 
-/// What a Secret may hold, one each.
 const TEXTS: [&str; 9] = [
     "name",
     "../../outside",
@@ -37,7 +36,6 @@ fn a_secret_is_stored_under_its_digest_only() -> Result<()> {
         let mut expected = files(outer.path())?;
         let digest = Digest::of(text.as_bytes());
         let effect = Effect::WriteKey { digest, bytes: Secret::new(text.as_bytes().to_vec()) };
-        // A failure is as good as any, as long as nothing is written elsewhere.
         let written = volume.perform(&effect).is_some_and(|written| written.is_ok());
         expected.push(Path::new("a/volume/keys").join(digest.to_string()));
         expected.sort();
@@ -47,7 +45,7 @@ fn a_secret_is_stored_under_its_digest_only() -> Result<()> {
     Ok(())
 }
 
-/// Every file below a folder, seen from there, in order.
+/// Returns the sorted relative paths of all files under `top`.
 fn files(top: &Path) -> Result<Vec<PathBuf>> {
     let all = e2e::secrets::files(top)?;
     let mut found =
@@ -82,7 +80,7 @@ fn the_connection_header_cannot_remove_proxy_headers() -> Result<()> {
         let sent = prepared(headers);
         for name in &names {
             let value = sent.get(name);
-            // A request's id is new each time.
+            // The request ID is random.
             if value.is_none() || (name.as_str() != "x-request-id" && value != ours.get(name)) {
                 bail!("with Connection: {list} the upstream gets {name}: {value:?}");
             }

@@ -1,4 +1,4 @@
-//! `bench fleet`: a controller that died with its fleet connected, a cold start, and a proxy that comes back.
+//! `bench fleet` measures a reconnect storm, a cold start and a proxy restart.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -21,21 +21,21 @@ use crate::stats::{Samples, millis, ms, per, point};
 enum Part {
     /// The controller is killed with all agents connected
     Storm,
-    /// From the start of a controller until every agent runs all of it
+    /// Time from controller start until every agent is current
     Cold,
-    /// Agent and proxy are killed and come back
+    /// The agent and proxy are killed and replay their journal
     Replay,
 }
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// What is measured
+    /// Measurements to run
     #[arg(long, value_enum, value_delimiter = ',', default_value = "storm,cold,replay")]
     parts: Vec<Part>,
     /// Numbers of agents that lose their controller
     #[arg(long, value_delimiter = ',', default_value = "1000,5000")]
     agents: Vec<usize>,
-    /// Routes of the world in the storm
+    /// Number of routes in the storm
     #[arg(long, default_value_t = 100)]
     workload: usize,
     /// Numbers of Ingresses of a cold start
@@ -50,10 +50,10 @@ pub(crate) struct Options {
     /// Interleaved rounds
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Small sizes, for a few seconds
+    /// Run for a few seconds with small sizes
     #[arg(long)]
     short: bool,
-    /// Where the plots go; none are drawn without it
+    /// Write plots to this directory
     #[arg(long)]
     plots: Option<PathBuf>,
 }
@@ -76,7 +76,6 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     Ok(())
 }
 
-/// What one storm cost.
 #[derive(Default)]
 struct Storm {
     agents: usize,
@@ -154,14 +153,14 @@ fn storm(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The CPU time of a controller that starts on this world and that nobody connects to.
+/// Returns the CPU time that a controller needs to start without agents.
 fn alone(workload: &ManifestSet) -> Result<Duration> {
     let folder = tempfile::tempdir()?;
     let supervisor = Supervisor::new(&folder.path().join("log"))?;
     let controller = supervisor.start(workload.folder(), &folder.path().join("state"), None)?;
     let mut seen = controller.cpu().total();
     loop {
-        // sleep: a start has ended when nothing is done any more.
+        // sleep: waits for a quiet period.
         std::thread::sleep(Duration::from_millis(300));
         let now = controller.cpu().total();
         if now.saturating_sub(seen) < Duration::from_millis(2) {
@@ -218,13 +217,13 @@ fn cold(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// A route that needs no server behind it: its Service has no endpoints, which is answered at once.
+/// A route whose Service has no endpoints, so the proxy responds without a backend.
 const PROBE: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: probe}\nspec:\n  ports:\n  - {port: 80, targetPort: 8080}\n---\napiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: probe}\nspec:\n  ingressClassName: nginx\n  rules:\n  - host: probe.example.com\n    http:\n      paths:\n      - path: /\n        pathType: Prefix\n        backend: {service: {name: probe, port: {number: 80}}}\n";
 const PROBE_HOST: &str = "probe.example.com";
 /// What an agent logs once a controller serves it.
 const SERVED: &str = "a controller serves this agent";
 
-/// Starts the shipped programs over a world with a probe in it, with one proxy, and waits until all is live.
+/// Starts `up` with one proxy, generated routes and the probe route, and waits until it is live.
 pub(crate) fn up(folder: &Path, routes: usize) -> Result<process::Up> {
     let workload = ManifestSet::write(&folder.join("manifests"), routes, false)?;
     std::fs::write(workload.folder().join("probe.yaml"), PROBE)?;
@@ -252,13 +251,13 @@ fn replay(options: &Options) -> Result<()> {
                 process::send(up.find(program, "")?.pid, Signal::KILL)?;
             }
             testkit::until(LIMIT, "the proxy answers as before", || {
-                // A connection that it was killed on is no answer.
+                // Connections to the killed process fail.
                 Ok(runtime.block_on(answer(&up)).is_ok_and(|now| now == right))
             })?;
             answers.add(began.elapsed());
             testkit::until(LIMIT, "the agent is served again", || Ok(up.logs().matches(SERVED).count() > served))?;
             agents.add(began.elapsed());
-            // sleep: a child that lives for a second is started at once the next time.
+            // sleep: outlasts the supervisor's crash loop backoff.
             std::thread::sleep(Duration::from_secs(2));
         }
         println!("| {size} | {:.2} | {:.2} |", answers.median().as_secs_f64(), agents.median().as_secs_f64());
@@ -267,7 +266,7 @@ fn replay(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The status of a host that is known and of one that is not.
+/// Returns the status codes for a known and an unknown host.
 async fn answer(up: &process::Up) -> Result<[u16; 2]> {
     let mut connection = Connection::open(up.file().http).await?;
     let known = connection.get(PROBE_HOST, "/").await?.status.as_u16();

@@ -1,4 +1,4 @@
-//! `bench footprint`: memory of controller, agent and proxy, and CPU while little happens.
+//! `bench footprint` measures the memory of the controller, agent and proxy, and idle CPU usage.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -20,13 +20,13 @@ enum Part {
     Agents,
     /// A real proxy and its agent by number of routes
     Proxy,
-    /// CPU time while nothing and while little happens
+    /// CPU usage when idle and at a low change rate
     Idle,
 }
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// What is measured
+    /// Measurements to run
     #[arg(long, value_enum, value_delimiter = ',', default_value = "controller,agents,proxy,idle")]
     parts: Vec<Part>,
     /// Numbers of routes of the controller's part
@@ -41,16 +41,16 @@ pub(crate) struct Options {
     /// Routes of the idle part
     #[arg(long, default_value_t = 5_000)]
     idle: usize,
-    /// How long the idle part looks, in seconds, twice in each round
+    /// Seconds per CPU measurement; each round takes two
     #[arg(long, default_value_t = 20)]
     seconds: u64,
     /// Rounds
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Small sizes, for a few seconds
+    /// Run for a few seconds with small sizes
     #[arg(long)]
     short: bool,
-    /// Where the plots go; none are drawn without it
+    /// Write plots to this directory
     #[arg(long)]
     plots: Option<PathBuf>,
 }
@@ -74,11 +74,11 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     Ok(())
 }
 
-/// Memory comes to rest a moment after the last message: buffers go, the status is written.
+/// The time for buffers to be freed and the status to be written.
 const REST: Duration = Duration::from_secs(2);
 
 fn rest() {
-    // sleep: rest is what is waited for.
+    // sleep: lets memory usage settle.
     std::thread::sleep(REST);
 }
 
@@ -169,7 +169,7 @@ fn proxy(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Changes per second while little happens, of which every third is a route's.
+/// The low change rate per second. Every third change is a route change.
 const STEADY: f64 = 1.5;
 
 fn idle(options: &Options) -> Result<()> {
@@ -179,13 +179,13 @@ fn idle(options: &Options) -> Result<()> {
     let look = Duration::from_secs(options.seconds);
     for _ in 0..options.rounds {
         let (cpu, began) = (system.controller.cpu(), Instant::now());
-        // sleep: the time that is looked at.
+        // sleep: the measurement interval.
         std::thread::sleep(look);
         still.push(micro_cores(&cpu, system.controller.pid(), began));
         let (cpu, began) = (system.controller.cpu(), Instant::now());
         while began.elapsed() < look {
             system.mixed(1)?;
-            // sleep: the rate is what is asked for.
+            // sleep: paces the changes.
             std::thread::sleep(Duration::from_secs_f64(1.0 / STEADY));
         }
         steady.push(micro_cores(&cpu, system.controller.pid(), began));
@@ -196,7 +196,7 @@ fn idle(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Millionths of a core since an earlier look.
+/// Returns the CPU usage since an earlier sample, in millionths of a core.
 fn micro_cores(before: &Cpu, pid: u32, began: Instant) -> u64 {
     let share = Cpu::of(pid).since(before).as_secs_f64() / began.elapsed().as_secs_f64();
     (share * 1e6) as u64

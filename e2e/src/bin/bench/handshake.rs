@@ -1,4 +1,4 @@
-//! What a mutual TLS handshake costs by itself: the floor under a fleet that comes back.
+//! The cost of a mutual TLS handshake is the lower bound for a fleet's reconnection time.
 
 use std::io::{Read, Write};
 use std::sync::Arc;
@@ -21,14 +21,14 @@ pub(crate) struct Floor {
 }
 
 impl Floor {
-    /// How long so many handshakes take at least on so many processors, which both sides share.
+    /// Returns the minimum time for `count` handshakes when both sides share the CPUs.
     pub(crate) fn time(&self, count: usize, processors: usize) -> Duration {
         (self.server + self.client) * u32::try_from(count).unwrap_or(u32::MAX)
             / u32::try_from(processors.max(1)).unwrap_or(1)
     }
 }
 
-/// The mean over so many handshakes in memory, with the configuration of the shipped programs.
+/// Returns the mean cost of an in-memory handshake with the production TLS configuration.
 pub(crate) fn floor(authority: &Ca, count: u32) -> Result<Floor> {
     let own = authority.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600))?;
     let server = Arc::new(tls::push_server(&own, authority.bundle())?);
@@ -64,7 +64,7 @@ pub(crate) fn floor(authority: &Ca, count: u32) -> Result<Floor> {
         if from.is_handshaking() || to.is_handshaking() {
             bail!("a handshake in memory did not end");
         }
-        // Both have the keys: a byte goes through.
+        // Check that the connection works.
         from.writer().write_all(b"x")?;
         let out = written(&mut from)?;
         to.read_tls(&mut &*out)?;

@@ -1,4 +1,4 @@
-//! The measurements of docs/performance.md, which `cargo xtask bench` runs.
+//! This binary takes the measurements in docs/performance.md; `cargo xtask bench` runs it.
 #![allow(clippy::print_stdout, reason = "a bench prints its table")]
 
 mod cluster;
@@ -23,27 +23,27 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum What {
-    /// From the rename of a manifest to the first request that sees it, over the shipped programs
+    /// Measure the time from a manifest change to the first request that sees it
     Route(route::Options),
-    /// One change to the translation of many objects
+    /// Measure the incremental translation of one change
     Translate(translation::Options),
-    /// One change to many agents and many routes, over a real controller
+    /// Measure pushing one change, by number of agents and routes
     Push(push::Options),
-    /// A fleet that loses its controller, a cold start, and a proxy that comes back
+    /// Measure a reconnect storm, a cold start and a proxy restart
     Fleet(fleet::Options),
-    /// Memory, and CPU while little happens
+    /// Measure memory and idle CPU usage
     Footprint(footprint::Options),
-    /// Controllers at a real API server: time to ready, memory, requests, and the way from a write to its acknowledgement
+    /// Measure startup, API load and write-to-ACK latency against a real API server
     Cluster(cluster::Options),
-    /// Instructions, allocations and CPU time of a single change, stage by stage
+    /// Count the instructions, allocations and CPU time of one change per stage
     Counts(counts::Options),
-    /// What `counts` looks at
+    /// Run the workload that `counts` profiles
     #[command(hide = true, name = counts::VERB)]
     Single(counts::Single),
-    /// The server that `push` compares with
+    /// Run the baseline server for `push`
     #[command(hide = true, name = push::naive::VERB)]
     Naive {
-        /// The folder of manifests.
+        /// The manifest directory
         manifests: std::path::PathBuf,
         ca_dir: std::path::PathBuf,
         enroll: std::net::SocketAddr,

@@ -1,4 +1,4 @@
-//! Plots of a bench: lines over log axes, written as SVG.
+//! This module renders log-log line plots as SVG.
 
 use std::fmt::Write;
 use std::fs;
@@ -10,15 +10,14 @@ const WIDTH: f64 = 720.0;
 const HEIGHT: f64 = 440.0;
 /// Left, right, top, bottom.
 const MARGIN: (f64, f64, f64, f64) = (80.0, 190.0, 50.0, 60.0);
-/// Told apart by people who see colours differently (Okabe and Ito).
+/// The Okabe-Ito colorblind-safe palette.
 const COLOURS: [&str; 7] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#000000"];
 
-/// One line.
 #[derive(Clone, Debug)]
 pub(crate) struct Series {
     pub(crate) name: String,
     pub(crate) points: Vec<(f64, f64)>,
-    /// An aim, not a measurement.
+    /// Whether this is a target rather than a measurement.
     pub(crate) aim: bool,
 }
 
@@ -75,7 +74,7 @@ fn escape(text: &str) -> String {
 }
 
 impl Plot {
-    /// The plot as SVG. Points that are not above zero have no place on log axes and are left out.
+    /// Renders the plot, omitting points that are not positive.
     pub(crate) fn svg(&self) -> String {
         let (left, right, top, bottom) = MARGIN;
         let shown = |series: &Series| -> Vec<(f64, f64)> {
@@ -93,7 +92,6 @@ impl Plot {
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"sans-serif\" font-size=\"12\">\n<rect width=\"{WIDTH}\" height=\"{HEIGHT}\" fill=\"#ffffff\"/>\n<text x=\"{left}\" y=\"26\" font-size=\"15\" font-weight=\"bold\">{}</text>\n",
             escape(&self.title)
         );
-        // Writing to a string does not fail.
         let mut line = |text: String| {
             let _ = writeln!(out, "{text}");
         };
@@ -159,10 +157,7 @@ impl Plot {
         out
     }
 
-    /// Writes the plot into a folder under this name.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
+    /// Writes the plot as `NAME.svg`.
     pub(crate) fn write(&self, folder: &Path, name: &str) -> Result<()> {
         fs::create_dir_all(folder)?;
         fs::write(folder.join(format!("{name}.svg")), self.svg())?;

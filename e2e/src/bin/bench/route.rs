@@ -1,6 +1,6 @@
-//! `bench route`: from the rename of a manifest to the first request that sees it, over the shipped programs.
+//! `bench route` measures the time from a manifest rename to the first request that sees it.
 //!
-//! The client asks without a pause on one kept connection, so a figure is at most one request too long.
+//! The client sends requests back to back, so a sample is at most one request too long.
 
 use std::fs;
 use std::path::PathBuf;
@@ -36,7 +36,6 @@ pub(crate) struct Options {
     replicas: u16,
 }
 
-/// One running system over a folder of its own.
 struct System {
     size: usize,
     folder: TempDir,
@@ -123,7 +122,7 @@ impl System {
         self.folder.path().join("manifests")
     }
 
-    /// Writes a file beside its place; the rename puts it there.
+    /// Writes a temporary file and returns the paths for renaming it into place.
     fn prepare(&self, name: &str, text: &str) -> Result<(PathBuf, PathBuf)> {
         let path = self.manifests().join(name);
         let part = path.with_extension("part");
@@ -132,7 +131,7 @@ impl System {
     }
 }
 
-/// Renames, then asks until the answer fits; the time from the rename.
+/// Renames the file and returns the time until a response matches.
 async fn first(
     connection: &mut Connection,
     host: &str,
@@ -144,7 +143,7 @@ async fn first(
     since(start, connection, host, fits).await
 }
 
-/// Asks until the answer fits; the time since the start.
+/// Sends requests until a response matches, and returns the time since `start`.
 async fn since(
     start: Instant,
     connection: &mut Connection,
@@ -182,12 +181,11 @@ fn slice(service: &str, address: &str) -> String {
     )
 }
 
-/// The name of the pod at an address, which its echo server answers with.
+/// Returns the pod name that the echo server at `address` reports.
 fn pod(address: &str) -> String {
     format!("pod-{}", address.replace('.', "-"))
 }
 
-/// A Service and its slice in one file.
 fn app(name: &str, address: &str) -> String {
     format!("{}---\n{}", service(name), slice(name, address))
 }

@@ -1,4 +1,4 @@
-//! Medians and percentiles of samples, and the CPU time of this thread.
+//! This module computes and formats the benchmarks' statistics.
 
 use std::time::Duration;
 
@@ -9,12 +9,11 @@ use rustix::time::{ClockId, clock_gettime};
 pub(crate) struct Samples(Vec<Duration>);
 
 impl Samples {
-    /// Adds one.
     pub(crate) fn add(&mut self, sample: Duration) {
         self.0.push(sample);
     }
 
-    /// The sample below which this share of all samples lies (nearest rank). Zero without samples.
+    /// Returns a quantile (0 to 1) by nearest rank, or zero without samples.
     pub(crate) fn percentile(&self, share: f64) -> Duration {
         let mut sorted = self.0.clone();
         sorted.sort_unstable();
@@ -22,7 +21,6 @@ impl Samples {
         sorted.get(rank - 1).copied().unwrap_or_default()
     }
 
-    /// The median.
     pub(crate) fn median(&self) -> Duration {
         self.percentile(0.5)
     }

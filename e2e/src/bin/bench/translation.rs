@@ -1,4 +1,4 @@
-//! `bench translate`: what one change costs the engine, with few and with many objects.
+//! `bench translate` measures the cost of one change by number of objects.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use translate::{Change, Engine, Object, Served, Settings};
 
 use crate::stats::{Samples, micros, thread_cpu};
 
-/// How far the cost of a point change may grow from the smallest world to the largest.
+/// The allowed cost ratio between the largest and the smallest workload.
 const GROWTH: f64 = 1.5;
 
 const ANNOTATIONS: [(&str, &str); 20] = [
@@ -52,7 +52,6 @@ pub(crate) struct Options {
     annotated: bool,
 }
 
-/// A world and the point changes that are applied to it.
 struct Workload {
     name: String,
     engine: Engine,
@@ -117,7 +116,7 @@ impl Workload {
         Ok(Workload { name, engine, size, one_host, annotated, serial: 0, results: Default::default() })
     }
 
-    /// Applies point changes to objects spread over the world and keeps the medians.
+    /// Applies single changes spread over all objects and records the medians.
     fn round(&mut self, changes: usize) -> Result<()> {
         let mut samples: [(Samples, Samples); 2] = Default::default();
         for _ in 0..changes {
@@ -176,7 +175,7 @@ fn slice(number: usize, serial: usize) -> Result<Change> {
 
 fn ingress(number: usize, serial: usize, one_host: bool, annotated: bool) -> Result<Change> {
     let host = if one_host { "shop.example.com".to_owned() } else { format!("app-{number}.example.com") };
-    // On one host all Ingresses are of one namespace, or the oldest would own it alone.
+    // A host belongs to one namespace, so all its Ingresses must be in it.
     let (name, namespace) = if one_host {
         (format!("i-{number}"), namespace(0))
     } else {

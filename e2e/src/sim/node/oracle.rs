@@ -1,4 +1,4 @@
-//! What must hold of a pod at every moment, and what must hold of it in the end.
+//! The oracle asserts a proxy pod's invariants and checks its convergence.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::Node;
 use crate::sim::manifests::{KEPT, NAMESPACES, mark_of_body, mark_of_member};
 use crate::sim::proxy::{Reading, Readings};
 
-/// The mark that a member set comes with. What of it is lost with the agent's volume is told again, and never an older one.
+/// Returns the newest mark in a member update.
 pub(super) fn marks_of(set: &str, change: &MembersChange) -> Option<(String, u64)> {
     let members = match change {
         MembersChange::Full(members) => members,
@@ -33,14 +33,14 @@ impl Node {
         assert!(*count <= 1, "{}: the same refused bytes came again and again", self.name);
     }
 
-    /// What must hold at every moment.
+    /// Asserts that a ready pod has a configuration.
     pub(super) fn look(&mut self) {
         let facts = self.agent.core.facts();
         let ready = facts.scalwsd == ScalwsdState::Ready;
         assert!(!ready || facts.applied.is_some(), "{} is ready and has no configuration", self.name);
     }
 
-    /// Without faults no route comes before the members that it leads to.
+    /// Asserts that, without faults, members arrive before their pool.
     pub(super) fn look_at_members(&self, readings: &mut Readings) {
         for (key, body) in self.proxy.state.iter().filter(|_| self.calm) {
             if let Some(set) = &readings.of(key, body).set {
@@ -49,7 +49,7 @@ impl Node {
         }
     }
 
-    /// Without faults no member set goes while a pool still names it.
+    /// Asserts that, without faults, a member set outlives its pools.
     pub(super) fn look_at_drop(&self, set: &str, readings: &mut Readings) {
         for (key, body) in self.proxy.state.iter().filter(|_| self.calm) {
             let named = readings.of(key, body).set.as_deref() == Some(set);
@@ -57,14 +57,14 @@ impl Node {
         }
     }
 
-    /// What the objects said at an earlier time never comes again: a new leader has seen at least what the one before had.
+    /// Asserts that an object never reverts to an earlier edit.
     pub(super) fn mark(&mut self, what: String, mark: u64) {
         let newest = self.marks.entry(what.clone()).or_insert(mark);
         assert!(*newest <= mark || !self.in_order, "{}: {what} goes back from edit {newest} to edit {mark}", self.name);
         *newest = mark;
     }
 
-    /// What must hold of every configuration that it says it applied.
+    /// Asserts the invariants of an acknowledged configuration.
     pub(super) fn check(&mut self, version: Version, root: Digest, readings: &mut Readings) {
         assert!(self.applied.is_none_or(|before| before <= version), "{} went back to {version}", self.name);
         let marks: Vec<(String, u64)> = self
@@ -110,7 +110,7 @@ impl Node {
         }
     }
 
-    /// Where it stands, for a report of what did not agree.
+    /// Returns a summary for error messages.
     pub(crate) fn describe(&self) -> String {
         let stream = self.stream.as_ref().map(|s| {
             (
@@ -134,7 +134,7 @@ impl Node {
         )
     }
 
-    /// Why it does not hold what is desired; nothing when it does.
+    /// Describes how the pod differs from the desired state, if it does.
     pub(crate) fn difference(&mut self, fleet: &mut push::fleet::Fleet) -> Option<String> {
         let facts = self.agent.core.facts();
         let applied = facts.applied.map(|(version, _)| version);

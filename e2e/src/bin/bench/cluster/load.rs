@@ -1,4 +1,4 @@
-//! What an API server is asked for, by its own count.
+//! This module reads the API server's load from its own metrics.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use e2e::replicas::environment::Environment;
 use http::Request;
 
-/// Watches that are open and requests that were answered, by resource. The API server's own are among them.
+/// Open watches and completed requests by resource, including the API server's own.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Load {
     open: BTreeMap<String, f64>,
@@ -14,7 +14,6 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Now.
     pub(super) fn read(environment: &Environment) -> Result<Load> {
         let text = environment.client.request_text(Request::get("/metrics").body(Vec::new())?);
         let text = environment.runtime.block_on(text).context("the API server's metrics")?;
@@ -26,7 +25,7 @@ impl Load {
                 let rest = labels.split_once(&format!("{name}=\""))?.1;
                 rest.split_once('"').map(|(value, _)| value).filter(|value| !value.is_empty())
             };
-            // Without a resource it is a look at health or metrics.
+            // Health and metrics requests have no resource.
             let Some(resource) = label("resource") else { continue };
             let verb = label("verb").unwrap_or("?");
             let value: f64 = value.trim().parse().unwrap_or_default();
@@ -44,7 +43,7 @@ impl Load {
         Ok(load)
     }
 
-    /// What came since an earlier look.
+    /// Returns the difference from an earlier sample.
     pub(super) fn since(&self, earlier: &Load) -> Load {
         let less = |now: &BTreeMap<String, f64>, then: &BTreeMap<String, f64>| {
             let less = now.iter().map(|(name, value)| (name.clone(), value - then.get(name).unwrap_or(&0.0)));
@@ -53,13 +52,12 @@ impl Load {
         Load { open: less(&self.open, &earlier.open), asked: less(&self.asked, &earlier.asked) }
     }
 
-    /// The watches, for people.
     pub(super) fn watches(&self) -> String {
         let each: Vec<String> = self.open.iter().map(|(resource, count)| format!("{resource} {count}")).collect();
         format!("{}: {}", self.open.values().sum::<f64>(), each.join(", "))
     }
 
-    /// The requests in so many minutes as a rate, for people.
+    /// Formats the requests per minute.
     pub(super) fn requests(&self, minutes: f64) -> String {
         let each: Vec<String> =
             self.asked.iter().map(|(name, count)| format!("{name} {:.0}", count / minutes)).collect();

@@ -1,5 +1,4 @@
-//! `bench cluster`: controllers at a real API server with many objects. How long until ready, what they hold and ask for, and how
-//! long a write takes to its acknowledgement, beside a plain client's watch.
+//! `bench cluster` measures startup, memory, API load and write-to-ACK latency against a real API server.
 
 mod load;
 mod plain;
@@ -21,9 +20,8 @@ use testkit::until;
 
 use crate::stats::{Samples, millis};
 
-/// How long anything may take.
 const LIMIT: Duration = Duration::from_secs(180);
-/// Where the Ingress that nobody changes leads.
+/// The backend of the route that never changes.
 const STILL: &str = "198.51.100.20";
 
 #[derive(Args)]
@@ -31,19 +29,19 @@ pub(crate) struct Options {
     /// Ingresses, each with a Service and an EndpointSlice
     #[arg(long, default_value_t = 10_000)]
     routes: u64,
-    /// Endpoints of each
+    /// Endpoints per Service
     #[arg(long, default_value_t = 5)]
     endpoints: u64,
-    /// Secrets that nothing refers to
+    /// Unreferenced Secrets
     #[arg(long, default_value_t = 1_000)]
     secrets: u64,
-    /// Bytes of each
+    /// Bytes per Secret
     #[arg(long, default_value_t = 20_000)]
     secret_bytes: usize,
-    /// Replicas of the controller
+    /// Controller replicas
     #[arg(long, default_value_t = 3)]
     replicas: u8,
-    /// Agents of the second half
+    /// Largest number of agents
     #[arg(long, default_value_t = 50)]
     agents: usize,
     /// Changes of each kind
@@ -52,7 +50,7 @@ pub(crate) struct Options {
     /// How long requests are counted while nothing changes, in seconds
     #[arg(long, default_value_t = 30)]
     seconds: u64,
-    /// Small sizes, for a few seconds
+    /// Run for a few seconds with small sizes
     #[arg(long)]
     short: bool,
 }
@@ -81,7 +79,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     let mut load = Vec::new();
     let mut agent_group = None;
     for agents in [0, 1, options.agents] {
-        // The old crowd first: an agent has one stream.
+        // An agent can have only one stream.
         drop(agent_group.take());
         let joined = AgentGroup::start(
             environment.runtime.handle(),
@@ -106,7 +104,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     Ok(())
 }
 
-/// Starts one replica after the other, each when the one before is ready.
+/// Starts the controller replicas one at a time and measures each.
 fn replicas(options: &Options, environment: &Environment) -> Result<Vec<Replica>> {
     println!(
         "\n| replica | until ready s | CPU s | RSS MiB (peak) | watches | requests until ready, by verb and resource |\n| --- | --- | --- | --- | --- | --- |"
@@ -135,24 +133,24 @@ fn replicas(options: &Options, environment: &Environment) -> Result<Vec<Replica>
     Ok(replicas)
 }
 
-/// Waits until every agent is served and has what it is told to have.
+/// Waits until every agent is current.
 fn served(agent_group: &AgentGroup) -> Result<()> {
     let progress = agent_group.progress();
     let all = progress.wait_current(1, usize::from(agent_group.len() > 0), agent_group.len(), LIMIT);
     all.then_some(()).with_context(|| format!("not all agents are current: {}", progress.describe()))
 }
 
-/// Watches open now, and what was asked for while nothing changed.
+/// Returns the open watches and the idle request rate.
 fn quiet(options: &Options, environment: &Environment) -> Result<(String, String)> {
     let before = Load::read(environment)?;
-    // sleep: the time that is looked at.
+    // sleep: the measurement interval.
     std::thread::sleep(Duration::from_secs(options.seconds));
     let after = Load::read(environment)?;
     let minutes = options.seconds as f64 / 60.0;
     Ok((after.watches(), after.since(&before).requests(minutes)))
 }
 
-/// From the write at the API server to the acknowledgement of one agent, and to the event at a plain client.
+/// Measures the time from an API write to an agent's ACK, and to a plain client's watch event.
 fn latency(options: &Options, environment: &Environment, workload: &Workload, agent_group: &AgentGroup) -> Result<()> {
     println!(
         "\n| change | plain watch p50 / p99 ms | acknowledged p50 / p99 ms | above the plain watch p50 / p99 ms |\n| --- | --- | --- | --- |"

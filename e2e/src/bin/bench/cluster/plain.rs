@@ -1,4 +1,4 @@
-//! A plain client that watches one resource, over a relay as the controllers do: the floor of any controller's latency.
+//! A plain watch gives the lower bound for any controller's latency.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
@@ -17,17 +17,13 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// What is changed and watched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum What {
-    /// The endpoints of an EndpointSlice.
     Endpoints,
-    /// A path of an Ingress.
     Path,
 }
 
 impl What {
-    /// For people.
     pub(super) fn name(self) -> &'static str {
         match self {
             What::Endpoints => "endpoint of a slice",
@@ -42,7 +38,7 @@ impl What {
         }
     }
 
-    /// The serial that an object says.
+    /// Returns the serial number encoded in an object.
     fn serial(self, object: &Value) -> Option<u64> {
         match self {
             What::Endpoints => {
@@ -58,7 +54,6 @@ impl What {
     }
 }
 
-/// A watch.
 pub(super) struct Plain {
     events: mpsc::UnboundedReceiver<(u64, Instant)>,
     task: JoinHandle<()>,
@@ -66,7 +61,7 @@ pub(super) struct Plain {
 }
 
 impl Plain {
-    /// Begins to watch from now on.
+    /// Starts watching from the current resource version.
     pub(super) async fn start(environment: &Environment, number: u8, what: What) -> Result<Plain> {
         let from = SocketAddr::new(Ipv4Addr::new(127, 0, 3, number).into(), 7443);
         let (client, relay) = through_a_relay(environment, from).await?;
@@ -92,7 +87,7 @@ impl Plain {
         Ok(Plain { events, task, _relay: relay })
     }
 
-    /// When this serial was seen.
+    /// Returns when the event with this serial number arrived.
     pub(super) async fn seen(&mut self, wanted: u64) -> Result<Instant> {
         while let Some((serial, at)) = self.events.recv().await {
             if serial == wanted {
@@ -109,7 +104,7 @@ impl Drop for Plain {
     }
 }
 
-/// A client whose bytes go the same way as those of the controllers.
+/// Returns a client that has the same relay overhead as the controllers.
 async fn through_a_relay(environment: &Environment, from: SocketAddr) -> Result<(Client, Relay)> {
     let relay = Relay::bind(from, environment.config.api).await?;
     let kubeconfig = environment.folder.path().join("plain-kubeconfig");

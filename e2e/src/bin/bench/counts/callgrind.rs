@@ -1,6 +1,6 @@
-//! Runs this program under callgrind and reads what some of its functions cost with all that they called.
+//! This module runs the benchmark under callgrind and reads inclusive instruction counts.
 //!
-//! The format: <https://valgrind.org/docs/manual/cl-format.html>.
+//! The format is described at <https://valgrind.org/docs/manual/cl-format.html>.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,7 +23,7 @@ pub(super) fn inclusive(arguments: &[String], word: &str) -> Result<BTreeMap<Str
     Ok(read(&text).into_iter().filter(|(name, _)| name.contains(word)).collect())
 }
 
-/// All costs of each function: its own lines and those of its calls.
+/// Returns the inclusive cost of each function.
 fn read(text: &str) -> BTreeMap<String, u64> {
     let (mut names, mut costs) = (BTreeMap::<&str, &str>::new(), BTreeMap::<String, u64>::new());
     let mut current = "";

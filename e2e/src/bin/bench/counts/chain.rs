@@ -1,4 +1,4 @@
-//! One change from its file to the agent that applied it, in one thread, stage by stage.
+//! A chain takes one change from its file to an agent on a single thread, stage by stage.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,13 +16,13 @@ use translate::{Change, FleetName, Settings};
 use super::agent::Agent;
 use crate::stats::thread_cpu;
 
-/// The stages in their order. The functions with the same names are what valgrind collects.
+/// Valgrind collects the `stage_*` function of each name.
 pub(super) const STAGES: [&str; 5] = ["read", "translate", "publish", "encode", "apply"];
 
-/// What a stage took, over all changes.
+/// The total cost of a stage.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Cost {
-    /// Whether it is measured: under valgrind the clock of the thread cannot be read.
+    /// False under valgrind, where the thread's CPU clock is unavailable.
     measured: bool,
     /// CPU time of the thread.
     pub(super) cpu: Duration,
@@ -41,7 +41,7 @@ fn count_allocations(run: impl FnOnce()) -> u64 {
     0
 }
 
-/// Does a stage, and adds what it took.
+/// Runs a stage and adds to its cost.
 fn costing<T>(cost: &mut Cost, stage: impl FnOnce() -> T) -> T {
     if !cost.measured {
         return stage();
@@ -56,7 +56,7 @@ fn costing<T>(cost: &mut Cost, stage: impl FnOnce() -> T) -> T {
     }
 }
 
-/// A folder, its translation, and one agent that holds all of it.
+/// The pipeline from a manifest directory to one agent.
 pub(super) struct Chain {
     directory: Directory,
     translator: Translator,
@@ -66,7 +66,6 @@ pub(super) struct Chain {
     agent: Agent,
     /// Bytes of messages to the agent.
     pub(super) sent: u64,
-    /// What the stages took.
     pub(super) costs: [Cost; STAGES.len()],
 }
 
@@ -97,7 +96,7 @@ fn stage_apply(agent: &mut Agent, messages: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> 
     apply(agent, messages)
 }
 
-/// Takes answers and gives what follows from them, encoded.
+/// Feeds the agent's messages to the session and returns its encoded output.
 fn encode(session: &mut ServerSession, fleet: &SharedFleet, answers: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
     for answer in answers {
         let answer = AgentMessage::decode(&**answer)?;
@@ -106,14 +105,14 @@ fn encode(session: &mut ServerSession, fleet: &SharedFleet, answers: &[Vec<u8>])
     Ok(std::iter::from_fn(|| fleet.with(|fleet| session.poll(0, fleet))).map(|m| m.encode_to_vec()).collect())
 }
 
-/// Takes messages and gives the answers, encoded.
+/// Feeds the controller's messages to the agent and returns its encoded output.
 fn apply(agent: &mut Agent, messages: &[Vec<u8>]) -> Result<Vec<Vec<u8>>> {
     messages.iter().try_for_each(|message| agent.receive(message))?;
     Ok(agent.answers())
 }
 
 impl Chain {
-    /// Over a world, with everything applied. What follows is measured, or only done.
+    /// Creates a chain and applies the initial state.
     pub(super) fn over(workload: &ManifestSet, measured: bool) -> Result<Chain> {
         let settings = Settings::local(8080, 8443);
         let name: FleetName = settings.fleets.keys().next().context("no fleet")?.clone();
@@ -140,7 +139,7 @@ impl Chain {
         }
     }
 
-    /// Takes in what changed in the folder, to its end.
+    /// Propagates pending file changes to the agent.
     pub(super) fn take(&mut self) -> Result<()> {
         let [read, translate, publish, encode, apply] = &mut self.costs;
         let changes = costing(read, || stage_read(&mut self.directory));

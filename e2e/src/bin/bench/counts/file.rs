@@ -1,4 +1,4 @@
-//! The file of counts: a line for each quantity of each merge that was measured, the newest last.
+//! `docs/counts.tsv` has one line per measured quantity and commit, newest last.
 
 use std::fmt::Write;
 use std::fs;
@@ -7,14 +7,12 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// What the columns are.
 const HEADER: &str = "commit\tcompiler\troutes\tchange\tstage\tquantity\tcount\n";
-/// More than this share above the last line is growth. Compilers and hash seeds move counts by less.
+/// The tolerated relative growth, which exceeds the noise from hash seeds.
 const SLACK: f64 = 0.05;
-/// And so many are never growth: a table that doubles in one of the changes.
+/// The tolerated absolute growth, for a table that happens to be resized.
 const FEW: u64 = 3;
 
-/// One quantity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
     /// Routes, kind of change, stage and quantity, as in the file.
@@ -28,13 +26,11 @@ impl Row {
     }
 }
 
-/// The lines of the file.
 pub(super) struct Ledger {
     lines: Vec<(String, Row)>,
 }
 
 impl Ledger {
-    /// Reads the file.
     pub(super) fn read(path: &Path) -> Result<Ledger> {
         let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
         Ledger::parse(&text).with_context(|| path.display().to_string())
@@ -82,7 +78,6 @@ impl Ledger {
         let mut text = if path.exists() { fs::read_to_string(path)? } else { HEADER.to_owned() };
         let (commit, compiler) = (stdout_of("git", &["rev-parse", "--short=10", "HEAD"])?, compiler()?);
         for row in rows {
-            // Writing to a string does not fail.
             let _ = writeln!(text, "{commit}\t{compiler}\t{}\t{}", row.what, row.count);
         }
         fs::write(path, text).with_context(|| path.display().to_string())
@@ -94,7 +89,7 @@ fn stdout_of(program: &str, arguments: &[&str]) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// The version of the compiler and how it optimises: what counts depend on beside the code.
+/// Returns the compiler version and the profile, on which the counts depend.
 fn compiler() -> Result<String> {
     let version = stdout_of("rustc", &["--version"])?.split(' ').take(2).collect::<Vec<_>>().join(" ");
     Ok(format!("{version} {}", if cfg!(debug_assertions) { "dev" } else { "release" }))

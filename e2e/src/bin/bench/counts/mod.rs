@@ -1,7 +1,6 @@
-//! `bench counts`: what a single change costs stage by stage: instructions, allocations and CPU time.
+//! `bench counts` measures the instructions, allocations and CPU time of one change per stage.
 //!
-//! Instructions are counted by valgrind and hardly depend on the machine; they stand in a file with the commit, so that
-//! growth is seen.
+//! Counts barely depend on the machine, so they are recorded per commit to detect regressions.
 
 mod agent;
 mod callgrind;
@@ -19,7 +18,7 @@ use crate::stats::{micros, per};
 use chain::{Chain, STAGES};
 use file::{Ledger, Row};
 
-/// The hidden verb that makes some changes and ends.
+/// The hidden subcommand that valgrind runs.
 pub(crate) const VERB: &str = "single-changes";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -44,19 +43,19 @@ pub(crate) struct Options {
     /// Numbers of routes for CPU time and allocations
     #[arg(long, value_delimiter = ',', default_value = "1000,50000")]
     routes: Vec<usize>,
-    /// Routes for instructions; they are counted at a fiftieth of the speed
+    /// Number of routes for instruction counts, which run 50 times slower
     #[arg(long, default_value_t = 1_000)]
     instructions: usize,
     /// Changes that are counted
     #[arg(long, default_value_t = 200)]
     changes: usize,
-    /// Fail when a stage needs more instructions or allocations than the last lines of this file say
+    /// Fail if a count exceeds the latest one recorded in this file
     #[arg(long)]
     check: Option<PathBuf>,
-    /// Add lines to this file
+    /// Append the counts to this file
     #[arg(long)]
     record: Option<PathBuf>,
-    /// Small sizes, for a few seconds, without instructions
+    /// Run for a few seconds with small sizes and no instruction counts
     #[arg(long)]
     short: bool,
 }
@@ -64,13 +63,13 @@ pub(crate) struct Options {
 #[derive(Args)]
 pub(crate) struct Single {
     kind: Kind,
-    /// Routes of the world
+    /// Number of routes
     routes: usize,
     /// Changes to make
     changes: usize,
 }
 
-/// Makes changes one after the other, spread over the world.
+/// Makes sequential changes, spread over all routes.
 fn changes(kind: Kind, routes: usize, changes: usize, measured: bool) -> Result<Chain> {
     let folder = tempfile::tempdir()?;
     let workload = ManifestSet::write(folder.path(), routes, false)?;
@@ -91,7 +90,6 @@ fn changes(kind: Kind, routes: usize, changes: usize, measured: bool) -> Result<
     Ok(chain)
 }
 
-/// What valgrind runs.
 pub(crate) fn single(options: &Single) -> Result<()> {
     changes(options.kind, options.routes, options.changes, false).map(drop)
 }
@@ -136,7 +134,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     Ok(())
 }
 
-/// Counts instructions, if there is a valgrind.
+/// Counts instructions if valgrind is installed.
 fn instructions(routes: usize, changes: usize) -> Result<Vec<Row>> {
     if Command::new("valgrind").arg("--version").output().is_err() {
         println!("instructions are not counted: there is no valgrind");

@@ -1,4 +1,4 @@
-//! The churn part of `bench push`: member changes at a fixed rate, and how old what the agents acknowledge is.
+//! This part of `bench push` measures staleness under a fixed rate of member updates.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -36,7 +36,7 @@ impl Options {
     }
 }
 
-/// The staleness that a rate may have to count as sustained.
+/// The highest p99 staleness at which a rate counts as sustained.
 const FRESH: Duration = Duration::from_millis(100);
 
 pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<()> {
@@ -89,7 +89,7 @@ impl Row {
         count as f64 / self.took.as_secs_f64()
     }
 
-    /// Whether the changes were made at this rate, so that it was measured at all.
+    /// Returns whether the generator achieved the requested rate.
     fn kept_up(&self, rate: u32) -> bool {
         self.per_second(self.made) >= 0.95 * f64::from(rate)
     }
@@ -106,7 +106,7 @@ fn churn(system: &mut System, rate: u32, seconds: u32) -> Result<Row> {
         let due = began + Duration::from_secs_f64(f64::from(made) / f64::from(rate));
         let wait = due.saturating_duration_since(Instant::now());
         if !wait.is_zero() {
-            // sleep: the rate is what is asked for.
+            // sleep: paces the changes.
             std::thread::sleep(wait);
         }
         system.serial += 1;
@@ -117,7 +117,7 @@ fn churn(system: &mut System, rate: u32, seconds: u32) -> Result<Row> {
         made += 1;
     }
     let (took, cpu) = (began.elapsed(), system.controller.cpu().since(&cpu));
-    // What is still on its way counts too.
+    // Include the updates still in flight.
     let newest = e2e::swarm::progress::Mark::Serial(system.serial);
     progress.expect(newest);
     let messages = progress.counts().members - messages;

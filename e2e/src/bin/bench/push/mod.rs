@@ -1,4 +1,4 @@
-//! `bench push`: what one change costs with few and many agents, and few and many routes, over a real controller.
+//! `bench push` measures the cost of one change by number of agents and routes.
 
 mod churn;
 pub(crate) mod naive;
@@ -19,7 +19,6 @@ use tempfile::TempDir;
 use crate::plot::{Plot, Series};
 use crate::stats::{Samples, median, millis, ms, per, point};
 
-/// No change takes so long unless it is lost.
 pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 
 /// The parts of this bench.
@@ -31,7 +30,7 @@ enum Part {
     Routes,
     /// Member changes at a fixed rate
     Churn,
-    /// The whole snapshot for each change, beside ours
+    /// A baseline that sends a full snapshot for each change
     Naive,
 }
 
@@ -43,13 +42,13 @@ pub(crate) struct Options {
     /// Numbers of agents
     #[arg(long, value_delimiter = ',', default_value = "1,10,100,1000,5000")]
     agents: Vec<usize>,
-    /// Routes in the world of the agents' part
+    /// Number of routes in the agents part
     #[arg(long, default_value_t = 100)]
     workload: usize,
     /// Numbers of routes
     #[arg(long, value_delimiter = ',', default_value = "100,5000,10000,50000")]
     routes: Vec<usize>,
-    /// Routes on the world with one host
+    /// Number of routes in the single-host workload
     #[arg(long, default_value_t = 10_000)]
     one_host: usize,
     /// Interleaved rounds
@@ -66,13 +65,13 @@ pub(crate) struct Options {
     /// Numbers of routes of the naive part
     #[arg(long, value_delimiter = ',', default_value = "100,1000,5000")]
     naive_routes: Vec<usize>,
-    /// Small sizes, for a few seconds
+    /// Run for a few seconds with small sizes
     #[arg(long)]
     short: bool,
-    /// The controller on the first processor, the agents on the second
+    /// Pin the controller to CPU 0 and the agents to CPU 1
     #[arg(long)]
     pin: bool,
-    /// Where the plots go; none are drawn without it
+    /// Write plots to this directory
     #[arg(long)]
     plots: Option<PathBuf>,
 }
@@ -101,7 +100,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     Ok(())
 }
 
-/// One controller over one folder with one swarm.
+/// A controller with its manifests and agents.
 pub(crate) struct System {
     pub(crate) workload: ManifestSet,
     pub(crate) swarm: Swarm,
@@ -111,7 +110,6 @@ pub(crate) struct System {
     pub(crate) folder: TempDir,
 }
 
-/// What one kind of change cost.
 #[derive(Default)]
 struct Cost {
     /// Every change.
@@ -155,13 +153,13 @@ impl System {
         Ok(())
     }
 
-    /// Which route the next change is about: spread over the world.
+    /// Picks the route for the next change.
     fn spread(&mut self) -> usize {
         self.serial += 1;
         usize::try_from(self.serial).unwrap_or(0).wrapping_mul(7_919) % self.workload.routes()
     }
 
-    /// So many changes, every third of a route, one after the other.
+    /// Makes sequential changes, of which every third is a route change.
     pub(crate) fn mixed(&mut self, changes: usize) -> Result<()> {
         let mut cost = Cost::default();
         for _ in 0..changes {
@@ -198,7 +196,7 @@ impl System {
     }
 }
 
-/// What the agents' part aims at: milliseconds in the median, by agents.
+/// The target median latency in milliseconds, by number of agents.
 const AIMS: [(usize, f64); 5] = [(1, 0.3), (10, 0.5), (100, 1.2), (1_000, 10.0), (5_000, 60.0)];
 
 fn agents(options: &Options) -> Result<()> {

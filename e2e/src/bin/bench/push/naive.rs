@@ -1,4 +1,4 @@
-//! The naive part of `bench push`: the whole snapshot for each change, beside what we send.
+//! This part of `bench push` measures the full-snapshot baseline.
 
 use std::path::Path;
 use std::process::Command;
@@ -15,7 +15,7 @@ use crate::plot::{Plot, Series};
 use crate::push::LIMIT;
 use crate::stats::{Samples, median, millis, per, point};
 
-/// The hidden verb that makes this program the naive server.
+/// The hidden subcommand that runs the baseline server.
 pub(crate) const VERB: &str = "naive-server";
 
 pub(crate) fn run(agents: usize, routes: &[usize], changes: usize, plots: Option<&Path>) -> Result<()> {
