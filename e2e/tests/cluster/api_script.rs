@@ -1,5 +1,6 @@
-//! The script of requests that the API server in memory is held against, on a real API server: its recorded answers are still true.
-//! With `UPDATE_ANSWERS=1` they are written anew.
+//! A real API server must still return the recorded responses against which the fake one is tested.
+//!
+//! Set `UPDATE_ANSWERS=1` to record them again.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The charts: they lint, render as reviewed, ask for no more rights than are documented, and are refused with values that mean nothing.
+//! The charts must lint, match their snapshots and the documented RBAC rules, and reject invalid values.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,10 +9,9 @@ use e2e::cluster::{CONTROLLER_RBAC, helm};
 use serde_json::Value;
 use testkit::not_run;
 
-/// The release of the snapshots, and its namespace; that of a fleet alone, which is another one.
+/// The release name and namespace of the snapshots. `ANOTHER` is a fleet-only release.
 const NAMES: [&str; 3] = ["scalws", "--namespace", "scalws-system"];
 const ANOTHER: [&str; 3] = ["edge", "--namespace", "proxies"];
-/// For an API server of this version.
 const VERSION: [&str; 2] = ["--kube-version", "1.37.2"];
 
 fn root() -> PathBuf {
@@ -23,7 +22,6 @@ fn chart() -> String {
     root().join("charts/scalws").display().to_string()
 }
 
-/// Renders a release with further arguments.
 fn render(names: [&str; 3], arguments: &[&str]) -> Result<Result<String, String>> {
     let chart = chart();
     helm(&[&["template"], &names[..1], &[&*chart], &names[1..], &VERSION[..], arguments].concat())
@@ -34,11 +32,11 @@ fn objects(text: &str) -> Result<Vec<Value>> {
     Ok(objects.into_iter().filter(|object| !object.is_null()).collect())
 }
 
-/// The rules of a role, each as text, without the names of objects.
+/// Returns a role's rules as text.
 fn rules(objects: &[Value], kind: &str) -> Result<BTreeSet<String>> {
     let role = objects.iter().find(|object| object["kind"] == kind).with_context(|| format!("no {kind}"))?;
     let mut rules = role["rules"].as_array().context("no rules")?.clone();
-    // The names are those of a release.
+    // Resource names depend on the release name.
     rules.iter_mut().filter_map(|rule| rule.get_mut("resourceNames")).for_each(|names| *names = "named".into());
     Ok(rules.iter().map(Value::to_string).collect())
 }

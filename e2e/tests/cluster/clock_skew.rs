@@ -1,4 +1,4 @@
-//! Clocks that are set back and forward while everything runs: no request notices, edits converge, nobody is locked out.
+//! Wall clock jumps must not affect traffic, stop updates or lock out agents.
 
 use std::time::{Duration, Instant};
 
@@ -12,25 +12,23 @@ use http::StatusCode;
 use testkit::until;
 
 const HOUR: i64 = 3_600;
-/// Within this everything works again after a clock was set: a certificate of the controller that is out of its time is replaced
-/// within 10 s, and an agent comes again within 10 s.
+/// The recovery time after a jump: 10 s to replace the controller's certificate and 10 s for an agent to retry.
 const WELL: Duration = Duration::from_secs(25);
 
-/// How many agents the controller takes for connected.
 async fn connected(fixture: &ShopFixture) -> Result<usize> {
     let socket = &fixture.up.file().controller_socket;
-    // While it is started again, nobody answers.
+    // The socket is closed during a restart.
     if Connection::open_unix(socket).await.is_ok() { connected_agents(socket).await } else { Ok(0) }
 }
 
-/// An edit with a certificate, which has to be live, and the way back.
+/// Edits routes and a certificate, and checks that they become live.
 async fn edit(fixture: &ShopFixture, number: &mut u32) -> Result<()> {
     let host = format!("clock-{number}.example.com");
     fixture.shop.write("shop/clock.yaml", &ingress("shop", "clock", &host, "web", 80))?;
     let (_, secret) = tls_secret("shop", "clock-tls", "clock-tls.example.com")?;
     let route = ingress_tls("shop", "clock-tls", "clock-tls.example.com", "web", 80, "clock-tls");
     fixture.shop.write("shop/clock-tls.yaml", &format!("{secret}---\n{route}"))?;
-    // A file that is emptied first, as some editors do, must be read whatever its time is.
+    // A file that is truncated and rewritten in place must be read regardless of its modification time.
     let path = fixture.shop.manifests().join("shop/in-place.yaml");
     std::fs::write(&path, "")?;
     std::fs::write(&path, ingress("shop", "in-place", &format!("in-place-{number}.example.com"), "web", 80))?;
@@ -43,7 +41,7 @@ async fn edit(fixture: &ShopFixture, number: &mut u32) -> Result<()> {
     Ok(())
 }
 
-/// Everything works while clocks are as they are: edits, and every way that a program comes back.
+/// Checks edits and restarts with the current clock offsets.
 async fn works(fixture: &ShopFixture, what: &str, number: &mut u32) -> Result<()> {
     edit(fixture, number).await.with_context(|| format!("{what}: an edit"))?;
     for (program, argument) in [("scalws-agent", "replica-0"), ("scalws-controller", ""), ("scalws-agent", "replica-1")]
@@ -62,7 +60,7 @@ async fn works(fixture: &ShopFixture, what: &str, number: &mut u32) -> Result<()
                 "{what}: {program} {argument} came back, and after {WELL:?} only {seen} agents are connected\n{}",
                 fixture.up.logs()
             );
-            // sleep: looks again until both are connected, within the limit.
+            // sleep: polling interval.
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         edit(fixture, number).await.with_context(|| format!("{what}: an edit after {program} {argument} came back"))?;
@@ -107,7 +105,7 @@ async fn certificates_rejected_by_clock_skew_are_logged_and_recover() -> Result<
     let clocks = Clocks::new()?;
     let options = Options { variables: clocks.variables(), ..Options::default() };
     let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
-    // No certificate of this controller is good for it.
+    // The agent now considers every controller certificate expired.
     fixture.traffic.set_phase("the agents' clock is a month ahead");
     clocks.set(&["scalws-agent"], 30 * 24 * HOUR)?;
     fixture.up.restart("scalws-agent", "replica-0")?;
@@ -115,14 +113,14 @@ async fn certificates_rejected_by_clock_skew_are_logged_and_recover() -> Result<
         Ok(fixture.up.logs().lines().any(|line| line.contains("replica-0/agent") && line.contains("expired")))
     })
     .with_context(|| fixture.up.logs())?;
-    // The other one keeps its stream, and the proxy of the first goes on.
+    // The other agent keeps its stream, and both proxies keep serving.
     fixture.wait_responses(200)?;
     fixture.traffic.set_phase("the agents' clock is right");
     clocks.set(&["scalws-agent"], 0)?;
     let mut number = 0;
     edit(&fixture, &mut number).await?;
 
-    // The certificates of the agents have ended for it: it says so, and they get new ones.
+    // The controller logs that the agents' certificates have expired, and the agents enroll again.
     fixture.traffic.set_phase("all clocks 30 hours ahead, and another controller");
     clocks.set(&PROGRAMS, 30 * HOUR)?;
     fixture.up.restart("scalws-controller", "")?;

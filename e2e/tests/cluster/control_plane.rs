@@ -1,4 +1,4 @@
-//! A real Kubernetes API for tests: it comes up, keeps what it is given through faults, and ends with the test.
+//! The test cluster itself must keep its objects through faults and clean up afterwards.
 
 use anyhow::{Result, ensure};
 use e2e::cluster::{Component, ControlPlane, Settings};
@@ -13,7 +13,6 @@ spec:
     http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}
 ";
 
-/// The names of all Ingresses, and their hosts.
 fn ingresses(plane: &ControlPlane) -> Result<String> {
     let wanted = "jsonpath={range .items[*]}{.metadata.namespace}/{.metadata.name} {.spec.rules[0].host}{end}";
     plane.kubectl(&["get", "ingresses", "--all-namespaces", "--output", wanted])
@@ -27,7 +26,6 @@ fn the_control_plane_survives_faults_and_cleans_up() -> Result<()> {
     plane.apply(INGRESS)?;
     ensure!(ingresses(&plane)? == "shop/web web.example.com", "what was made is listed: {}", ingresses(&plane)?);
 
-    // Down until it is started, and nothing answers meanwhile.
     plane.stop(Component::ApiServer)?;
     ensure!(!plane.is_ready()?, "an API server that was stopped answers");
     plane.start_again(Component::ApiServer)?;

@@ -1,5 +1,4 @@
-//! Enrollment of pods at a real API server: whoever is not a live pod of a fleet that is declared and served gets nothing, and whoever
-//! stops being one loses its stream.
+//! Only a live pod of a declared and served fleet may enroll or keep a stream.
 
 use std::fs;
 use std::time::{Duration, Instant, SystemTime};
@@ -27,17 +26,15 @@ use testkit::until;
 use tokio::runtime::Runtime;
 use zeroize::Zeroizing;
 
-/// Where the controller listens.
 const CONTROLLER: &str = "127.0.0.1";
 const ENROLL: u16 = 9443;
 const PUSH: u16 = 9444;
 /// The timeout for operations that should be immediate, with a margin for slow machines.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// A stream whose reason is gone ends within this.
+/// The time within which a revoked agent must be disconnected.
 const REVOKED: Duration = Duration::from_secs(10);
-/// The API server keeps what it found of a token for 10 s.
+/// The API server caches token reviews for 10 s.
 const KEPT: Duration = Duration::from_secs(30);
-/// What an agent's token is for.
 const AUDIENCE: &[&str] = &["--audience", "scalws.io/agent"];
 
 const CLASS: &str = "
@@ -49,7 +46,7 @@ spec:
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: proxies, name: edge}
 ";
 
-/// The cluster, with a controller, and the fleets `proxies/edge`, which a class names, and `tenant/edge`, which none does.
+/// A controller with the fleets `proxies/edge`, which an IngressClass refers to, and `tenant/edge`, which none does.
 struct Fixture {
     pod: Pod,
     mode: Relay,
@@ -70,7 +67,7 @@ fn template() -> Value {
     })
 }
 
-/// A Deployment or a ReplicaSet. Nobody here acts on it.
+/// Returns a Deployment or ReplicaSet. No controller manager runs to act on it.
 fn workload(kind: &str, namespace: &str, name: &str, owners: Value) -> Value {
     let spec = json!({ "replicas": 1, "selector": { "matchLabels": { "app": "edge" } }, "template": template() });
     let metadata = json!({ "name": name, "namespace": namespace, "ownerReferences": owners });
@@ -101,14 +98,14 @@ fn fleet(namespace: &str, name: &str) -> Value {
     })
 }
 
-/// Lets the fleet `proxies/edge` be another Deployment's.
+/// Points the fleet `proxies/edge` at another Deployment.
 fn redeclare(plane: &ControlPlane, workload: &str) -> Result<()> {
     let patch = format!(r#"{{"spec": {{"workload": {{"name": "{workload}"}}}}}}"#);
     let of = ["patch", "proxyfleet", "edge", "--namespace", "proxies", "--type", "merge", "--patch", &patch];
     plane.kubectl(&of).map(drop)
 }
 
-/// A Deployment with one ReplicaSet; gives the owners of its pods.
+/// Creates a Deployment and a ReplicaSet, and returns the owner references for their pods.
 fn deploy(plane: &ControlPlane, namespace: &str, name: &str) -> Result<Value> {
     let deployment = plane.create(&workload("Deployment", namespace, name, json!([])))?;
     let set = format!("{name}-1");
@@ -117,7 +114,7 @@ fn deploy(plane: &ControlPlane, namespace: &str, name: &str) -> Result<Value> {
     Ok(owned_by("ReplicaSet", &set, &uid))
 }
 
-/// The same token as the API server would have signed it so long ago, good for ten minutes, with its own key.
+/// Signs a copy of `token` with the API server's key, issued `age` ago and valid for ten minutes.
 fn aged(plane: &ControlPlane, token: &str, age: Duration) -> Result<String> {
     let mut parts = token.split('.');
     let (head, claims) = parts.next().zip(parts.next()).context("a token has three parts")?;
@@ -182,7 +179,6 @@ impl Fixture {
         self.pod.metric("scalws_controller_enrollments_total", &format!("result=\"{result}\""))
     }
 
-    /// Asks for a certificate as a stranger would.
     fn enroll(&self, token: &str) -> Result<Result<Credentials, ClientError>> {
         self.enroll_at(ENROLL, &self.pod.trust()?, token)
     }
@@ -193,19 +189,19 @@ impl Fixture {
         Ok(self.runtime.block_on(client::enroll(&address, &trust, Zeroizing::new(token.to_owned()))))
     }
 
-    /// What agents are told to trust.
+    /// Returns the published CA bundle.
     fn bundle(&self) -> Result<String> {
         let get = ["get", "configmap", "ca-bundle", "--namespace", "scalws", "--output", r"jsonpath={.data.ca\.crt}"];
         self.plane.kubectl(&get)
     }
 
-    /// How many authorities are trusted, and whether this one is among them, and signs.
+    /// Returns the size of the CA bundle, whether it contains `known`, and whether `known` is the signing CA.
     fn trusts(&self, known: &str) -> Result<(usize, bool, bool)> {
         let (bundle, known) = (bundle_from_pem(&self.bundle()?)?, bundle_from_pem(known)?);
         Ok((bundle.len(), bundle.contains(&known[0]), bundle[0] == known[0]))
     }
 
-    /// It is refused, for one of these reasons, and the caller does not hear for which.
+    /// Checks that enrollment is rejected for one of `reasons`, without revealing the reason to the caller.
     fn is_refused(&self, what: &str, token: &str, reasons: &[&str]) -> Result<()> {
         let count = || reasons.iter().map(|reason| self.results(reason)).sum::<Result<f64>>();
         let (before, enrolled) = (count()?, self.results("enrolled")?);
@@ -222,8 +218,7 @@ impl Fixture {
         Ok(())
     }
 
-    /// Calls a method with an empty message, and with a token as other products take it; gives the words of the refusal, none when it
-    /// is one of TLS.
+    /// Calls a method with an optional bearer token. Returns the rejection message, or `None` for a TLS failure.
     fn call(&self, port: u16, method: &str, own: Option<&Credentials>, token: Option<&str>) -> Result<Option<String>> {
         let own = own.map(|own| (&*own.chain, &*own.key));
         let config = tls::client(&bundle_from_pem(&self.pod.trust()?)?, own)?;
@@ -248,13 +243,12 @@ impl Fixture {
         })
     }
 
-    /// How many watches of classes and fleets have ended.
+    /// Returns the number of restarts of class and fleet watches.
     fn watches(&self) -> Result<f64> {
         let of = |kind| self.pod.metric("scalws_controller_watch_restarts_total", &format!("kind=\"{kind}\""));
         ["IngressClass", "GatewayClass", "ProxyFleet"].into_iter().map(of).sum()
     }
 
-    /// How many agents have a stream.
     fn connected(&self) -> Result<usize> {
         self.runtime.block_on(connected_agents(&self.pod.socket()))
     }
@@ -329,7 +323,7 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
     plane.kubectl(&["delete", "pod", "gone", "--namespace", "proxies", "--force", "--grace-period=0"])?;
     fixture.is_refused("a pod that is gone", &token, &["not_authenticated", "no_pod"])?;
 
-    // So it was the age alone that the expired one was refused for.
+    // As a control, a re-signed token that has not expired is accepted.
     let fresh = aged(plane, &good, Duration::ZERO)?;
     fixture.enroll(&fresh)?.with_context(|| format!("a fresh token of that key\n{}", fixture.pod.log()))?;
     let credentials = fixture.enroll(&good)?.map_err(|error| anyhow::anyhow!("{error}\n{}", fixture.pod.log()))?;
@@ -377,7 +371,7 @@ fn an_agent_is_disconnected_when_its_pod_workload_fleet_or_class_is_removed() ->
     redeclare(plane, "edge")?;
     fixture.pod.until(TIMEOUT, "with its workload it is served again", || has_stream(true)).with_context(printed)?;
 
-    // What a ReplicaSet does when the labels of a pod are changed, so that somebody can look into it.
+    // A ReplicaSet orphans a pod like this when its labels are changed.
     let own = |owners: &Value| {
         let patch = json!({ "metadata": { "ownerReferences": owners } }).to_string();
         plane.kubectl(&["patch", "pod", "edge-1-a", "--namespace", "proxies", "--type", "merge", "--patch", &patch])
@@ -397,7 +391,7 @@ fn an_agent_is_disconnected_when_its_pod_workload_fleet_or_class_is_removed() ->
     let took =
         fixture.pod.until(REVOKED, "without a pod it has no stream", || has_stream(false)).with_context(printed)?;
     eprintln!("pod gone: stream ended after {:.1} s", took.as_secs_f64());
-    // A certificate that is good for a day is good for nothing.
+    // The certificate has not expired, but its pod is gone.
     let address = format!("{CONTROLLER}:{PUSH}");
     match fixture.runtime.block_on(client::connect(&address, &credentials)) {
         Ok(_) => bail!("a certificate of a pod that is gone opens a stream\n{}", fixture.pod.log()),
@@ -422,7 +416,7 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
         (plane.pod_token("proxies", "edge", "edge-1-a")?, plane.pod_token("proxies", "edge", "edge-1-b")?);
     let good = fixture.enroll(&token)?.with_context(|| fixture.pod.log())?;
     let gone = fixture.enroll(&other)?.with_context(|| fixture.pod.log())?;
-    // The same names, signed by somebody else.
+    // The same identity, signed by another CA.
     let minted = Ca::generate("another", SystemTime::now(), Duration::from_secs(3_600))?;
     let stranger = Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?;
     let (key, request) = push::grpc::client::key_and_request()?;
@@ -452,7 +446,7 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
             let fixed =
                 printed.as_deref().is_none_or(|printed| printed == "not permitted" || printed == "no credentials");
             ensure!(fixed, "{method}, {what}: it is told {printed:?}");
-            // Where TLS asks for no certificate the token in the head is as good as none.
+            // The enrollment listener must ignore a token in the headers.
             let printed = fixture.call(ENROLL, method, own, token).with_context(|| format!("{method}, {what}"))?;
             let expected = if method.ends_with("/Enroll") { "enrollment refused" } else { "not permitted" };
             ensure!(printed.as_deref() == Some(expected), "{method} of enrollment, {what}: it is told {printed:?}");
@@ -466,7 +460,7 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
             );
         }
     }
-    // And the good one, of which the others are copies, does open a stream.
+    // As a control, the valid certificate opens a stream.
     fixture.runtime.block_on(client::connect(&format!("{CONTROLLER}:{PUSH}"), &good))?;
     eprintln!("{calls} calls of {} methods without live credentials, none answered", all.len());
     Ok(())
@@ -485,7 +479,7 @@ fn revocation_is_timely_even_when_watches_hang() -> Result<()> {
     let served = |when: &str| fixture.pod.until(TIMEOUT, when, || Ok(fixture.connected()? == 1)).with_context(printed);
     served("the proxy is served")?;
 
-    // The lead may be lost and won again by this: that ends no stream, and the reason in the log tells one from the other.
+    // The fault can also cost the leadership, so check the logged reason for the disconnect.
     let unseen = |what: &str, reason: &str, withdraw: &dyn Fn() -> Result<()>| -> Result<()> {
         let reasons = || fixture.pod.log().matches(reason).count();
         let before = reasons();
@@ -514,7 +508,7 @@ fn revocation_is_timely_even_when_watches_hang() -> Result<()> {
     })
 }
 
-/// An authority that lives for two minutes, and certificates for 10 s. What happens before its successor is announced takes 20 to 30 s.
+/// A two-minute CA and 10 s certificates. The steps before the rotation take 20 to 30 s.
 const SHORT: [&str; 8] = [
     "--ca-secret",
     "scalws/ca",
@@ -552,7 +546,7 @@ fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
     let served = || Ok(fixture.connected()? == 1);
     fixture.pod.until(TIMEOUT, "the proxy is served", served).with_context(printed)?;
 
-    // Deleted by mistake: a new authority would make strangers of all agents.
+    // A deleted Secret must be restored, because a new CA would lock out all agents.
     let secret = ["secret", "ca", "--namespace", "scalws"];
     plane.kubectl(&[&["delete"], &secret[..]].concat())?;
     let get = [&["get"], &secret[..], &["--output", r"jsonpath={.data.ca\.key}"]].concat();
@@ -585,7 +579,7 @@ fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
             "port {port} still shows the first authority's certificate"
         );
     }
-    // The agent that came under the first authority is still here, and has not been started again.
+    // The agent that enrolled under the first CA has never restarted.
     fixture.pod.until(TIMEOUT, "the proxy is served under the next one", served).with_context(printed)?;
     let ends = fixture.pod.metric("scalws_controller_ca_expiration_timestamp_seconds", "")?;
     ensure!(ends > 1.7e9, "the end of the authority is in the metrics: {ends}");
@@ -595,7 +589,7 @@ fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
         let left = ends - now;
         ensure!((12.0 * 3600.0..=24.0 * 3600.0).contains(&left), "{whose} controller's certificate: {left} s are left");
     }
-    // Who cannot read the Secret does not know who signs next, and what it signs may be worth nothing.
+    // A controller that cannot read the Secret may have an outdated CA, so it must stop signing.
     fixture.mode.set(RelayMode::Silent);
     let unsure = || second.metric("scalws_controller_enrollments_total", "result=\"ca_stale\"");
     let took = fixture.pod.until(TIMEOUT, "a replica that is cut off from the Secret signs no more", || {

@@ -1,5 +1,4 @@
-//! Three controllers at a real API server, fifty agents and a proxy under traffic: whatever happens to the leader or to the API
-//! server, no request fails, no change is lost, nobody goes back, and current agents get no configuration again.
+//! Leader and API server failures must not fail a request, drop an update, roll back an agent or cause a resend.
 
 use std::time::{Duration, Instant};
 
@@ -10,21 +9,20 @@ use e2e::replicas::{HaFixture, Size, Times};
 use rustix::process::Signal;
 use testkit::scaled;
 
-/// Between two changes of endpoints.
+/// The interval between endpoint changes.
 const CHURN: Duration = Duration::from_millis(50);
 
-/// What happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     /// The leader is killed.
     Killed,
-    /// The leader stops for longer than its lease, and goes on.
+    /// The leader is suspended for longer than its Lease.
     Stopped,
     /// The leader cannot reach the API server.
     CutFromApi,
     /// No agent can reach the leader.
     CutFromAgents,
-    /// The leader is asked to end.
+    /// The leader receives SIGTERM.
     Ended,
     /// All controllers are replaced, one after the other.
     Rolled,
@@ -46,13 +44,12 @@ const FAULTS: [Fault; 8] = [
 ];
 
 impl Fault {
-    /// Whether another controller leads afterwards, whatever else goes well.
     fn moves_the_lead(self) -> bool {
         !matches!(self, Fault::ApiServer | Fault::Store)
     }
 }
 
-/// Does it to the leader, and gives how long it took until all agents were served by another; heals it afterwards.
+/// Injects and then heals a fault. Returns the time until all agents were served again.
 fn inject(fixture: &mut HaFixture, fault: Fault, leader: usize, epoch: u64) -> Result<Duration> {
     let began = Instant::now();
     let served = |fixture: &HaFixture| Ok::<_, anyhow::Error>(fixture.served_above(epoch)?.duration_since(began));
@@ -126,7 +123,7 @@ fn failover_drops_no_request_and_no_update() -> Result<()> {
             fixture.traffic.set_phase(&format!("{fault:?}, round {round}"));
             fixture.all_ready()?;
             let (leader, epoch) = (fixture.leader()?, fixture.epoch());
-            // Every other time nothing changes, so that agents that are current stay so.
+            // Every other round has no changes, so nothing may be sent.
             let quiet = round % 2 == 1;
             let before = fixture.transfers();
             let churn = (!quiet).then(|| fixture.workload.churn(fixture.runtime.handle(), CHURN, serial));

@@ -1,5 +1,4 @@
-//! ProxyFleet at a real API server: its definition is taken, what is wrong is refused in our words, and a controller takes fleets up
-//! and drops them as their objects come and go. `scalwsctl migrate` reads the same server.
+//! This test covers ProxyFleet validation and reconciliation, and `scalwsctl migrate`, on a real API server.
 
 use std::time::Duration;
 
@@ -11,7 +10,6 @@ use testkit::until;
 
 /// The timeout for operations that should be immediate, with a margin for slow machines.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The fleet of the test.
 const FLEET: &str = "proxies/edge";
 
 const SHOP: &str = "
@@ -51,7 +49,7 @@ spec:
     http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}
 ";
 
-/// What an ingress-nginx leaves behind, and somebody who may read all of it but Secrets.
+/// The objects of an ingress-nginx installation, and a role that can read all but Secrets.
 const NGINX: &str = "
 apiVersion: v1
 kind: ConfigMap
@@ -98,7 +96,7 @@ fn apply(plane: &ControlPlane, object: &Value) -> Result<String> {
     plane.kubectl_stdin(&object.to_string(), &["apply", "--server-side", "--filename", "-"])
 }
 
-/// What the definition refuses, each with a part of what the API server says.
+/// Returns invalid ProxyFleets, each with a fragment of the expected error.
 fn wrong() -> Vec<(Value, &'static str)> {
     let (http, https) = (listener("http", 80, "HTTP"), listener("https", 443, "HTTPS"));
     let of = |listeners: Value| fleet("wrong", workload(), Some(listeners));
@@ -135,7 +133,7 @@ fn wrong() -> Vec<(Value, &'static str)> {
     ]
 }
 
-/// Gives the API server the definition, which has to be one that it checks objects by.
+/// Installs the CRD and checks that its schema is structural.
 fn define(plane: &ControlPlane) -> Result<()> {
     plane.define_fleets()?;
     let name = "customresourcedefinition/proxyfleets.scalws.io";
@@ -149,7 +147,7 @@ fn words(line: Option<&str>) -> Vec<String> {
     line.unwrap_or_default().split_whitespace().map(str::to_owned).collect()
 }
 
-/// What is wrong is refused in our words; what is right is shown with its columns.
+/// Checks the CRD's validation messages and printer columns.
 fn the_definition_holds(plane: &ControlPlane) -> Result<()> {
     for (object, why) in wrong() {
         if let Some(mut settings) = object["spec"].get("ingress").cloned() {
@@ -178,7 +176,7 @@ fn the_definition_holds(plane: &ControlPlane) -> Result<()> {
     Ok(())
 }
 
-/// The resources of the fleet that the controller publishes; none if there is no such fleet.
+/// Returns the fleet's published resources, or `None` if it does not exist.
 fn resources(pod: &Pod) -> Result<Option<Vec<String>>> {
     let config = pod.view("/debug/config")?;
     let fleets = config["fleets"].as_array().context("no fleets")?;
@@ -204,7 +202,7 @@ fn of_nginx(number: usize) -> Value {
     })
 }
 
-/// `scalwsctl migrate` reads every page, with and without the right to Secrets, and the API server takes the settings that it prints.
+/// Checks that `scalwsctl migrate` reads every page, with and without access to Secrets, and prints valid settings.
 fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
     let ingresses = json!({ "apiVersion": "v1", "kind": "List", "items": Vec::from_iter((0..MANY).map(of_nginx)) });
     for objects in [NGINX, &ingresses.to_string()] {
@@ -273,7 +271,7 @@ fn a_proxy_fleet_is_validated_and_reconciled() -> Result<()> {
         let status = "jsonpath={.status.agents} {.status.generation} {.status.conditions[*].type} {.status.conditions[*].status}";
         plane.kubectl(&["get", "pf", "edge", "--namespace", "proxies", "--output", status])
     };
-    // Everything above may have come in one step or in several.
+    // The generation depends on how the changes above were batched.
     let well = |text: &str| {
         text.starts_with("0 ") && !text.starts_with("0 0") && text.ends_with(" Accepted Consented Live True True False")
     };

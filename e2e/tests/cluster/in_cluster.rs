@@ -1,5 +1,5 @@
-//! A controller in a pod of a real cluster: with the documented rights and nothing else, with tokens that end, without rights for
-//! a while, without an API server for a while, and with definitions that come and go.
+//! A controller with only the documented RBAC rules must survive revoked permissions, token rotation, API outages and
+//! CRD changes.
 
 use std::time::{Duration, Instant};
 
@@ -12,27 +12,26 @@ use tokio::runtime::Runtime;
 
 /// The timeout for operations that should be immediate, with a margin for slow machines.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest wait between two tries of a watch is 10 s; the rest is for a slow machine.
+/// Watch retries back off for at most 10 s; the rest is margin.
 const TRIED_AGAIN: Duration = Duration::from_secs(25);
-/// No server at all is looked for every 2 to 4 s, and one that has just come up may refuse once or twice.
+/// An unreachable server is retried every 2 to 4 s, and can reject requests just after it starts.
 const BACK: Duration = Duration::from_secs(15);
-/// A token is read again from its file within this.
+/// The interval at which the client rereads its token file.
 const TOKEN_IS_READ: Duration = Duration::from_secs(60);
-/// So long the API server may go on taking a token whose Secret is gone: it keeps answers for 10 s, and sees the end of the Secret by a
-/// watch of its own, which may be waiting to begin anew after the API server's return.
+/// How long the API server may accept a token after its Secret is deleted. It caches reviews for 10 s, and its own
+/// Secret watch may be backing off after the restart.
 const TOKEN_ENDS: Duration = Duration::from_secs(120);
-/// No objects of a kind that had few are believed when two lists 10 s apart have shown them; the rest is for a slow machine.
+/// An empty list of a small kind is accepted after two lists 10 s apart; the rest is margin.
 const SHOWN_TWICE: Duration = Duration::from_secs(25);
-/// How long the API server is away.
+/// The duration of the API outage.
 const AWAY: Duration = Duration::from_secs(30);
 
-/// The cluster and the controller.
 struct Fixture {
     pod: Pod,
     relay: Relay,
     plane: ControlPlane,
     began: Instant,
-    /// Last, so that what runs on it ends first.
+    /// Dropped last, after the tasks' owners.
     _runtime: Runtime,
 }
 
@@ -46,29 +45,29 @@ impl Fixture {
         self.pod.until(limit, &what, || Ok(self.pod.objects()?.contains(name) == known))
     }
 
-    /// Makes or edits an object of a kind. Gives its name in the controller's world.
+    /// Applies a sample object and returns its `Kind/namespace/name`.
     fn put(&self, kind: &str, name: &str) -> Result<String> {
         let sample = SAMPLES.iter().find(|sample| sample.kind == kind).context("a kind that is followed")?;
         self.plane.apply(&sample.object(name, 1).to_string())?;
         Ok(format!("{kind}/{}/{name}", sample.namespace()))
     }
 
-    /// Ends all connections of the pod with the API server; new ones are free.
+    /// Closes the controller's current API connections.
     fn cut(&self) {
         self.relay.set(RelayMode::Cut);
         self.relay.set(RelayMode::Open);
     }
 }
 
-/// A token of the controller that is good for as long as a Secret of this name is there. The API server gives none for less than
-/// ten minutes, so the end of the Secret stands for the end of the time; the answer to the token is the same.
+/// Returns a token bound to a new Secret. Tokens last at least ten minutes, so deleting the Secret stands in for
+/// expiry.
 fn token(plane: &ControlPlane, secret: &str) -> Result<String> {
     plane.kubectl(&["create", "secret", "generic", secret, "--namespace", "scalws"])?;
     let bound = ["--bound-object-kind", "Secret", "--bound-object-name", secret, "--duration", "10m"];
     plane.token("scalws", "scalws-controller", &bound)
 }
 
-/// Starts everything; gives the token that the controller has, too.
+/// Returns the fixture and the controller's token.
 fn start(what: &str) -> Result<Option<(Fixture, String)>> {
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
     let runtime = plane.enter()?;
@@ -80,7 +79,6 @@ fn start(what: &str) -> Result<Option<(Fixture, String)>> {
     Ok(Some((Fixture { pod, relay, plane, began: Instant::now(), _runtime: runtime }, token)))
 }
 
-/// The documented rights are enough: everything is followed, and the Lease is taken.
 fn documented_rbac_suffices(fixture: &Fixture) -> Result<()> {
     let names = ["Ingress", "IngressClass", "Service", "EndpointSlice", "Secret", "ConfigMap", "Namespace"];
     let names = names.iter().map(|kind| fixture.put(kind, "first")).collect::<Result<Vec<_>>>()?;
@@ -94,12 +92,12 @@ fn documented_rbac_suffices(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// Without the right to one kind the others go on, and it is said; with it again everything is well without a restart.
+/// While one kind is forbidden, the controller reports it, keeps watching the others, and recovers without a restart.
 fn recovers_from_revoked_rbac(fixture: &Fixture) -> Result<()> {
     let fewer = CONTROLLER_RBAC.replace("services, secrets, configmaps", "services, configmaps");
     ensure!(fewer != CONTROLLER_RBAC, "the rights name Secrets in another way");
     fixture.plane.apply(&fewer)?;
-    // A watch that is open stays; the next one is refused.
+    // RBAC applies only to new watches.
     fixture.cut();
     let message = "Secret is not followed; what was known stays in force: HTTP 403";
     fixture.pod.until(TIMEOUT, "the refusal is told", || {
@@ -132,7 +130,7 @@ fn recovers_from_revoked_rbac(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// Kinds whose definitions came after the start are followed; when one goes, its objects do, and that is said.
+/// CRDs installed after startup are watched, and deleting one removes its objects.
 fn definitions_come_and_go(fixture: &Fixture, defined: Instant) -> Result<()> {
     let (gateway, route) = (fixture.put("Gateway", "late")?, fixture.put("HTTPRoute", "late")?);
     fixture.until_known(DISCOVERY_TIMEOUT, &gateway, true)?;
@@ -147,15 +145,15 @@ fn definitions_come_and_go(fixture: &Fixture, defined: Instant) -> Result<()> {
     let log = fixture.pod.log();
     let absent = |line: &str| line.contains("does not serve this kind") && line.contains("\"HTTPRoute\"");
     ensure!(log.lines().filter(|line| absent(line)).count() >= 2, "before it came and after it went\n{log}");
-    // Other kinds may be refused for a moment while the API server arranges itself anew.
+    // Other watches can fail briefly while the API server rebuilds its handlers.
     fixture.pod.until(TIMEOUT, "the other kinds are followed", || Ok(fixture.pod.is_healthy()))?;
     ensure!(fixture.pod.objects()?.contains(&gateway), "a definition went, and took an object of another kind with it");
     fixture.log_step("a definition went, and its objects with it");
     Ok(())
 }
 
-/// While there is no API server the world stays, and it is said; when it is back everything is followed within seconds. It has
-/// forgotten the past, so everything is listed anew, and the one Gateway that went unseen goes when two lists have shown it.
+/// The cluster state stays active during an outage. Afterwards the controller must relist, and it removes the only
+/// Gateway, whose deletion it missed, once two lists agree.
 fn api_server_goes_away_and_comes_back(fixture: &Fixture) -> Result<()> {
     let before = fixture.pod.objects()?;
     fixture.relay.set(RelayMode::Cut);
@@ -170,7 +168,7 @@ fn api_server_goes_away_and_comes_back(fixture: &Fixture) -> Result<()> {
         ensure!(status == 200, "it is not ready without an API server: {text}");
         Ok(text.contains("Ingress is not followed; what was known stays in force: ") && waiting()? >= 8.0)
     })?;
-    // sleep: how long it is away is the input of the test.
+    // sleep: the duration of the outage.
     std::thread::sleep(AWAY.saturating_sub(gone.elapsed()));
     ensure!(fixture.pod.objects()? == before, "the world changed although there was nobody to say so");
     let silence = fixture.pod.metric("scalws_controller_watch_silence_seconds", "kind=\"Ingress\"")?;
@@ -197,11 +195,10 @@ fn api_server_goes_away_and_comes_back(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// The token that it began with ends, and it goes on with the one that took its place.
 fn uses_the_rotated_token(fixture: &Fixture, replaced: Instant, first: &str) -> Result<()> {
     let wait = TOKEN_IS_READ.saturating_sub(replaced.elapsed());
     fixture.log_step(&format!("waiting for {:.0} s more until the file was read again", wait.as_secs_f64()));
-    // sleep: the client reads the file by its own clock and tells nobody.
+    // sleep: the client gives no signal when it rereads the file.
     std::thread::sleep(wait);
     fixture.plane.kubectl(&["delete", "secret", "first", "--namespace", "scalws"])?;
     let token = format!("--token={first}");
@@ -210,7 +207,7 @@ fn uses_the_rotated_token(fixture: &Fixture, replaced: Instant, first: &str) -> 
     let refused = fixture.pod.until(TOKEN_ENDS, "the first token is refused", || {
         let asked = fixture.plane.kubectl(&[&nobody[..], &["get", "ingresses", "--all-namespaces"]].concat());
         last = asked.unwrap_or_else(|error| format!("{error:#}"));
-        // What it says depends on whether it remembers which kinds the server has.
+        // kubectl's message depends on its discovery cache.
         Ok(["Unauthorized", "asked for the client to provide credentials"].iter().any(|word| last.contains(word)))
     });
     let time = refused.with_context(|| format!("the last answer was {last:?}"))?;

@@ -1,4 +1,4 @@
-//! Lost watch events at a real API server: whatever happens to an object while the way to the server is cut or dead is seen after it.
+//! Every change made while the connection to the API server is broken must be observed afterwards.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use testkit::{scaled, until};
 use tokio::runtime::Runtime;
 use translate::Object;
 
-/// Changes behind each fault of the way.
+/// The number of changes during each fault.
 const BEHIND_EACH: usize = 5;
-/// Within this a change is seen after the heal, on a slow machine.
+/// The timeout for observing a change after the fault.
 const SEEN: Duration = Duration::from_secs(20);
 
 type Objects = BTreeMap<String, Arc<Object>>;
 
-/// What a controller holds: the shipped watches, and all that came out of them.
+/// The production watches and the objects they have delivered.
 struct Watcher {
     cluster: Cluster,
     states: Arc<WatchStates>,
@@ -36,14 +36,13 @@ struct Watcher {
 impl Watcher {
     fn start(runtime: &Runtime, connections: &Connections) -> Result<Watcher> {
         let _within = runtime.enter();
-        // Reconnects at once, and is not helped by a comparison.
+        // Reconnect immediately, and keep periodic resyncs from hiding a missed event.
         let pace = Pace { first_wait_ms: 2, longest_wait_ms: 200, compare_ms: 3_600_000, ..Pace::default() };
         let settings = KindWatchSettings { pace, ..KindWatchSettings::default() };
         let states = Arc::default();
         Ok(Watcher { cluster: Cluster::start(connections, &settings, &states)?, states, cached: Objects::new() })
     }
 
-    /// Takes in what has come.
     fn step(&mut self) -> Result<()> {
         for batch in self.cluster.step()? {
             ensure!(batch.findings.iter().all(|(_, findings)| findings.is_empty()), "{:?}", batch.findings);
@@ -59,7 +58,6 @@ impl Watcher {
         Ok(())
     }
 
-    /// Waits until something holds of what it holds.
     fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Watcher) -> bool) -> Result<()> {
         let waited = until(SEEN, what, || {
             self.step()?;
@@ -68,13 +66,13 @@ impl Watcher {
         waited.with_context(|| self.states.troubles())
     }
 
-    /// Waits until everything has come that the API server has now.
+    /// Waits until the watches have caught up with the API server.
     fn catch_up(&mut self) -> Result<()> {
         let ticket = self.cluster.ask(None);
         self.until("everything that the API server has has come", |watcher| watcher.cluster.seen() >= ticket)
     }
 
-    /// How often watches ended, for any reason or for this one.
+    /// Returns the number of watch restarts, optionally for one reason.
     fn restarts(&self, reason: Option<&str>) -> u64 {
         let all = self.states.all();
         let counts = all.values().flat_map(|state| &state.counts.restarts);
@@ -95,7 +93,7 @@ impl Writer<'_> {
         self.runtime.block_on(self.client.request(request)).with_context(|| path.to_owned())
     }
 
-    /// Makes or edits an object; gives it as the API server has it now.
+    /// Applies an object and returns its stored form.
     fn put(&self, sample: &Sample, name: &str, object: &Value) -> Result<Arc<Object>> {
         let path = format!("{}/{name}?fieldManager=test&force=true", sample.path());
         Ok(Arc::new(Object::from_value(self.send(Method::PATCH, &path, "application/apply-patch+yaml", object)?)?))
@@ -106,7 +104,7 @@ impl Writer<'_> {
         let gone = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(kube::Error::Api(status)) if status.code == 404);
         match self.send(Method::DELETE, &path, "application/json", &json!({})) {
             Ok(namespace) if sample.kind == "Namespace" => {
-                // What a controller of namespaces does when everything in one is gone; there is none here.
+                // No namespace controller runs to remove the finalizer.
                 let mut namespace = namespace;
                 namespace["spec"]["finalizers"] = json!([]);
                 self.send(Method::PUT, &format!("{path}/finalize"), "application/json", &namespace).map(drop)
@@ -116,7 +114,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Does a change; gives what must be known of the object then.
+    /// Makes a change and returns the object's expected state.
     fn act(&self, Change { sample, name, act }: &Change) -> Result<(String, Option<Arc<Object>>)> {
         let object = match act {
             Act::Put(object) => Some(self.put(sample, name, object)?),
@@ -132,7 +130,7 @@ impl Writer<'_> {
         Ok((format!("{}/{}/{name}", sample.kind, sample.namespace()), object))
     }
 
-    /// Everything that the API server has of the kinds that are followed.
+    /// Lists all objects of the watched kinds.
     fn all(&self) -> Result<Objects> {
         let mut objects = Objects::new();
         for sample in &SAMPLES {
@@ -150,7 +148,6 @@ impl Writer<'_> {
     }
 }
 
-/// What the first differences are; nothing when there is none.
 fn differences(cached: &Objects, actual: &Objects) -> Vec<String> {
     let names = actual.keys().chain(cached.keys().filter(|name| !actual.contains_key(*name)));
     let differ = names.filter(|name| cached.get(*name) != actual.get(*name));
@@ -183,8 +180,7 @@ fn changes_during_a_broken_watch_are_never_missed() -> Result<()> {
     let (began, before) = (Instant::now(), watcher.restarts(None));
     let (mut number, mut longest) = (0, Duration::ZERO);
     for round in 0..rounds {
-        // Cut: connections end, and new ones too. Silent: nothing comes through; what was sent meanwhile comes late, or never
-        // when the connections end as well.
+        // Events during a stall arrive late, or never if the connections are then closed.
         let (during, lost) = *[(RelayMode::Cut, true), (RelayMode::Silent, true), (RelayMode::Silent, false)]
             .get(random.random_range(0..3))
             .context("one of three")?;
@@ -197,7 +193,7 @@ fn changes_during_a_broken_watch_are_never_missed() -> Result<()> {
             expected.insert(name, object);
         }
         if round % 100 == 50 {
-            // The version to go on from is one that nobody knows any more.
+            // Make the watches' resource versions expire.
             plane.forget()?;
         }
         if lost {

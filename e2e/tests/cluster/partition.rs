@@ -1,4 +1,4 @@
-//! The link between controller and agents is cut without a reset: it is noticed, and what was missed comes when it is whole.
+//! A silent network partition must be detected, and the agents must catch up when it heals.
 
 use std::time::{Duration, Instant};
 
@@ -9,9 +9,9 @@ use e2e::process::Options;
 use e2e::shop::{Shop, ingress};
 use testkit::{not_run, until};
 
-/// Within this a cut link is noticed: three heartbeats, and one second.
+/// The detection deadline: three heartbeats plus one second.
 const NOTICED: Duration = Duration::from_secs(16);
-/// Within this the agents are connected again: their longest pause between two tries, and a second.
+/// The reconnection deadline, which exceeds the longest backoff.
 const WHOLE: Duration = Duration::from_secs(20);
 
 #[test]
@@ -28,7 +28,7 @@ fn a_partition_is_detected_and_agents_catch_up() -> Result<()> {
     let children = up.children();
     ensure!(connected()? == 2, "both agents are connected before");
 
-    // Without the loopback interface packets are lost and no connection is reset.
+    // With loopback down, packets are dropped and no connection is reset.
     network.ip(&["link", "set", "lo", "down"])?;
     let cut = Instant::now();
     shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", "web", 80))?;

@@ -1,4 +1,4 @@
-//! Private files: what holds a key is in memory, for its owner only, and gone soon after its last use. The kernel is the witness.
+//! These tests use strace to check that keys are written only to private tmpfs files and removed when unused.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -42,7 +42,7 @@ fn key_files(runtime: &Path) -> Result<Vec<PathBuf>> {
 
 /// How many proxies have this key in a file now.
 fn holders(runtime: &Path, key: &str) -> Result<usize> {
-    // A file may go between the two looks.
+    // A file can be deleted between listing and reading.
     Ok(key_files(runtime)?.iter().filter(|file| fs::read_to_string(file).is_ok_and(|text| text.contains(key))).count())
 }
 
@@ -78,7 +78,7 @@ fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Res
     let now = Instant::now();
     shop.write("shop/private-tls.yaml", &secrets[1])?;
     gone(&runtime, &keys[0], now, "the certificate is replaced")?;
-    // An agent that was killed comes back to a volume with a key that nobody needs.
+    // The restarted agent finds an unused key on its volume.
     let now = Instant::now();
     send(up.find("scalws-agent", "replica-0")?.pid, Signal::KILL)?;
     shop.write("shop/private-tls.yaml", &secrets[2])?;
@@ -90,7 +90,7 @@ fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Res
     gone(&runtime, &keys[2], now, "the Ingress is deleted")?;
     ensure!(!key_files(&runtime)?.is_empty(), "the shop has a certificate of its own");
 
-    // The worst end: nobody tidies up but the agents.
+    // Only the agents can clean up after a killed supervisor.
     let now = Instant::now();
     up.signal(Signal::KILL)?;
     let left = || ["r0/keys", "r1/keys"].iter().any(|folder| runtime.join(folder).exists());
@@ -106,7 +106,7 @@ fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Res
     Ok(())
 }
 
-/// A controller in a cluster has the keys of all tenants and of its authority, and a state directory on a disk.
+/// An in-cluster controller holds all tenant keys and the CA key, and has a state directory on disk.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
     let Some(trace) = Trace::new("which files a controller writes keys to")? else { return Ok(()) };
@@ -114,7 +114,7 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
     let (_, secret) = tls_secret("shop", "private", "private.example.com")?;
     for text in [&secret, &ingress_tls("shop", "private", "private.example.com", "web", 80, "private")] {
         let mut object: Value = serde_saphyr::from_str(text)?;
-        // As the API server keeps them.
+        // Convert `stringData` as an API server does.
         if let Some(Value::Object(texts)) = object.as_object_mut().and_then(|object| object.remove("stringData")) {
             let encode = |text: Value| Value::from(STANDARD.encode(text.as_str().unwrap_or_default()));
             object["data"] = texts.into_iter().map(|(name, text)| (name, encode(text))).collect();
@@ -158,7 +158,7 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
     Ok(())
 }
 
-/// What a trace shows, when it is all right.
+/// A summary of a valid trace.
 #[derive(Debug, Default)]
 struct Written {
     files: BTreeSet<PathBuf>,

@@ -1,4 +1,4 @@
-//! A volume that is full, a state directory that cannot be written, no descriptors: said clearly, served on, mended by itself.
+//! A full volume, a read-only state directory and descriptor exhaustion must be reported and recovered from.
 
 use std::fs;
 use std::io::Write;
@@ -15,16 +15,16 @@ use e2e::traffic::fixture::ShopFixture;
 use http::StatusCode;
 use testkit::{not_run, until};
 
-/// A file system in memory at a path, until it is dropped.
+/// A mount, unmounted on drop.
 struct Mounted(PathBuf);
 
 impl Mounted {
-    /// None, and why is said, when this user may not mount.
+    /// Mounts a tmpfs, or reports `what` as not run.
     fn new(path: &Path, options: &str, what: &str) -> Option<Mounted> {
         Mounted::by(&["-t", "tmpfs", "-o", options, "tmpfs"], path, what)
     }
 
-    /// The same files once more at the same place, where they cannot be written. Who has one open goes on writing it.
+    /// Bind-mounts `path` read-only over itself. Open files stay writable.
     fn read_only(path: &Path, what: &str) -> Result<Option<Mounted>> {
         let mounted = Mounted::by(&["--bind", &path.display().to_string()], path, what);
         if mounted.is_some() {
@@ -57,7 +57,7 @@ async fn a_full_volume_keeps_serving_and_recovers() -> Result<()> {
     let up = shop.up(&Options { replicas: 1, ..Options::default() })?;
     let volume = up.file().runtime_dir.join("r0");
     let Some(small) = Mounted::new(&volume, "size=512k,mode=0700", "the volume is full") else { return up.stop() };
-    // Both begin anew on the small one.
+    // Restart both processes on the small volume.
     for (program, argument) in [("scalws-agent", "replica-0"), ("scalwsd", "/r0")] {
         up.restart(program, argument)?;
     }
@@ -81,7 +81,6 @@ async fn a_full_volume_keeps_serving_and_recovers() -> Result<()> {
     let refusing = fixture.controller_metric("scalws_controller_agents", "state=\"refused\"").await?;
     ensure!(refusing == 1.0, "{refusing} agents are counted as refusing\n{}", fixture.up.logs());
     ensure!(fixture.up.logs().contains("the volume cannot be written"), "{}", fixture.up.logs());
-    // A proxy that dies now comes back on what was accepted last.
     fixture.wait_responses(200)?;
 
     fixture.traffic.set_phase("there is room again");
@@ -115,7 +114,7 @@ async fn a_state_directory_that_cannot_be_written_stops_no_change_and_no_request
     })?;
     let failures = fixture.controller_metric("scalws_controller_state_write_failures_total", "").await?;
     ensure!(failures >= 1.0, "no metric counts that the state cannot be written");
-    // A new controller cannot raise the epoch, and serves nobody until it can; the proxies go on.
+    // A new controller serves no agent until it can persist its epoch. The proxies keep serving.
     fixture.traffic.set_phase("the controller cannot start");
     fixture.up.kill("scalws-controller", "")?;
     fixture.wait_responses(200)?;
@@ -139,11 +138,11 @@ async fn a_proxy_recovers_from_file_descriptor_exhaustion() -> Result<()> {
     allow_more(&proxy, Some(6))?;
     let port = fixture.up.file().http;
     let agent_group = (0..40).map(|_| Ok(TcpStream::connect(("127.0.0.1", port))?)).collect::<Result<Vec<_>>>()?;
-    // Its admin API gets no descriptor either; its log says it.
+    // The admin API cannot accept connections either, so check the log.
     until(TIMEOUT, "it is said", || Ok(fixture.up.logs().contains("connections cannot be accepted now")))?;
     fixture.traffic.set_phase("the crowd is gone");
     drop(agent_group);
-    // The limit stays as it is: there is room because others went.
+    // Closing the connections frees descriptors under the same limit.
     fixture.wait_responses(100)?;
     fixture.traffic.set_phase("the limit is lifted");
     allow_more(&proxy, None)?;
@@ -176,7 +175,7 @@ async fn a_controller_or_agent_without_descriptors_changes_nothing_and_catches_u
         fixture.shop.write(&format!("shop/{name}.yaml"), &format!("{secret}---\n{route}"))?;
         let waited = fixture.up.wait_output("500ms")?;
         ensure!(waited.status.code() == Some(1), "{program} needs no descriptor for a new key: {}", waited.status);
-        // What could not be read must not be taken for gone.
+        // Unreadable files must not be treated as deleted.
         fixture.wait_responses(150)?;
         fixture.traffic.set_phase(&format!("{program} has descriptors again"));
         allow_more(&process, None)?;

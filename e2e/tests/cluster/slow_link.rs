@@ -1,4 +1,4 @@
-//! A link between controller and agent that is slow and loses packets: it connects, converges, does not flap; nobody notices.
+//! An agent behind a slow, lossy link must converge without reconnecting or affecting traffic.
 
 use std::time::{Duration, Instant};
 
@@ -12,12 +12,12 @@ use http::StatusCode;
 use serde_json::Value;
 use testkit::{scaled, until};
 
-/// 200 ms from one end to the other and back, and one packet of twenty is lost in each direction.
+/// A 200 ms round trip with 5% loss in each direction.
 const SLOW: Conditions =
     Conditions { delay: Duration::from_millis(100), loss: 0.05, bytes_per_second: None, queue: Duration::from_secs(1) };
 const SEED: u64 = 5;
 
-/// What the controller knows of the agent behind the link, and the version that it should run.
+/// Returns the controller's view of the remote agent, and the desired version.
 async fn behind_the_link(fixture: &ShopFixture) -> Result<(Value, String)> {
     let view = unix_json(&fixture.up.file().controller_socket, "/debug/agents").await?;
     let fleet = view["fleets"][0].clone();
@@ -25,7 +25,6 @@ async fn behind_the_link(fixture: &ShopFixture) -> Result<(Value, String)> {
     Ok((agent.context("replica-0 is not known")?, fleet["version"].as_str().unwrap_or_default().to_owned()))
 }
 
-/// How often an agent said something.
 fn count_log_lines(up: &Up, replica: u16, what: &str) -> usize {
     let prefix = format!("replica-{replica}/agent");
     up.logs().lines().filter(|line| line.contains(&prefix) && line.contains(what)).count()
@@ -34,7 +33,6 @@ fn count_log_lines(up: &Up, replica: u16, what: &str) -> usize {
 #[test]
 fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<()> {
     let Some(link) = Link::new(SLOW, SEED, "a link with 200 ms and 5 % of loss")? else { return Ok(()) };
-    // Everything from here on, traffic too, is in the near network.
     link.near().enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let programs = link.behind("replica-0")?;
@@ -91,14 +89,14 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
     report.ensure_undisturbed()
 }
 
-/// So many Ingresses with so many paths of so many bytes are the large configuration: 20 MB.
+/// Ingresses, paths per Ingress and bytes per path, for 20 MB in total.
 const LARGE: (usize, usize, usize) = (40, 64, 8_000);
-/// Bytes a second that the link lets through while the large configuration is under way.
+/// The bandwidth in bytes per second during the large transfer.
 const NARROW: u64 = 4_000_000;
 
 fn large(number: usize) -> String {
     let (_, paths, length) = LARGE;
-    // The first one is everything below the root.
+    // The first path is `/`.
     let rule = |number: usize| {
         let path = if number == 0 { String::new() } else { format!("{number:0length$}") };
         let backend = "{service: {name: assets, port: {number: 8080}}}";
@@ -111,7 +109,7 @@ fn large(number: usize) -> String {
     )
 }
 
-/// A change of members while the large configuration was under way.
+/// The latencies of a member update during the large transfer.
 struct Change {
     acknowledged: Duration,
     served: Duration,
@@ -133,7 +131,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     let sent = |lane: &str| runtime.block_on(fixture.controller_metric("scalws_controller_sent_bytes_total", lane));
     let configuration = "lane=\"configuration\"";
 
-    // A folder that is moved in is one change.
+    // Moving a directory in is a single change.
     let (outside, inside) = (fixture.shop.state().join("large"), fixture.shop.manifests().join("large"));
     std::fs::create_dir(&outside)?;
     let mut bytes = 0;
@@ -149,7 +147,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     until(TIMEOUT, "a large transfer begins", || Ok(sent(configuration)? > before + 1e6))?;
     let began = Instant::now();
 
-    // Each change is made after the transfer began, and counts if it is served before the agent has applied what it should run.
+    // A change counts only if it is served before the large configuration is applied.
     let web = fixture.shop.read("shop/web.yaml")?;
     let [head, between, tail] = web.splitn(3, "{ready: true}").collect::<Vec<_>>()[..] else {
         bail!("other pods: {web}")
@@ -180,7 +178,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
             );
         }
         let served = made.elapsed();
-        // Only now it is looked whether the generation was applied meanwhile: what came before was served under way.
+        // Check this last, to prove that the requests above ran during the transfer.
         let (agent, version) = runtime.block_on(behind_the_link(&fixture))?;
         if agent["applied"] == *version {
             break;
@@ -216,7 +214,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
 #[test]
 fn a_configuration_that_takes_long_over_a_lossy_link_is_live_in_the_end_and_sent_once() -> Result<()> {
     let Some(link) = Link::new(SLOW, SEED, "a large configuration over a link with loss")? else { return Ok(()) };
-    // Loss is what this one takes for congestion: it is as slow as it gets.
+    // Reno treats loss as congestion, which is the worst case.
     link.near().set("ipv4/tcp_congestion_control", "reno")?;
     link.near().enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -236,7 +234,7 @@ fn a_configuration_that_takes_long_over_a_lossy_link_is_live_in_the_end_and_sent
     ensure!(waited.status.success(), "after {took:?} and {carried} bytes: {}\n{}", stderr(&waited), fixture.up.logs());
     let report = fixture.end()?;
     eprintln!("{objects} objects of 0.5 MB over a link with loss: {carried} bytes in {took:?}; {:?}", link.packets());
-    // Nothing was begun again.
+    // The transfer must not have restarted.
     ensure!(carried < f64::from(objects) * 530_000.0, "{carried} bytes were sent for {objects} objects of 512,000");
     report.ensure_undisturbed()
 }

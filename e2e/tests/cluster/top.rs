@@ -21,7 +21,7 @@ fn top_shows_stuck_agents_and_stale_data() -> Result<()> {
     send(controller.pid, Signal::STOP)?;
     top.shows(&["STALE"])?;
     send(controller.pid, Signal::KILL)?;
-    // The next controller has never heard of it.
+    // The stopped agent never connects to the restarted controller.
     top.shows(&["1 current", "> replica-1", "not connected"])?;
     send(agent.pid, Signal::CONT)?;
     top.shows(&["2 current"])?;

@@ -1,5 +1,4 @@
-//! Two fleets in two namespaces of one cluster, as the chart makes them: the proxies of both are told whom to trust, and no secret shows
-//! anywhere but in the volumes of its own fleet.
+//! Two fleets in different namespaces must both receive the CA bundle, and never each other's secrets.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,20 +18,17 @@ use tempfile::TempDir;
 use testkit::until;
 use tokio::runtime::Runtime;
 
-/// What the chart makes of its defaults, and of a fleet alone.
+/// The rendered default release and a fleet-only release.
 const FIRST: &str = include_str!("../../../charts/scalws/snapshots/defaults.yaml");
 const SECOND: &str = include_str!("../../../charts/scalws/snapshots/another-fleet.yaml");
-/// Where the controllers listen.
 const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
-/// Where the controllers are.
 const HOME: &str = "scalws-system";
 /// The timeout for operations that should be immediate, with a margin for slow machines.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the certificate of a proxy is valid, in seconds. Each step of a change of the authority takes as long.
+/// The agent certificate lifetime in seconds, which is also the length of each CA rotation step.
 const CERTIFICATE: u64 = 10;
-/// A password that nothing here reads.
+/// A password that appears nowhere else.
 const PASSWORD: &str = "Tr0ub4dor-canary-3";
-/// The most that the programs can say.
 const LOG: &str = "trace";
 
 /// A fleet, and an Ingress of its class.
@@ -77,7 +73,7 @@ impl Fleet {
         json!({ "apiVersion": "v1", "kind": "List", "items": [service, ingress] })
     }
 
-    /// Its Secret with this certificate and this key.
+    /// Applies the Ingress's TLS Secret.
     fn give(&self, plane: &ControlPlane, certificate: &str, key: &str) -> Result<()> {
         let secret = json!({
             "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
@@ -86,7 +82,7 @@ impl Fleet {
         apply(plane, self.team, &secret.to_string())
     }
 
-    /// A pod of its Deployment, which nobody else makes here; gives the token that a kubelet would.
+    /// Creates a pod of the fleet's Deployment and returns its token.
     fn pod(&self, plane: &ControlPlane) -> Result<String> {
         let uid = "--output=jsonpath={.metadata.uid}";
         let deployment = plane.kubectl(&["get", "deployment", self.deployment, "--namespace", self.namespace, uid])?;
@@ -105,7 +101,7 @@ impl Fleet {
         plane.pod_token(self.namespace, self.deployment, self.class)
     }
 
-    /// The certificates that its proxies are told to trust; none if nobody told them.
+    /// Returns the CA bundle published in the fleet's namespace, or an empty string.
     fn ca_bundle(&self, plane: &ControlPlane) -> Result<String> {
         plane.ca_bundle(self.namespace, "scalws-ca-bundle")
     }
@@ -115,7 +111,7 @@ fn apply(plane: &ControlPlane, namespace: &str, objects: &str) -> Result<()> {
     plane.kubectl_stdin(objects, &["apply", "--namespace", namespace, "--filename", "-"]).map(drop)
 }
 
-/// What a ProxyFleet says of the certificates in its namespace.
+/// Returns the ProxyFleet's condition for the CA bundle.
 fn condition(plane: &ControlPlane, namespace: &str) -> Result<String> {
     let of = |field: &str| format!("{{.status.conditions[?(@.type==\"CABundlePublished\")].{field}}}");
     let output = format!("--output=jsonpath={} {}", of("status"), of("message"));
@@ -125,7 +121,7 @@ fn condition(plane: &ControlPlane, namespace: &str) -> Result<String> {
 /// The cluster with both charts, and what runs in it.
 struct Fixture {
     secrets: Secrets,
-    /// The certificate of the first authority.
+    /// The first CA certificate.
     ca: String,
     proxies: Vec<Proxy>,
     controllers: Vec<Pod>,
@@ -202,13 +198,13 @@ impl Fixture {
         Ok(pairs)
     }
 
-    /// Whether the leader says that the Secret of the first Ingress is no certificate.
+    /// Returns whether the leader reports the first Ingress's Secret as invalid.
     fn is_refused(&self) -> Result<bool> {
         let events = events_in(&self.controllers[0].view("/v1/status")?, "Ingress/shop/web")?;
         Ok(events.iter().any(|event| event.contains("CertificateInvalid")))
     }
 
-    /// Notes the keys of the authority.
+    /// Adds the current CA keys to the secrets to search for.
     fn record_ca_keys(&mut self, when: &str) -> Result<()> {
         let secret = self.plane.kubectl(&["get", "secret", "scalws-ca", "--namespace", HOME, "--output=json"])?;
         let secret: Value = serde_json::from_str(&secret)?;
@@ -233,8 +229,7 @@ fn last(text: &str) -> String {
     lines.into_iter().rev().collect::<Vec<_>>().join("\n")
 }
 
-/// A cluster with both charts and without controllers. The authority is old enough to be replaced at once, somebody has a ConfigMap of the
-/// name of ours, and a third fleet came without the chart.
+/// Applies both releases, a CA that is due for rotation, a conflicting ConfigMap and a third fleet without RBAC rules.
 fn start(what: &str) -> Result<Option<Fixture>> {
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
     let runtime = plane.enter()?;
@@ -276,7 +271,7 @@ fn start(what: &str) -> Result<Option<Fixture>> {
     Ok(Some(Fixture { secrets, ca, proxies: Vec::new(), controllers: Vec::new(), plane, folder, runtime }))
 }
 
-/// The leader writes the ConfigMap wherever a fleet is, unless it is somebody else's or out of reach; that is said.
+/// Checks that the leader writes the ConfigMap in each fleet's namespace, and reports conflicts and denials.
 fn ca_bundle_is_published_to_each_fleet(fixture: &Fixture) -> Result<()> {
     let plane = &fixture.plane;
     let [first, second] = &FLEETS;
@@ -292,7 +287,7 @@ fn ca_bundle_is_published_to_each_fleet(fixture: &Fixture) -> Result<()> {
     fixture.until("what may not be written is said", || says("tenant", "False", "controller.enabled=false"))
 }
 
-/// However often the leader looks, it says once what it cannot write, and writes only what changed: the certificates change three times.
+/// Checks that a failure is logged once and that the bundle is written only for its three changes.
 fn is_logged_and_written_once(leader: &Pod) -> Result<()> {
     let log = leader.log();
     let lines =
@@ -303,7 +298,7 @@ fn is_logged_and_written_once(leader: &Pod) -> Result<()> {
     Ok(())
 }
 
-/// What anybody can look at.
+/// Collects all observable output.
 fn outputs(fixture: &Fixture) -> Result<Vec<Artifact>> {
     let mut seen = files(fixture.folder.path())?;
     let ask = |socket: PathBuf, calls: &[&str]| fixture.runtime.block_on(views(&socket, calls));
@@ -330,7 +325,7 @@ fn of_controller(controller: &Pod) -> Result<Vec<Artifact>> {
     Ok(seen)
 }
 
-/// Arguments and variables of all our processes, none of which may leave a core file.
+/// Returns the command line and environment of each process, and checks that core dumps are disabled.
 fn of_processes() -> Result<Vec<Artifact>> {
     let mut ours = children_of(i32::try_from(std::process::id())?);
     ours.retain(|process| ["scalws-controller", "scalws-agent", "scalwsd"].iter().any(|name| process.is(name)));
@@ -363,7 +358,7 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
     fixture.rotate("first")?;
     let second = fixture.rotate("second")?;
 
-    // An object becomes invalid, in two ways, and the other fleet goes on.
+    // Make a Secret invalid in two ways.
     let odd = FLEETS[0].pair()?;
     fixture.secrets.add_key("a key without a certificate", &odd.key)?;
     for (certificate, key) in [(&*second[0].certificate, &*odd.key), (PASSWORD, PASSWORD)] {
@@ -380,7 +375,7 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
     fixture.until("the other controller leads", || fixture.leads(0))?;
     fixture.rotate("third")?;
 
-    // The authority is replaced under both, and both namespaces have the new one alone.
+    // After the rotation, both namespaces have only the new CA.
     fixture.until("the next authority is alone", || {
         let ca_bundle = FLEETS[1].ca_bundle(&fixture.plane)?;
         Ok(ca_bundle == FLEETS[0].ca_bundle(&fixture.plane)?
@@ -401,7 +396,7 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
             Ok(files.iter().flat_map(|(_, bytes)| search.found(bytes)).collect::<BTreeSet<_>>() == expected)
         })?;
         let places = files(proxy.volume())?;
-        // The test gives the token there.
+        // The test itself put the token on the volume.
         seen.extend(places.into_iter().filter(|(path, _)| !path.contains("/keys/") && !path.ends_with("/join-token")));
     }
     seen.extend(outputs(&fixture)?);

@@ -1,10 +1,9 @@
-//! The benches of scale in their short form: they run, and what does not depend on the machine is as it should be.
+//! These tests run the benchmarks with small sizes and check their machine-independent results.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// Runs a bench and gives what it printed.
 fn bench(arguments: &[&str]) -> Result<String> {
     let output = Command::new(env!("CARGO_BIN_EXE_bench")).args(arguments).output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -13,7 +12,7 @@ fn bench(arguments: &[&str]) -> Result<String> {
     Ok(text)
 }
 
-/// The rows of the table with this first column, below the head, as cells.
+/// Returns the data rows of the Markdown table whose first column is `first`.
 fn rows(text: &str, first: &str) -> Result<Vec<Vec<String>>> {
     let head = text.find(&format!("| {first} |")).with_context(|| format!("no table with {first}: {text}"))?;
     let lines = text[head..].lines().skip(2).take_while(|line| line.starts_with('|'));
@@ -30,7 +29,7 @@ fn most(rows: &[Vec<String>], word: &str, column: usize) -> Result<u64> {
     numbers.into_iter().max().with_context(|| format!("no row for {word}"))
 }
 
-/// Bytes to an agent for one change, with all frames and TLS: what docs/performance.md says, and a little.
+/// The budgets per change and agent, including framing and TLS; slightly above docs/performance.md.
 const ENDPOINT_BYTES: u64 = 100;
 const ROUTE_BYTES: u64 = 400;
 

@@ -1,4 +1,4 @@
-//! A certificate is rotated again and again while somebody shakes hands every 10 ms: never a wrong one, no old key stays.
+//! Rotating a certificate under constant handshakes must never present a wrong one or leave an old key.
 
 use anyhow::{Result, ensure};
 use e2e::process::Options;
@@ -24,7 +24,7 @@ fn every_handshake_gets_a_valid_certificate_during_rotation() -> Result<()> {
     let rotations = scaled(120, 1_000);
     for turn in 1..=rotations {
         let (certificate, text) = tls_secret("shop", "rotating", HOST)?;
-        // From now on the new one may be shown; only when it is acknowledged, the old ones may not any more.
+        // The old certificates stay allowed until the new one is acknowledged.
         trusted.also(&certificate)?;
         fixture.shop.write("shop/rotating.yaml", &text)?;
         // Some come in bursts, before the last one is acknowledged.

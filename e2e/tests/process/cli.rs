@@ -1,4 +1,4 @@
-//! The commands of `scalwsctl` that ask a controller, against a real `up`. Against a cluster they are in `install/`.
+//! These tests run the `scalwsctl` query commands against `up`; `cluster/install` runs them against a cluster.
 
 use std::fs;
 use std::process::Command;
@@ -9,7 +9,7 @@ use e2e::process::{Options, Up};
 use e2e::shop::{Shop, ingress};
 use serde_json::Value;
 
-/// A cluster that nobody runs.
+/// An unreachable cluster.
 const KUBECONFIG: &str = "
 current-context: prod
 contexts: [{name: prod, context: {cluster: prod, user: me}}]

@@ -1,4 +1,4 @@
-//! What earlier releases wrote, on the wire and on volumes, is read by this one and leads to the state that was recorded then.
+//! This build must read the messages and volumes that earlier releases recorded in `e2e/fixtures`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -25,11 +25,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use testkit::until;
 
-/// What to do when one of these tests fails.
 const WHAT_TO_DO: &str = "The format changed in a way that breaks a release which is out. Keep reading what it wrote: make the new form an \
     addition (a new field number, a new kind of record, a higher schema version only where the new thing is used). When the old form is \
     read again, freeze the new one beside it: RECORD_RELEASE=<version> cargo xtask test compatibility::";
-/// The variable that has a new fixture recorded.
+/// Set this variable to a version to record its fixture.
 const RECORD: &str = "RECORD_RELEASE";
 
 /// One line of `conversation.jsonl`.
@@ -38,15 +37,14 @@ const RECORD: &str = "RECORD_RELEASE";
 enum Line {
     /// The desired state changes.
     Publish(Publication),
-    /// A message of the agent, as it travelled, in hexadecimal.
+    /// An encoded agent message in hexadecimal.
     Agent(String),
-    /// The same of the controller.
+    /// An encoded controller message in hexadecimal.
     Controller(String),
-    /// So many milliseconds pass.
+    /// Time advances by this many milliseconds.
     Later(u64),
 }
 
-/// A change of what is desired.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Publication {
     /// Kind, name, body, and the texts of the secrets that it names.
@@ -58,7 +56,7 @@ struct Publication {
     members: Vec<(String, Option<Vec<String>>)>,
 }
 
-/// `state.json`: where everything led.
+/// The contents of `state.json`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct FinalState {
     version: String,
@@ -71,7 +69,6 @@ fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
 }
 
-/// The folders of all releases, by name.
 fn releases() -> Result<Vec<PathBuf>> {
     let mut all = fs::read_dir(fixtures())?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     all.sort();
@@ -114,7 +111,7 @@ fn change(publication: &Publication) -> Result<FleetChange> {
     Ok(change)
 }
 
-/// What an agent holds, without a disk.
+/// An in-memory volume that also tracks secrets.
 #[derive(Default)]
 struct Volume {
     stored: MemoryVolume,
@@ -182,7 +179,6 @@ impl Volume {
     }
 }
 
-/// An agent of this build: its session and what it holds.
 struct TestAgent {
     session: AgentSession,
     volume: Volume,
@@ -193,7 +189,7 @@ impl TestAgent {
         TestAgent { session: AgentSession::new(64 << 20), volume: Volume::default() }
     }
 
-    /// One input with all that follows; gives what it says.
+    /// Processes an input and returns the messages that the agent sends.
     fn step(&mut self, now: u64, input: agent_session::Input) -> Result<Vec<AgentMessage>> {
         use agent_session::Input;
         let mut printed = Vec::new();
@@ -234,9 +230,9 @@ fn controller(now: u64) -> ServerSession {
     ServerSession::new(Agent { uid: "uid".into(), name: "agent".to_owned() }, Role::Leading, now)
 }
 
-/// The story that a fixture tells: a cold agent gets everything, then differences in both lanes, then removals.
+/// The recorded scenario: a full push, deltas in both lanes, and removals.
 fn story() -> Vec<Publication> {
-    // Long enough for a difference between two of them to be worth it.
+    // Long enough for a delta to be smaller than the body.
     let body = |n: u32| serde_json::json!({ "n": n, "text": "words ".repeat(50) });
     let put = |name: &str, n: u32| ("fragment".to_owned(), name.to_owned(), body(n), Vec::new());
     let secret = "not a secret: written down in a fixture".to_owned();
@@ -265,7 +261,7 @@ fn story() -> Vec<Publication> {
     ]
 }
 
-/// Has both ends of this build tell the story, and writes down what they say.
+/// Runs the scenario between this build's sessions and records their messages.
 fn record(into: &Path) -> Result<()> {
     let (mut fleet, mut agent, mut server, mut now) = (Fleet::new(7), TestAgent::new(), controller(0), 0);
     let mut lines = Vec::new();
@@ -299,7 +295,7 @@ fn record(into: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Today's agent hears what a controller of that release said.
+/// Replays a release's controller messages to this build's agent.
 fn replay_to_agent(release: &Path) -> Result<FinalState> {
     let (mut agent, mut now) = (TestAgent::new(), 0);
     let printed = agent.step(now, agent_session::Input::Connected(Volume::facts()))?;
@@ -319,7 +315,7 @@ fn replay_to_agent(release: &Path) -> Result<FinalState> {
     Ok(agent.volume.final_state())
 }
 
-/// Today's controller hears what an agent of that release said, whose world is the same.
+/// Replays a release's agent messages to this build's controller.
 fn replay_to_controller(release: &Path) -> Result<(FinalState, bool)> {
     let (mut fleet, mut server, mut now) = (Fleet::new(7), controller(0), 0);
     let (mut applied, mut current) = (None, 0);
@@ -347,7 +343,7 @@ fn replay_to_controller(release: &Path) -> Result<(FinalState, bool)> {
             }
             Line::Controller(_) => {}
         }
-        // What it says goes nowhere: the agent's words are those of the fixture.
+        // Discard the output; the agent's responses are recorded.
         while server.poll(now, &mut fleet).is_some() {}
     }
     let published = fleet.published();
@@ -357,21 +353,20 @@ fn replay_to_controller(release: &Path) -> Result<(FinalState, bool)> {
     Ok((FinalState { version: version.to_string(), root, member_root, secrets }, current == published.member_version))
 }
 
-/// `volume.json`: what `scalwsd` and the agent of that release said of the volume.
+/// The contents of `volume.json`: what that release's `scalwsd` and agent reported.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct VolumeState {
     version: String,
     root: String,
     member_root: String,
     sets: BTreeMap<String, Vec<String>>,
-    /// `kind/name: code` of everything that is not live, faults of the machine aside.
+    /// `kind/name: code` of each resource that is not live, except for environment errors.
     not_live: Vec<String>,
 }
 
-/// Ports of the listeners of a recorded volume. Where another program has one, that is a fault of the machine.
+/// The recorded listener ports. A port conflict is an environment error, which is ignored.
 const PORTS: (u16, u16) = (28_080, 28_443);
 
-/// A copy of a volume.
 fn copy(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to.join("keys"))?;
     for file in ["config.jsonl", "members.jsonl"] {
@@ -384,7 +379,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Has the programs of this build make a volume of the example, with a resource that is not live, and keeps it.
+/// Records a volume of the example plus an Ingress whose Service is missing.
 fn record_volume(into: &Path) -> Result<()> {
     let shop = Shop::copy()?;
     shop.write("shop/disabled.yaml", &ingress("shop", "disabled", "disabled.example.com", "nobody", 80))?;
@@ -401,7 +396,7 @@ fn record_volume(into: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What today's `scalwsd` and agent say of the volume of that release.
+/// Loads a release's volume with this build's `scalwsd` and agent.
 fn volume_state(release: &Path) -> Result<VolumeState> {
     let folder = tempfile::tempdir_in("/dev/shm")?;
     let (volume, admin) = (folder.path().join("volume"), folder.path().join("admin.sock"));
@@ -484,7 +479,7 @@ fn messages_of_earlier_releases_are_still_understood() -> Result<()> {
     Ok(())
 }
 
-/// A field of a number that nobody uses, as a later release might add one.
+/// Appends an unknown field, as a later release might.
 fn later_field(into: &mut Vec<u8>) {
     encode_key(15_000, WireType::Varint, into);
     encode_varint(1, into);

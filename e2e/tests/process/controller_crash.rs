@@ -1,4 +1,4 @@
-//! The controller is killed, stopped and restarted under traffic: no request notices, and current agents get nothing again.
+//! A controller crash, hang or restart must not affect traffic or resend state to current agents.
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
@@ -12,7 +12,7 @@ const SENT: &str = "scalws_controller_sent_bytes_total";
 const CONFIGURATION: &str = "lane=\"configuration\"";
 const MEMBERS: &str = "lane=\"members\"";
 
-/// Nothing that the agents have already came again from this controller, which has just begun.
+/// Checks that a newly started controller sent no configuration and no members.
 async fn ensure_nothing_resent(fixture: &ShopFixture, after: &str) -> Result<()> {
     fixture.up.wait()?;
     for lane in [CONFIGURATION, MEMBERS] {
@@ -46,12 +46,12 @@ async fn controller_crashes_and_hangs_do_not_affect_traffic() -> Result<()> {
     fixture.up.wait_restarted(&victim, "")?;
     ensure_nothing_resent(&fixture, "a restart").await?;
 
-    // It hangs, with the connections of the agents open. What changes meanwhile comes when it goes on.
+    // The agents' connections stay open, and the change must arrive after SIGCONT.
     fixture.traffic.set_phase("SIGSTOP of the controller");
     let stopped = fixture.up.find("scalws-controller", "")?;
     send(stopped.pid, Signal::STOP)?;
     fixture.shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", "web", 80))?;
-    // 200 a second.
+    // The traffic runs at 200 requests per second.
     fixture.wait_responses(scaled(400, 12_000))?;
     send(stopped.pid, Signal::CONT)?;
     fixture.traffic.set_phase("after SIGSTOP");
@@ -63,7 +63,7 @@ async fn controller_crashes_and_hangs_do_not_affect_traffic() -> Result<()> {
     ensure!(change < first / 2.0, "{change} bytes for one Ingress; the whole configuration was {first}");
     ensure!(fixture.up.find("scalws-controller", "")? == stopped, "it was started again instead of going on");
 
-    // Killed while an agent is away: who comes later is current, too.
+    // An agent that restarts at the same time must be recognized as current too.
     fixture.traffic.set_phase("kill -9 of the controller and of an agent");
     let agent = fixture.up.kill("scalws-agent", "replica-1")?;
     fixture.up.restart("scalws-controller", "")?;

@@ -1,4 +1,4 @@
-//! Hostile folders: nothing that lies in one stops the others, is lost, or makes a program panic.
+//! No file in the manifest directory may block other files, delete objects by accident or cause a panic.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -20,7 +20,7 @@ fn start(shop: &Shop) -> Result<Up> {
     shop.up(&Options { replicas: 1, ..Options::default() })
 }
 
-/// The folder goes on working: a new Ingress is served, an old one still is, and nothing panicked.
+/// Checks that a new and an existing Ingress are served and that nothing panicked.
 async fn ensure_still_serving(shop: &Shop, up: &Up, host: &str) -> Result<()> {
     shop.write("shop/after.yaml", &ingress("shop", "after", host, "web", 80))?;
     up.wait()?;
@@ -107,7 +107,7 @@ async fn a_second_object_of_one_name_is_refused_and_the_first_stays() -> Result<
     shop.write("shop/twice.yaml", &format!("{one}---\n{one}"))?;
     up.wait()?;
     ensure!(up.status()?.to_string().contains("twice.yaml"), "an object that stands twice in a file is not named");
-    // When the first goes, the second may take its place.
+    // Deleting the first object activates the second.
     shop.remove("shop/first.yaml")?;
     up.wait()?;
     assert_eq!(get(up.file().http, "twin.example.com", "/").await?.echo("service"), "shop/assets");
@@ -156,7 +156,7 @@ async fn paths_longer_than_path_max_do_not_block_updates() -> Result<()> {
     let deep = shop.manifests().join("d/".repeat(200));
     fs::create_dir_all(&deep)?;
     fs::write(deep.join("deep.yaml"), ingress("shop", "deep", "deep.example.com", "web", 80))?;
-    // Deeper than any path may be long (PATH_MAX, limits.h): only made folder by folder.
+    // A path longer than PATH_MAX can only be created one component at a time.
     let name = "x".repeat(250);
     let mut folder = rustix::fs::open(shop.manifests(), OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
     for _ in 0..20 {
@@ -199,18 +199,18 @@ async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> 
     let full = shop.manifests().with_extension("full");
     fs::rename(shop.manifests(), &full)?;
     fs::create_dir(shop.manifests())?;
-    // Nothing was in force: an empty folder is what somebody wants.
+    // With no previous objects, an empty directory is not a mass deletion.
     let up = start(&shop)?;
     let is_empty = |up: &Up| anyhow::Ok(up.status()?["objects"].as_array().is_some_and(Vec::is_empty));
     ensure!(is_empty(&up)?, "an empty folder has objects");
     fs::rename(full.join("shop"), shop.manifests().join("shop"))?;
     up.wait()?;
-    // The echo servers follow the folder on their own, a little later than the proxies.
+    // The echo servers watch the directory separately and can lag behind the proxies.
     let begin = Instant::now();
     while get(up.file().http, "assets.example.com", "/").await?.echo("service") != "shop/assets" {
         ensure!(begin.elapsed() < TIMEOUT, "what came into the empty folder is not served\n{}", up.logs());
     }
-    // How much is in force is written down beside the pushes, and needed below.
+    // The restart below needs the object count, which is persisted asynchronously.
     let remembered = || {
         let text = fs::read_to_string(shop.state().join("status/last.json")).unwrap_or_default();
         let memory: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
@@ -218,7 +218,7 @@ async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> 
     };
     until(TIMEOUT, "it is written down how much is in force", remembered)?;
 
-    // Nobody sees the folder become empty.
+    // Empty the directory while no controller is watching.
     let controller = up.find("scalws-controller", "")?;
     send(controller.pid, Signal::STOP)?;
     fs::rename(shop.manifests().join("shop"), full.join("shop"))?;
@@ -228,7 +228,7 @@ async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> 
     let paused = up.wait_output("60s")?;
     ensure!(begin.elapsed() < TIMEOUT, "a wait for a held world took {:?}", begin.elapsed());
     assert_eq!(paused.status.code(), Some(3), "{}", stderr(&paused));
-    // The echo servers went with their manifests; the route did not.
+    // The echo servers stopped with their manifests, but the route remains.
     let reply = get(up.file().http, "assets.example.com", "/").await?;
     ensure!(reply.status != StatusCode::NOT_FOUND, "{reply:?}");
     let confirmed = scalwsctl(["confirm", "--state", &shop.state().display().to_string()])?;

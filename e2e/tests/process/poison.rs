@@ -1,4 +1,4 @@
-//! One bad object hurts only itself: malformed ones, one that the proxies refuse, and one that kills them.
+//! An object that is malformed, is rejected by the proxies or crashes them must affect only itself.
 
 use std::time::{Duration, Instant};
 
@@ -9,12 +9,11 @@ use e2e::shop::{Shop, ingress};
 use http::StatusCode;
 use testkit::until;
 
-/// Good Ingresses beside the bad object.
+/// The number of valid Ingresses.
 const GOOD: usize = 200;
-/// In this time the changes of others must be live, whatever the bad object does.
+/// The time within which unrelated changes must be live.
 const OTHERS: Duration = Duration::from_secs(2);
 
-/// The example with many good Ingresses.
 fn full_shop() -> Result<Shop> {
     let shop = Shop::copy()?;
     for number in 0..GOOD {
@@ -24,16 +23,15 @@ fn full_shop() -> Result<Shop> {
     Ok(shop)
 }
 
-/// Adds an Ingress of somebody else and gives how long it took until a request saw it.
+/// Adds an unrelated Ingress and returns the time until it is served.
 async fn unrelated_change(shop: &Shop, up: &Up, turn: usize) -> Result<Duration> {
     let (name, host) = (format!("other-{turn}"), format!("other-{turn}.example.com"));
     let start = Instant::now();
     shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "assets", 8080))?;
-    // Connections meet both proxies in turn: several answers in a row mean both.
+    // Connections are spread over both proxies, so require several successes in a row.
     let mut right = 0;
     while right < 6 {
-        // A proxy that is killed takes the request with it that it was about to answer.
-        // Who answers counts: before, it is the catch-all of the example.
+        // A crash can abort the request. Check the backend, because the example's catch-all also returns 200.
         let answer = get(up.file().http, &host, "/").await.map(|reply| reply.echo("service"));
         right = if matches!(answer.as_deref(), Ok("shop/assets")) { right + 1 } else { 0 };
         ensure!(start.elapsed() < TIMEOUT, "{host} still answers {answer:?}\n{}", up.logs());
@@ -41,7 +39,7 @@ async fn unrelated_change(shop: &Shop, up: &Up, turn: usize) -> Result<Duration>
     Ok(start.elapsed())
 }
 
-/// A Service and an Ingress to it, whose name is a trigger in proxies built with the feature `poison`.
+/// Returns an Ingress to a Service whose name triggers a fault in proxies built with the `poison` feature.
 fn poisoned(service: &str) -> String {
     format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{name: {service}, namespace: shop}}\nspec:\n  ports:\n  - {{port: 80, \
@@ -50,7 +48,7 @@ fn poisoned(service: &str) -> String {
     )
 }
 
-/// Both proxies serve the others and answer 503 for the poison.
+/// Checks that both proxies return 503 for the bad Ingress and serve the others.
 async fn ensure_isolated(up: &Up) -> Result<()> {
     for _ in 0..6 {
         assert_eq!(get(up.file().http, "poison.example.com", "/").await?.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -59,12 +57,12 @@ async fn ensure_isolated(up: &Up) -> Result<()> {
     Ok(())
 }
 
-/// How often each proxy has died.
+/// Returns the number of crashes of each proxy.
 fn crashes(up: &Up) -> [usize; 2] {
     ["replica-0", "replica-1"].map(|name| up.logs().matches(&format!("restarted scalwsd of {name} ")).count())
 }
 
-/// The owner, and nobody else, is told with a Warning that has this word in it.
+/// Checks that only the bad Ingress has a Warning, and that it contains `word`.
 fn ensure_owner_warned(up: &Up, word: &str) -> Result<()> {
     let status = up.status()?;
     let events = events_in(&status, "Ingress/shop/poison")?;
@@ -80,7 +78,6 @@ fn ensure_owner_warned(up: &Up, word: &str) -> Result<()> {
     Ok(())
 }
 
-/// The median of how long some changes of somebody else took.
 async fn median_latency(shop: &Shop, up: &Up, turns: std::ops::Range<usize>) -> Result<Duration> {
     let mut took = Vec::new();
     for turn in turns {
@@ -107,7 +104,7 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
     let after = median_latency(&shop, &up, 8..13).await?;
     ensure!(after < before * 3 + Duration::from_millis(100), "others take {after:?} now, {before:?} before");
 
-    // What is known of it survives whoever knew it.
+    // The quarantine must survive a restart of each process.
     for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "replica-0"), ("scalwsd", "/r1")] {
         up.restart(program, argument)?;
         up.wait()?;
@@ -128,12 +125,12 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
         );
     }
     ensure!(up.events("Ingress/shop/poison")?.iter().all(|e| !e.starts_with("Warning ")), "it is mended and blamed");
-    // The one that is asked for by its trigger says that it panicked; nothing else may.
+    // Only the injected panic is allowed.
     ensure!(service.ends_with("panic") || !up.logs().contains("panicked"), "{}", up.logs());
     up.stop()
 }
 
-/// Waits until both proxies answer requests for a host so.
+/// Waits until both proxies return `status` for a host.
 async fn both_answer(up: &Up, host: &str, status: StatusCode) -> Result<()> {
     let (start, mut right) = (Instant::now(), 0);
     while right < 6 {
@@ -154,7 +151,7 @@ async fn a_hanging_resource_is_quarantined_while_members_still_update() -> Resul
     let none = ready.replace("ready: true", "ready: false");
     ensure!(none != ready, "the example has no ready endpoints");
     shop.write("shop/poison.yaml", &poisoned("scalws-test-hang"))?;
-    // It hangs for all of this time; requests go to endpoints as they are, and the old configuration serves.
+    // While the reload hangs, the old configuration serves with up-to-date endpoints.
     for _ in 0..2 {
         shop.write("shop/assets.yaml", &none)?;
         both_answer(&up, "other-0.example.com", StatusCode::SERVICE_UNAVAILABLE).await?;
@@ -162,7 +159,7 @@ async fn a_hanging_resource_is_quarantined_while_members_still_update() -> Resul
         both_answer(&up, "other-0.example.com", StatusCode::OK).await?;
     }
     ensure!(crashes(&up) == [0, 0], "it did not hang for as long as it may: {:?}", crashes(&up));
-    // Once the load and two children each came to the end of their time.
+    // The reload and two check processes must each time out first.
     until(Duration::from_secs(60), "the hanging body is set aside", || {
         Ok(events_in(&up.status()?, "Ingress/shop/poison")
             .is_ok_and(|events| events.iter().any(|e| e.contains("crashed a proxy"))))
@@ -187,7 +184,7 @@ async fn a_crashing_resource_is_quarantined_at_startup() -> Result<()> {
     up.stop()
 }
 
-/// One object of each kind, as it should be, and a text in it with another that no API server would admit.
+/// For each kind: a reference, a valid manifest, and a replacement that makes it malformed.
 const MALFORMED: [(&str, &str, &str, &str); 7] = [
     (
         "Ingress/shop/bad",
@@ -240,7 +237,6 @@ const MALFORMED: [(&str, &str, &str, &str); 7] = [
     ),
 ];
 
-/// The file of one of them.
 fn file_of(reference: &str) -> String {
     format!("shop/bad-{}.yaml", reference.split('/').next().unwrap_or_default().to_lowercase())
 }
@@ -272,7 +268,7 @@ mod serial {
         let address = assets.split(['[', ']']).find(|part| part.starts_with("127.")).context("no address")?;
         let good = |text: &str| text.replace("ADDRESS", address);
         let before = median_latency(&shop, &up, 0..5).await?;
-        // First as they are when they come malformed, then as good ones that go bad: those stay as they were.
+        // Round 0 creates malformed objects. Round 1 corrupts valid ones, which keep their last good version.
         for round in 0..2_usize {
             for (reference, text, word, wrong) in MALFORMED {
                 ensure!(text.contains(word), "{reference}");
@@ -293,7 +289,7 @@ mod serial {
                     ensure!(told, "{place}: {events:?}");
                 }
             }
-            // Without a last good version its host belongs to nobody, and the catch-all of the example answers.
+            // Without a last good version, the example's catch-all serves the host.
             let expected = if round == 0 { "blog/lost-and-found" } else { "shop/assets" };
             assert_eq!(get(up.file().http, "bad.example.com", "/").await?.echo("service"), expected);
             assert_eq!(get(up.file().http, "good-199.example.com", "/").await?.echo("service"), "shop/web");

@@ -1,4 +1,4 @@
-//! `scalwsd` is killed, and kills itself while it loads, under traffic: connections wait for the next one and are served.
+//! When `scalwsd` crashes under traffic, new connections must wait for its successor and be served.
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::get;
@@ -11,7 +11,7 @@ use http::StatusCode;
 use rustix::process::Signal;
 use testkit::{scaled, until};
 
-/// Every failed request was under way when a proxy died, on a connection of that proxy; says how many each death took.
+/// Asserts that every failed request was in flight during a crash.
 fn explained(report: &Report, crashes: &[Crash]) {
     let rest = report.unexplained(|failed| crashes.iter().any(|crash| crash.explains(failed)));
     assert!(rest.is_empty(), "failed, and was not under way at a death ({crashes:?}): {rest:#?}");
@@ -31,17 +31,16 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
         fixture.traffic.set_phase(&format!("kill -9 of scalwsd, {turn}"));
         let victim = fixture.up.kill("scalwsd", "/r0")?;
         killed += 1;
-        // It waits in the queue of the listening socket, which the supervisor holds.
+        // The connection waits in the backlog of the supervisor's listening socket.
         let service = get(fixture.up.file().http, "assets.example.com", "/").await?.echo("service");
         assert_eq!(service, "shop/assets");
         fixture.up.wait_restarted(&victim, "/r0")?;
         fixture.up.wait()?;
-        // What waited is served before the next one dies. The supervisor pauses for up to 2 s after many deaths in a row,
-        // and 200 requests a second come meanwhile.
+        // Drain the backlog before the next crash. Restart backoff reaches 2 s, at 200 requests per second.
         fixture.wait_responses(scaled(60, 460))?;
     }
 
-    // The members change, and then nobody can tell the next one: it reads what was accepted last.
+    // Without an agent or controller, the new proxy must load the last accepted members from its volume.
     fixture.shop.write("shop/new.yaml", &ingress("shop", "web", "web.example.com", "web", 80))?;
     let web = fixture.shop.read("shop/web.yaml")?;
     fixture.shop.write("shop/web.yaml", &web.replacen("{ready: true}", "{ready: false}", 1))?;
@@ -71,7 +70,7 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
     Ok(())
 }
 
-/// A Service and an Ingress to it that ends proxies which load it (they are built with the feature `poison`).
+/// Returns an Ingress and a Service that crash proxies built with the `poison` feature.
 fn deadly(number: u32) -> String {
     format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{name: scalws-test-abort, namespace: shop}}\nspec: {{ports: [{{port: 80, \
@@ -101,7 +100,7 @@ async fn repeated_reload_crashes_leave_other_hosts_served() -> Result<()> {
     let crashes = died(&fixture.up.logs());
     let most = usize::try_from(rounds)? * 4;
     ensure!((1..=most).contains(&crashes), "{crashes} deaths for {rounds} bodies, each may kill each proxy twice");
-    // A newcomer is not killed by what is known.
+    // A restarted proxy must not load the quarantined resources.
     fixture.traffic.set_phase("kill -9 of scalwsd after that");
     fixture.up.restart("scalwsd", "/r1")?;
     fixture.up.wait()?;

@@ -1,4 +1,4 @@
-//! Hundreds of random edits under traffic: nobody else notices, and the end is what a cold start on the same folder gives.
+//! Random edits under traffic must not affect other hosts, and must converge on the cold start state.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,7 +26,6 @@ fn edit(shop: &Shop, rng: &mut StdRng, secrets: &[(String, String)]) -> Result<(
     let kind = ["ingress", "service", "slice", "secret"][rng.random_range(0..4)];
     let file = format!("shop/edit-{kind}-{slot}.yaml");
     if rng.random_range(0..4) == 0 {
-        // It may not be there.
         let _ = shop.remove(&file);
         return Ok(());
     }
@@ -77,7 +76,7 @@ fn edit(shop: &Shop, rng: &mut StdRng, secrets: &[(String, String)]) -> Result<(
 /// Body and secrets of each resource on a volume.
 type Volume = BTreeMap<String, (Vec<u8>, Vec<String>)>;
 
-/// Everything that was published and that the proxies run, without what depends on the past: epochs and generations.
+/// The published and active state, without epochs and generations.
 #[derive(PartialEq)]
 struct Final {
     published: Vec<(String, Value)>,

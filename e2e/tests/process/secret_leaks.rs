@@ -1,4 +1,4 @@
-//! Keys and passwords of Secrets show up nowhere: not in logs at any level, statuses, files, metrics or debug views.
+//! Keys and passwords must not leak into logs, statuses, files, metrics or debug endpoints.
 
 use std::fs;
 
@@ -10,16 +10,15 @@ use e2e::secrets::{Artifact, Secrets, files, views};
 use e2e::shop::{Pair, Shop, ingress_tls};
 use rustix::process::Signal;
 
-/// A password as people choose them. It is no part of anything else here.
+/// A password that appears nowhere else.
 const PASSWORD: &str = "Tr0ub4dor-canary-3";
 /// The same in base64, as `data` holds it (RFC 4648, section 4).
 const PASSWORD_BASE64: &str = "VHIwdWI0ZG9yLWNhbmFyeS0z";
-/// A password that YAML takes for a number, and one too large.
+/// A password that YAML parses as an overflowing number.
 const NUMBER: &str = "73911e7204";
-/// The name that the canaries' certificates are for.
 const HOST: &str = "canary.example.com";
 
-/// Secrets that are no TLS pair, whole and broken in the ways that people break them.
+/// Returns valid and malformed Secrets that contain the password.
 fn passwords() -> Vec<(String, String)> {
     let bodies = [
         ("plain", format!("stringData: {{password: {PASSWORD}}}")),
@@ -48,7 +47,7 @@ fn passwords() -> Vec<(String, String)> {
     bodies.into_iter().map(file).collect()
 }
 
-/// Everything that anybody can look at, with the name of the place.
+/// Collects all observable output.
 async fn everything(shop: &Shop, up: &Up) -> Result<Vec<Artifact>> {
     let mut seen = Vec::new();
     let (state, manifests) = (shop.state().display().to_string(), shop.manifests().display().to_string());
@@ -93,13 +92,12 @@ async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
     for (name, text) in passwords() {
         shop.write(&name, &text)?;
     }
-    // The most that the programs can say.
     let options = Options { log: Some("trace".to_owned()), ..Options::default() };
     let up = shop.up(&options)?;
     let mut served = Connection::open_tls(up.file().https, HOST, &first.certificate).await?;
     assert_eq!(served.get(HOST, "/").await?.echo("service"), "shop/web");
 
-    // Everything that moves keys: another pair, a key of somebody else, text that is no key, a file that is no YAML.
+    // Rotate the pair, then use a mismatched key, an invalid key and invalid YAML.
     for (text, served_by) in [
         (second.secret("shop", "canary-tls", &second.key), Some(&second)),
         (second.secret("shop", "canary-tls", &first.key), None),
@@ -114,7 +112,7 @@ async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
             assert_eq!(connection.get(HOST, "/").await?.echo("service"), "shop/web");
         }
     }
-    // Whoever dies gets its keys again.
+    // Exercise the restart paths, which handle the keys again.
     for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "replica-0"), ("scalwsd", "/r0")] {
         up.restart(program, argument)?;
         up.wait()?;
@@ -140,7 +138,7 @@ async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
     secrets.add_key("the first key", &first.key)?;
     secrets.add_key("the second key", &second.key)?;
     let search = secrets.search()?;
-    // The search finds what is there: the proxies' memory-backed volume is the one place for keys.
+    // As a control, the search must find the key on the proxy's volume.
     let found = held.iter().any(|(_, bytes)| search.found(bytes).contains("the first key"));
     ensure!(found, "the search finds no key where one is");
     let text = objects.to_string();

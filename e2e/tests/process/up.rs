@@ -1,4 +1,4 @@
-//! `scalwsctl up` as a user meets it: real processes, real sockets, the example shop.
+//! These tests run `scalwsctl up` on the example, as a user would.
 
 use std::fs;
 use std::net::TcpListener;
@@ -47,7 +47,7 @@ async fn an_edit_is_live_after_wait_and_no_connection_drops() -> Result<()> {
         let (service, port) = if turn % 2 == 0 { ("web", 80) } else { ("assets", 8080) };
         shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", service, port))?;
         up.wait()?;
-        // The same connection all the time, and a fresh one, which may meet the other proxy.
+        // Use both a keep-alive connection and a new one, which may reach the other proxy.
         assert_eq!(kept.get("new.example.com", "/").await?.echo("service"), format!("shop/{service}"));
         let fresh = get(up.file().http, "new.example.com", "/").await?;
         assert_eq!(fresh.echo("service"), format!("shop/{service}"));
@@ -65,7 +65,7 @@ async fn a_broken_manifest_hurts_only_its_object_and_the_status_names_it() -> Re
     let http = up.file().http;
     let good = shop.read("shop/assets-ingress.yaml")?;
 
-    // What an API server would admit is translated: the claim stays and answers 503, the owner is told.
+    // A well-formed Ingress keeps its claim, returns 503 and gets a Warning.
     shop.write("shop/assets-ingress.yaml", &good.replace("name: assets, port", "name: missing, port"))?;
     up.wait()?;
     assert_eq!(get(http, "assets.example.com", "/").await?.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -74,7 +74,7 @@ async fn a_broken_manifest_hurts_only_its_object_and_the_status_names_it() -> Re
     assert!(up.events("Ingress/shop/storefront")?.iter().all(|e| !e.starts_with("Warning")));
     assert_eq!(get(http, "nobody.example.org", "/").await?.status, StatusCode::OK);
 
-    // What an API server would refuse leaves what was there.
+    // A malformed manifest keeps the last good version.
     shop.write("shop/assets-ingress.yaml", &good)?;
     up.wait()?;
     shop.write("shop/assets-ingress.yaml", "kind: [")?;
@@ -103,8 +103,8 @@ async fn killed_processes_are_restarted() -> Result<()> {
     ];
     for (program, argument, name) in victims {
         up.restart(program, argument)?;
-        // The listening socket is the keeper's: even a connection that is made now is answered.
-        // Who answered, not only that somebody did: the catch-all of the example answers for every host.
+        // The supervisor owns the listening socket, so this connection is served. Check the backend, because the
+        // example's catch-all responds for every host.
         let service = get(http, "assets.example.com", "/").await?.echo("service");
         assert_eq!(service, "shop/assets", "after the {name}");
         let message = format!("restarted {name} (killed by signal 9)");
@@ -120,12 +120,11 @@ async fn killed_processes_are_restarted() -> Result<()> {
     up.stop()
 }
 
-/// A terminal that is held, a pipe that nobody empties.
 #[test]
 fn a_blocked_log_pipe_stops_neither_updates_nor_restarts() -> Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let shop = Shop::copy()?;
-    // Every line that there is fills the pipe soon.
+    // Trace logging fills the pipe quickly.
     let options = Options { replicas: 1, log: Some("trace".to_owned()), ..Options::default() };
     let up = shop.up(&options)?;
     let blocked = up.block_logs();
@@ -145,7 +144,7 @@ fn a_blocked_log_pipe_stops_neither_updates_nor_restarts() -> Result<()> {
     let answer = runtime.block_on(get(up.file().http, "new.example.com", "/"))?;
     assert_eq!(answer.echo("service"), "shop/assets");
     drop(blocked);
-    // It was full, and it says how much is missing.
+    // The report of dropped lines proves that the pipe was full.
     until(TIMEOUT, "the reader is told of lines that are left out", || {
         Ok(up.logs().contains("log lines because stderr was blocked"))
     })?;
@@ -180,7 +179,7 @@ fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Res
     up.ended(STOP)?;
     until(TIMEOUT, "all children have ended", || Ok(!children.iter().any(is_running)))?;
 
-    // Its up.json is still there, and nobody answers.
+    // The stale up.json remains.
     let state = shop.state().display().to_string();
     assert!(shop.state().join("up.json").exists());
     let status = scalwsctl(["status", "--state", &state])?;
@@ -237,7 +236,7 @@ async fn a_mass_deletion_is_paused_until_confirmed() -> Result<()> {
     assert!(stderr(&held).contains("scalwsctl confirm --state"), "{}", stderr(&held));
     assert_eq!(get(http, "assets.example.com", "/").await?.echo("service"), "shop/assets");
 
-    // By its socket, as with a controller that no `up` started.
+    // Use the socket directly, as for a controller that `up` did not start.
     let socket = up.file().controller_socket.display().to_string();
     let status = scalwsctl(["status", "--socket", &socket])?;
     ensure!(status.status.success(), "{}", stderr(&status));

@@ -1,4 +1,4 @@
-//! Releases beside each other: what the older one does not know fails closed for that resource only, and everything else goes on.
+//! With mixed releases, an unknown feature must fail closed for the affected resource only.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,8 +13,7 @@ use http::StatusCode;
 use tempfile::TempDir;
 use testkit::{scaled, until};
 
-/// Programs that are of another release once they are started again while a file says so. One file for each program, or, for
-/// agents, for each replica.
+/// Wrappers that read `SCALWS_TEST_SKEW` from a file, one for the controller and one for each agent.
 struct Releases {
     folder: TempDir,
     programs: Programs,
@@ -40,13 +39,13 @@ impl Releases {
         self.folder.path().join(which)
     }
 
-    /// The next start of this program is of that release; of ours when it is empty.
+    /// Sets the release for the next start. An empty string selects the current one.
     fn set(&self, which: &str, release: &str) -> Result<()> {
         Ok(fs::write(self.file(which), release)?)
     }
 }
 
-/// The status of answers of both proxies: connections are spread over them.
+/// Returns the status code on which several requests, spread over both proxies, agree.
 async fn answers(up: &Up, host: &str) -> Result<StatusCode> {
     let first = get(up.file().http, host, "/").await?.status;
     for _ in 0..7 {
@@ -56,7 +55,7 @@ async fn answers(up: &Up, host: &str) -> Result<StatusCode> {
     Ok(first)
 }
 
-/// What the agents reported as not live, `resource: code`, each once.
+/// Returns the distinct `resource: code` entries that agents report as not live.
 fn refused(up: &Up) -> Result<Vec<String>> {
     let status = up.status()?;
     let fleets = status["fleets"].as_array().context("no fleets")?;
@@ -96,7 +95,7 @@ async fn only_unknown_resources_of_a_newer_controller_fail_closed() -> Result<()
         );
         ensure!(field == StatusCode::SERVICE_UNAVAILABLE, "a body with an unknown field answers {field}");
         ensure!(kind == StatusCode::OK, "an unknown resource takes its neighbour with it: {kind}");
-        // The owner is told, and what is not concerned goes on and changes.
+        // The owner gets an event, and unrelated updates continue.
         let events = fixture.up.events("Ingress/shop/newer-field")?;
         ensure!(events.iter().any(|event| event.contains("newer than 1")), "the owner is not told: {events:?}");
         let (name, host) = (format!("later-{turn}"), format!("later-{turn}.example.com"));
@@ -104,7 +103,7 @@ async fn only_unknown_resources_of_a_newer_controller_fail_closed() -> Result<()
         fixture.up.wait()?;
         ensure!(answers(&fixture.up, &host).await? == StatusCode::OK, "{host} is live");
 
-        // Back to the older release: everything is live, on the same streams of the same agents.
+        // After a rollback, the same agents serve everything.
         fixture.traffic.set_phase(&format!("the controller as before, {turn}"));
         releases.set("controller", "")?;
         fixture.up.restart("scalws-controller", "")?;
@@ -137,7 +136,7 @@ async fn a_newer_agent_works_and_an_incompatible_one_is_rejected() -> Result<()>
     fixture.shop.write("shop/second.yaml", &ingress("shop", "second", "second.example.com", "web", 80))?;
     let waited = fixture.up.wait_output("2s")?;
     ensure!(waited.status.code() == Some(1) && stderr(&waited).contains("replica-0"), "{}", stderr(&waited));
-    // The other one has it, and this one serves what it had.
+    // The compatible agent is updated, and the other proxy keeps its configuration.
     let mut seen = Vec::new();
     for _ in 0..24 {
         seen.push(get(fixture.up.file().http, "second.example.com", "/").await?.status);

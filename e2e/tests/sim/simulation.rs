@@ -1,4 +1,4 @@
-//! The simulation under many seeds. `SIM_SEED=N` runs one seed alone, `SIM_SEEDS=N` as many.
+//! These tests run the simulation: `SIM_SEED=N` selects one seed, and `SIM_SEEDS=N` sets their number.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
 use std::panic::catch_unwind;
@@ -15,7 +15,6 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// What a seed did.
 fn run(seed: u64) -> Result<Tally, String> {
     let outcome = catch_unwind(|| Simulation::new(seed).run(TURNS, AGREE_MS).map(|done| done.tally()));
     outcome.unwrap_or_else(|panic| {
@@ -24,7 +23,7 @@ fn run(seed: u64) -> Result<Tally, String> {
     })
 }
 
-/// Runs seeds on two threads; gives what they did and what failed.
+/// Runs seeds on two threads, and returns their counters and failures.
 fn run_all(seeds: std::ops::Range<u64>) -> (Tally, Vec<String>) {
     let half = seeds.start + (seeds.end - seeds.start) / 2;
     let work = |seeds: std::ops::Range<u64>| {
@@ -62,13 +61,13 @@ fn agents_converge_and_never_roll_back_under_random_faults() {
     println!("{count} seeds: {:?}", did.counts());
     assert!(did.messages > 100 * count, "so few messages prove nothing: {did:?}");
     assert!(did.compactions >= count, "so few journals written anew prove nothing: {did:?}");
-    // One seed alone need not come to all of it.
+    // A few seeds need not cover every case.
     for (what, often) in did.counts() {
         assert!(often > 0 || count < 100, "{what}: never in {count} seeds");
     }
 }
 
-/// One thing that happens to a cluster at peace, with many seeds.
+/// Runs a scenario with several seeds.
 fn scenario(run: fn(&mut Simulation) -> Result<(), String>) {
     for seed in number("SIM_SEED").map_or(0..scaled(2, 20), |seed| seed..seed + 1) {
         run(&mut Simulation::new(seed)).unwrap_or_else(|why| panic!("seed {seed}: {why}"));

@@ -1,4 +1,4 @@
-//! Which certificate a name gets, what the status says of it, and that it is replaced without a failed handshake.
+//! These tests cover certificate selection, certificate status and rotation.
 
 use std::time::Instant;
 
@@ -11,14 +11,12 @@ use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::client::Request;
 use crate::ingress::fixture::objects::{ingress, rule, service, split, tls_secret};
 
-/// An Ingress with TLS from the Secret of its own name.
 fn secured(name: &str, created: usize, host: &str) -> Value {
     let mut object = ingress::<&str, &str>(name, created, [], &[rule(host, "/", "Prefix", "web")]);
     object["spec"]["tls"] = json!([{"hosts": [host], "secretName": split(name).1}]);
     object
 }
 
-/// The name of the certificate that a host shows.
 fn shown(fixture: &IngressFixture, host: &str) -> Result<String> {
     fixture.send(&Request::get(&format!("https://{host}/")))?.fields.get("@certificate").context("no TLS")
 }
@@ -44,7 +42,7 @@ fn each_host_gets_the_most_specific_certificate() -> Result<()> {
         reversed["stringData"]["tls.crt"].as_str().context("no chain")?.split_inclusive("END CERTIFICATE-----\n");
     reversed["stringData"]["tls.crt"] = blocks.fold(String::new(), |rest, block| block.to_owned() + &rest).into();
     objects.extend([reversed, secured("reversed", 0, "r.test")]);
-    // Of these three without a Secret, the second is not the owner, and the host of the third has a certificate.
+    // None of these has a Secret. The second is a non-owner Ingress, and the third's host already has a certificate.
     objects.extend([
         secured("new", 0, "new.test"),
         secured("blog/late", 1, "new.test"),

@@ -1,4 +1,4 @@
-//! Ingresses as their users meet them: manifests into `scalwsctl up`, requests from outside, and what the backends get.
+//! These tests check Ingress behavior end to end, from manifests to what clients and backends receive.
 
 mod certificates;
 mod explain;

@@ -1,5 +1,5 @@
-//! As platform teams run it: the charts on a real cluster of three nodes, and everything that happens to an installation in its life, under
-//! constant traffic: upgrades in either order, rollbacks, new keys and authorities, a node that is drained and one that is lost.
+//! This test installs the charts on three nodes and runs upgrades, rollbacks, key rotation and node failures under
+//! traffic.
 
 mod troubleshooting;
 
@@ -20,14 +20,11 @@ use rustix::process::Signal;
 use testkit::{scaled, until};
 use tokio::runtime::Runtime;
 
-/// Where the release is.
 const NAMESPACE: &[&str] = &["--namespace", "scalws-system"];
-/// Within this a part is up, on a slow machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// Within this an authority has a successor, with the lifetimes below: it is announced at half of its life, signs a certificate's lifetime
-/// later, and is alone after another.
+/// The timeout for a CA rotation, which starts at half the CA's lifetime and takes two certificate lifetimes.
 const REPLACED: Duration = Duration::from_secs(300);
-/// Where the test asks: a way to the Service, and one to each proxy.
+/// Local relay ports for the Service and for individual proxies.
 const HTTP: u16 = 8099;
 const HTTPS: u16 = 8443;
 const PROXIES: u16 = 8100;
@@ -35,11 +32,11 @@ const METRICS: u16 = 8200;
 const PLAIN: &str = "plain.example.com";
 const SECURE: &str = "secure.example.com";
 
-/// Three proxies, and lifetimes that let everything be replaced within minutes.
+/// Three proxies whose certificates are renewed throughout the test.
 const VALUES: &str = "fleet.replicas=3,fleet.service.type=ClusterIP,fleet.drain.delaySeconds=3,\
                       controller.certificateLifetime=30s";
 
-/// With an Ingress of the first one's name, a controller of a later release sends a resource that proxies of this one cannot use.
+/// For the Ingress `newer-kind`, a newer controller sends a resource that current proxies do not support.
 const DEMO: &str = "
 apiVersion: apps/v1
 kind: Deployment
@@ -124,7 +121,7 @@ impl Release {
         Ok(())
     }
 
-    /// Waits until the fleet's status says that all three proxies are current, and how many resources they cannot use.
+    /// Waits until the ProxyFleet reports three current proxies and `not_live` resources that are not live.
     fn is_current(&self, not_live: u8) -> Result<()> {
         let columns =
             "--output=jsonpath={.items[0].status.agents} {.items[0].status.current} {.items[0].status.notLive}";
@@ -147,12 +144,12 @@ impl Release {
             .collect()
     }
 
-    /// The certificates that proxies trust.
+    /// Returns the CA bundle.
     fn trust(&self) -> Result<String> {
         self.kubectl(&["get", "configmap", "scalws-ca-bundle", "--output=jsonpath={.data.ca\\.crt}"])
     }
 
-    /// Everything that says why something is not up.
+    /// Returns pods, events and logs for an error message.
     fn logs(&self) -> String {
         let look = |arguments: &[&str]| self.kubectl(arguments).unwrap_or_else(|error| format!("{error:#}"));
         let logs = |part: &str| {
@@ -164,7 +161,7 @@ impl Release {
         format!("{pods}\n{events}\n{}\n{}", logs("controller"), logs("proxy"))
     }
 
-    /// The API server signs the tokens of service accounts with a new key; it takes those of the old one until that is dropped.
+    /// Switches to a new service account signing key, while the old one stays valid.
     fn rotate_token_key(&self) -> Result<()> {
         let key = rcgen::KeyPair::generate()?;
         let public = self.plane.keys().join("sa.pub");
@@ -174,7 +171,7 @@ impl Release {
         self.read_keys()
     }
 
-    /// Tokens of all keys but the newest prove nothing any more.
+    /// Invalidates all signing keys but the newest.
     fn drop_old_tokens(&self) -> Result<()> {
         let public = self.plane.keys().join("sa.pub");
         let keys = fs::read_to_string(&public)?;
@@ -184,7 +181,7 @@ impl Release {
         self.read_keys()
     }
 
-    /// Both read them only when they start.
+    /// Restarts the components, which read the keys only at startup.
     fn read_keys(&self) -> Result<()> {
         self.plane.kill(Component::ApiServer)?;
         self.plane.kill(Component::Controllers)?;
@@ -209,7 +206,7 @@ fn scrape(release: &Release, runtime: &Runtime) -> Result<()> {
     Ok(())
 }
 
-/// Everything that is planned, done to a release that serves.
+/// Runs the planned maintenance operations.
 fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     let bundle = release.trust()?;
     let end = "-----END CERTIFICATE-----";
@@ -258,7 +255,7 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     Ok(())
 }
 
-/// Ends the programs of a pod as a crash would (SIGKILL); the pod lives on.
+/// Sends SIGKILL to a pod's processes without deleting the pod.
 fn crash(pod_uid: &str) -> Result<usize> {
     let programs = programs_of(pod_uid)?;
     programs.iter().try_for_each(|pid| send(*pid, Signal::KILL))?;
@@ -270,7 +267,6 @@ fn programs_of(pod_uid: &str) -> Result<Vec<i32>> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc")? {
         let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
-        // What has ended meanwhile has no files.
         let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
         if read("cgroup").contains(pod_uid) && ["scalwsd", "scalws-agent"].contains(&read("comm").trim()) {
             found.push(pid);
@@ -279,7 +275,7 @@ fn programs_of(pod_uid: &str) -> Result<Vec<i32>> {
     Ok(found)
 }
 
-/// Without any controller a proxy whose programs are started again serves from its volume, and one in a new pod waits.
+/// Without controllers, a restarted proxy serves from its volume and a new pod stays unready.
 fn lose_the_controllers(release: &Release, admin: &Operator, runtime: &Runtime) -> Result<()> {
     let pods = |of: &str, columns: &str| {
         let selector = format!("--selector=app.kubernetes.io/component={of}");
@@ -315,10 +311,10 @@ fn lose_the_controllers(release: &Release, admin: &Operator, runtime: &Runtime) 
     release.is_current(0)
 }
 
-/// A proxy finds out after up to 10 s that a pod's node is gone, and asks another one.
+/// A proxy takes up to 10 s to detect an unreachable endpoint and retry another.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A node is cut off and comes back, with a proxy and a pod that proxies forward to. Each proxy is asked by itself: those of other nodes answer everything.
+/// Partitions a node that has a proxy and a backend. The proxies on other nodes must serve every request.
 fn lose_a_node(release: &Release, runtime: &Runtime) -> Result<()> {
     let proxies = release.proxies()?;
     let lost = proxies.iter().map(|(_, node)| node.clone()).find(|node| node != "node-1").context("all on one node")?;
@@ -368,7 +364,6 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     let Some(plane) = ControlPlane::start(what, &Settings { nodes: 3, ..Settings::default() })? else { return Ok(()) };
     let runtime = plane.enter()?;
     plane.images("0.1.0", "")?;
-    // As a later release.
     plane.images("0.2.0", "SCALWS_TEST_SKEW=newer")?;
     plane.image_of("echo-server")?;
     let admin = Operator::new(Some(plane.kubeconfig()))?;
@@ -377,7 +372,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     let began = Instant::now();
     plane.kubectl(&["create", "namespace", "team"])?;
     plane.kubectl(&["create", "namespace", "scalws-system"])?;
-    // Nothing of ours needs more than this lets through.
+    // The charts must satisfy the restricted Pod Security Standard.
     plane.kubectl(&["label", "namespace", "scalws-system", "pod-security.kubernetes.io/enforce=restricted"])?;
     plane.helm(&[&["install", "scalws-crds", &charts("scalws-crds")], NAMESPACE].concat())?;
     let release = Release { plane };
@@ -419,7 +414,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     let left = release.kubectl(&["get", "secrets,configmaps", "--output=name"])?;
     ensure!(left.contains("secret/scalws-ca"), "the authority is kept for the next install: {left}");
 
-    // Anew and with the lifetimes of the chart: with those above each agent is absent for a moment four times a minute.
+    // Reinstall with default lifetimes, because short certificates make each agent reconnect four times a minute.
     release.kubectl(&["delete", "secret/scalws-ca", "configmap/scalws-ca-bundle"])?;
     release.plane.helm(&[&["install", "scalws", &charts("scalws"), "--set=fleet.replicas=3"], NAMESPACE].concat())?;
     release.is_rolled_out()?;

@@ -1,4 +1,4 @@
-//! `scalwsctl` against the installation: the steps of docs/guides/troubleshooting.md, held against what each proxy answers.
+//! This module follows docs/guides/troubleshooting.md and compares `scalwsctl` output with each proxy's responses.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, read_to_string};
@@ -17,7 +17,7 @@ use super::{Release, TIMEOUT, programs_of};
 
 const GUIDE: &str = include_str!("../../../../docs/guides/troubleshooting.md");
 const HOST: &str = "shop.example.com";
-/// What a firewall on a node might do: requests and probes pass, the push does not.
+/// Blocks the push stream, but not requests or probes.
 const FIREWALL: &str = "table inet cut {
     chain sent { type filter hook output priority 0; tcp dport 9444 drop; }
     chain received { type filter hook input priority 0; tcp sport 9444 drop; }
@@ -58,7 +58,7 @@ pub(super) fn follow_the_guide(release: &Release, admin: &Operator) -> Result<()
     Ok(())
 }
 
-/// Somebody whose context is in namespace `team`, and who may ask only once the chart's Role is bound.
+/// Returns a user who has only the chart's operator Role, with `team` as the default namespace.
 fn with_the_role_only(release: &Release, admin: &Operator) -> Result<Operator> {
     let mut config: Value = serde_json::from_str(&kubectl(release, "config view --minify --flatten --output=json")?)?;
     config["users"][0]["user"]["as"] = "alex".into();
@@ -69,7 +69,7 @@ fn with_the_role_only(release: &Release, admin: &Operator) -> Result<Operator> {
     let file = admin.home().join("alex");
     fs::write(&file, config.to_string())?;
     let on_call = Operator::new(Some(file))?;
-    // To find the leader is not enough.
+    // Permission to find the leader is not enough.
     kubectl(release, "-n scalws-system create role look --verb=get,list --resource=deployments,leases,pods")?;
     kubectl(release, "-n scalws-system create rolebinding look --role=look --user=alex")?;
     until(TIMEOUT, "only the forwarding of a port is refused", || {
@@ -130,7 +130,7 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
     top.iter().try_for_each(|top| top.shows(&[&format!("> {pod}"), "1 absent"]))?;
     eprintln!("{}", kubectl(release, &format!("{logs} --as=alex --as-group=on-call --tail=5"))?);
 
-    // The leader goes while it is being asked, and the next one has never heard of that proxy.
+    // Delete the leader during `wait`. The blocked proxy never connects to its successor.
     let mut wait = on_call.command(step("wait -n team --strict --timeout 2m"))?.stderr(Stdio::piped()).spawn()?;
     let mut text = BufReader::new(wait.stderr.take().context("no pipe")?);
     let mut next_leader = || {

@@ -1,4 +1,4 @@
-//! Chromium without a window, driven by the DevTools protocol over a pipe: JSON messages that end with a zero byte.
+//! This module drives headless Chromium with NUL-terminated DevTools messages over a pipe.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -20,7 +20,7 @@ const START: &str = "exec chromium --headless --remote-debugging-pipe --disable-
     --disable-background-networking --disable-component-update --disable-dev-shm-usage --no-proxy-server \
     '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \"$@\" about:blank 3<&0 4>&1 </dev/null >&2";
 
-/// One tab. Dropping it ends the browser.
+/// A browser with one tab, killed on drop.
 pub(crate) struct Browser {
     child: Child,
     messages: Receiver<Vec<u8>>,
@@ -84,7 +84,7 @@ impl Browser {
         Ok(answer["result"]["value"].take())
     }
 
-    /// Waits until the first element of a selector shows a text, and gives how long that took.
+    /// Waits until the selected element shows `text`, and returns how long that took.
     pub(crate) fn shows(&mut self, selector: &str, text: &str) -> Result<Duration> {
         let began = Instant::now();
         let holds = format!("document.querySelector({selector:?})?.innerText.includes({text:?})");
@@ -115,7 +115,7 @@ impl Browser {
         Ok(self.value(&format!("document.activeElement.matches({selector:?})"))? == true)
     }
 
-    /// What a screen reader is given, each node as `role: name`.
+    /// Returns the accessibility tree's nodes as `role: name`.
     pub(crate) fn accessible(&mut self) -> Result<Vec<String>> {
         let tree = self.call("Accessibility.getFullAXTree", json!({}))?;
         let nodes = tree["nodes"].as_array().context("no nodes")?.iter().filter(|node| node["ignored"] == false);
@@ -140,7 +140,6 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // It may have ended by itself.
         let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
         let _ = self.child.wait();
     }

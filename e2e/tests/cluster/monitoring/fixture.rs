@@ -1,4 +1,4 @@
-//! A leader and a follower at a real API server, and a real proxy that is the pod `edge-1` on the node `node-7`.
+//! This fixture runs a leader, a follower and a proxy that is the pod `edge-1` on `node-7`.
 
 use std::time::Duration;
 
@@ -14,9 +14,8 @@ use tempfile::TempDir;
 use testkit::until;
 use tokio::runtime::Runtime;
 
-/// Within this anything happens, on a slow machine.
 pub(crate) const LIMIT: Duration = Duration::from_secs(120);
-/// The ports of the status of leader and follower, in the control plane's own network. Only the follower has the page.
+/// The status ports of the leader and the follower. Only the follower serves the page.
 pub(crate) const STATUS: [u16; 2] = [9501, 9502];
 /// Those of their metrics.
 pub(crate) const METRICS: [u16; 2] = [9601, 9602];
@@ -59,7 +58,6 @@ spec: {nodeName: node-7, serviceAccountName: edge, containers: [{name: agent, im
 ";
 const RUNNING: &str = r#"{"status":{"phase":"Running","conditions":[{"type":"Ready","status":"True"}]}}"#;
 
-/// Everything ends when it is dropped.
 pub(crate) struct MonitoringFixture {
     pub(crate) controllers: Vec<Pod>,
     pub(crate) proxy: Proxy,
@@ -70,7 +68,7 @@ pub(crate) struct MonitoringFixture {
 }
 
 impl MonitoringFixture {
-    /// Waits until the proxy serves. None where there is no API server. This thread moves into its network.
+    /// Enters a new cluster's network namespace and waits until the proxy serves.
     pub(crate) fn start(what: &str) -> Result<Option<MonitoringFixture>> {
         let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(None) };
         let runtime = plane.enter()?;

@@ -1,4 +1,4 @@
-//! What people watch: dashboard and alerts in a real Prometheus, the status page in a real browser, and the log.
+//! These tests check the dashboard and alerts in Prometheus, the status page in a browser, and the log format.
 
 mod browser;
 mod fixture;
@@ -10,7 +10,7 @@ use std::process::Command;
 
 use testkit::not_run;
 
-/// Whether a program is there; if not, `what` is named as not run.
+/// Returns whether a tool is installed, and otherwise reports `what` as not run.
 fn has(program: &str, what: &str) -> bool {
     let started = Command::new(program).arg("--version").output();
     started.inspect_err(|error| not_run(what, &format!("{program}: {error}"))).is_ok()

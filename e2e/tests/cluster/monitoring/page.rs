@@ -1,4 +1,4 @@
-//! The status page in Chromium, over real processes. `SCREENSHOTS=DIR` keeps pictures of it.
+//! These tests open the status page in Chromium, and save screenshots if `SCREENSHOTS=DIR` is set.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -24,7 +24,7 @@ const CONTRAST: &str = r"{
   Math.min(...ratios.map((ratio) => Math.max(ratio, 1 / ratio)))
 }";
 
-/// At a desk and on a phone, light and dark: nothing sticks out, all can be read, and a screen reader gets these nodes.
+/// Checks overflow, contrast and the accessibility tree in a desktop and a phone layout.
 fn is_usable(browser: &mut Browser, name: &str, nodes: &[&str]) -> Result<()> {
     for (width, scheme) in [(360, "dark"), (1040, "light")] {
         browser.emulate(width, scheme)?;
@@ -60,7 +60,7 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     browser.shows("#verdict", "Every proxy is current")?;
     browser.value("window.neverReloaded = true")?;
 
-    // What the reader has opened stays open, and the focus stays while things appear around it.
+    // Updates must preserve the focus and expanded sections.
     browser.tab_to("summary")?;
     browser.press("Enter")?;
     shop.write("shop/cart.yaml", &ingress("shop", "cart", "cart.example.com", "basket", 80))?;

@@ -1,4 +1,4 @@
-//! A real Prometheus that scrapes a scene every second and evaluates the rules as they are shipped.
+//! This module runs Prometheus with the chart's rules and a scrape interval of one second.
 
 use std::fs;
 use std::process::Command;
@@ -15,7 +15,6 @@ use crate::monitoring::fixture::{LIMIT, METRICS, MonitoringFixture};
 
 const PORT: u16 = 9090;
 
-/// Dropping it kills it.
 pub(crate) struct Prometheus {
     _child: ChildGuard,
     runtime: Handle,
@@ -25,7 +24,7 @@ pub(crate) struct Prometheus {
 impl Prometheus {
     pub(crate) fn start(fixture: &MonitoringFixture, rules: &str) -> Result<Prometheus> {
         let folder = tempfile::tempdir()?;
-        // With the labels that the chart's monitors lead to.
+        // Use the labels that the chart's monitors add.
         let controllers = METRICS.map(|port| {
             json!({ "targets": [format!("127.0.0.1:{port}")], "labels": { "pod": format!("controller-{port}") } })
         });
@@ -58,7 +57,7 @@ impl Prometheus {
         Ok(serde_json::from_slice::<Value>(&reply.body)?["data"].take())
     }
 
-    /// Labels and value of each series now. What is not a number is no data.
+    /// Returns the labels and value of each series, without NaNs.
     pub(crate) fn query(&self, query: &str) -> Result<Vec<(Value, f64)>> {
         let encoded: String = query.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let answer = self.ask(&format!("query?query={encoded}")).with_context(|| query.to_owned())?;

@@ -1,4 +1,4 @@
-//! Dashboard and alerts of the chart: every query against a real run, every alert against made-up series.
+//! These tests run every dashboard query against real metrics and every alert against synthetic series.
 
 use std::ops::RangeInclusive;
 use std::process::Command;
@@ -60,7 +60,7 @@ fn every_alert_fires_clears_and_has_a_runbook() -> Result<()> {
     Ok(())
 }
 
-/// Grafana's name for the unit that follows from the names in a query, and the values that make sense in it in this scene.
+/// Returns the Grafana unit and the plausible range that a query's metric names imply.
 fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
     let has = |part| query.contains(part);
     if has("ca_expiration") {
@@ -187,7 +187,7 @@ fn every_query_has_data_and_the_alert_names_a_stopped_proxy() -> Result<()> {
     work(&fixture, &prometheus)?;
     let is_clear = || Ok(prometheus.alerts(STUCK)?.is_empty());
     until(LIMIT, "no proxy is stuck", is_clear)?;
-    // What names a stuck proxy has data only while there is one.
+    // The stuck proxy queries have data only while a proxy is stuck.
     let (of_stuck, of_all): (Vec<_>, Vec<_>) = queries.iter().partition(|(query, _)| query.contains("agent_stuck"));
     get_data(&prometheus, &of_all)?;
 

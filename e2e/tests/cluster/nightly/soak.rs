@@ -1,4 +1,4 @@
-//! All faults at once for a long time: nothing fails without a reason, and nothing grows.
+//! A long run of mixed faults must cause no unexplained failure and no resource growth.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,14 +19,14 @@ use rand::{Rng, SeedableRng};
 use rustix::process::Signal;
 use testkit::scaled;
 
-/// How long, in seconds; the short form when it is missing.
+/// This variable overrides the duration.
 const SECONDS: &str = "SCALWS_SOAK_SECONDS";
-/// Memory and the pools of idle connections have to settle before their slopes say anything.
+/// The minimum duration in seconds for growth to be meaningful.
 const SETTLED: u64 = 300;
 const SEED: u64 = 44;
 /// The host whose certificate is rotated.
 const ROTATED_HOST: &str = "hands.example.com";
-/// How many events there are, some of them twice, so that they come more often.
+/// The number of event slots. Frequent events have two.
 const EVENTS: u32 = 10;
 const ROLLING: &str = "rolling endpoints";
 const CUT: &str = "a cut link";
@@ -73,11 +73,11 @@ fn slope(samples: &[(f64, f64)]) -> f64 {
     if down > 0.0 { up / down } else { 0.0 }
 }
 
-/// How much more there may be at the end than at the beginning of what is looked at.
+/// Returns the tolerated growth.
 fn slack(what: &str, level: f64) -> f64 {
     match what {
         "bytes of memory" => (level / 5.0).max(8e6),
-        // A journal grows to its compaction and begins anew.
+        // A journal grows until it is compacted.
         "bytes of journal" => level.max(1e6),
         _ => (level / 5.0).max(8.0),
     }
@@ -97,7 +97,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
     let seconds: u64 = std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(scaled(8, 3_600));
     let link = Link::new(Conditions::default(), SEED, "the link of an agent that is cut, again and again")?;
     let mut options = Options::default();
-    // What is started from here on is in the network before the link; the agent that is killed is behind it.
+    // Everything runs in the near namespace, except for the agent that gets killed.
     let programs = match &link {
         Some(link) => {
             link.near().enter()?;
@@ -108,7 +108,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
     options.programs = programs.as_ref().and_then(Programs::folder);
     let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     let crashes = CrashWatcher::watch(fixture.up.file().pid, "scalwsd", fixture.traffic.began());
-    // Handshakes with a certificate that is rotated: never another one than it may be.
+    // Every handshake must present an allowed version of the rotating certificate.
     let (certificate, text) = tls_secret("shop", "hands", ROTATED_HOST)?;
     let trusted = AllowedCertificates::only(&certificate)?;
     fixture.shop.write("shop/hands.yaml", &text)?;
@@ -123,7 +123,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
     let (began, length) = (Instant::now(), Duration::from_secs(seconds));
     let mut rng = StdRng::seed_from_u64(SEED);
     let (mut series, mut events) = (Series::new(), BTreeMap::<&str, usize>::new());
-    // Each of them once, then as the rng say.
+    // Run each event once, and then at random.
     for round in 0.. {
         if began.elapsed() >= length && round >= EVENTS {
             break;
@@ -172,7 +172,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
                 let Some(link) = &link else { continue };
                 link.cut(true);
                 edit(&fixture, rng.random_range(0..20), &mut rng)?;
-                // From less than the agent notices to more.
+                // The partition may be shorter or longer than the agent's timeout.
                 fixture.wait_responses(if round < EVENTS { 200 } else { rng.random_range(100..4_000) })?;
                 link.cut(false);
             }

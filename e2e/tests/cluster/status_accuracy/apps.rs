@@ -1,4 +1,4 @@
-//! A few Ingresses that quarrel over fewer hosts. Each has endpoints that no other has, so an answer tells whose route it took.
+//! These Ingresses compete for a few hosts, and have unique endpoints so that a response identifies its route.
 
 use anyhow::Result;
 use e2e::cluster::ControlPlane;
@@ -13,7 +13,6 @@ pub(crate) const APPS: usize = 4;
 /// The Ingress whose certificate is replaced.
 pub(crate) const SECURE: &str = "Ingress/shop/secure";
 
-/// An Ingress with its Service.
 #[derive(Clone, Debug)]
 pub(crate) struct App {
     number: usize,

@@ -1,4 +1,4 @@
-//! Random edits and faults. Whatever `status`, `why` and `wait` then call live is held against requests to each proxy.
+//! After random edits and faults, whatever `status`, `why` and `wait` report as live is checked with real requests.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,9 @@ use testkit::{Rng, scaled, until};
 use crate::status_accuracy::apps::{self, APPS, App, HOSTS, NAMESPACES, PATHS};
 use crate::status_accuracy::fixture::{FAULTS, Fault, FleetFixture, PROXIES, TIMEOUT};
 
-/// Who says of which app that it is live on which proxy.
+/// A command's report that an app is live on a proxy.
 type Claim<'a> = (&'static str, &'a App, String);
 
-/// Everything that is said to be live.
 fn claims<'a>(
     fixture: &FleetFixture,
     apps: &'a [App],
@@ -21,7 +20,7 @@ fn claims<'a>(
 ) -> Result<Vec<Claim<'a>>> {
     let scope = namespace.map_or("--all-namespaces".to_owned(), |namespace| format!("--namespace={namespace}"));
     let mut waited = WaitResponse::default();
-    // `status` and `why` speak of what the controller has seen; `wait` makes it look.
+    // `status` and `why` use the cached state, which `wait` refreshes.
     until(TIMEOUT, "the controller has read the edits", || {
         waited = fixture.scalwsctl_json(&["wait", &scope, "--timeout", timeout])?;
         Ok(!waited.generations.is_empty())
@@ -63,11 +62,10 @@ fn is_served(app: &App, targets: &[(&str, &str)], answers: &[String]) -> bool {
     })
 }
 
-/// What was compared.
 #[derive(Debug, Default)]
 struct Counts {
     true_claims: BTreeMap<&'static str, usize>,
-    /// How often a proxy did not serve what was live on others: the chances to say something false.
+    /// How often a proxy lagged behind others, which is when a false report is possible.
     stale: usize,
 }
 
@@ -114,7 +112,7 @@ pub(crate) fn are_true(fixture: &mut FleetFixture) -> Result<()> {
             proxy.set_fault(*free.insert(fault), true)?;
             match fault {
                 Fault::Refusing => apps::rotate(&fixture.plane)?,
-                // The one fault that takes away what was live: until the agent's next probe nobody can know.
+                // This fault breaks routes that were live, and is undetectable until the agent's next probe.
                 Fault::ProxyStopped => until(TIMEOUT, "a proxy that hangs is noticed", || {
                     let why: Why = fixture.scalwsctl_json(&["why", apps::SECURE])?;
                     Ok(why.agents.iter().any(|at| at.agent == proxy.name && at.why.contains("scalwsd")))

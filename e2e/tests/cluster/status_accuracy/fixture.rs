@@ -1,4 +1,4 @@
-//! The objects of the chart, with the test as the kubelet: each proxy is a pod at the API server, and processes in a network of their own.
+//! This fixture applies the chart and acts as the kubelet, running each proxy pod in its own network namespace.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -28,7 +28,7 @@ const CHART: &str = include_str!("../../../../charts/scalws/snapshots/defaults.y
 pub(crate) const HOME: &str = "scalws-system";
 pub(crate) const PROXIES: usize = 20;
 const CONTROLLERS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
-/// Within this anything happens, on a slow machine: an agent is sent again what it refused ever more slowly.
+/// Long enough for the backoff with which rejected pushes are retried.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What a proxy may suffer.
@@ -38,9 +38,9 @@ pub(crate) enum Fault {
     Blackholed,
     /// Its agent is stopped (SIGSTOP). It serves what it has.
     AgentStopped,
-    /// Its `scalwsd` is stopped. Its agent answers, and no request is.
+    /// `scalwsd` is stopped. The agent responds, but no request is served.
     ProxyStopped,
-    /// Its volume takes no key, so it refuses every generation from the next new key on.
+    /// Its volume cannot store keys, so it rejects every generation after the next key rotation.
     Refusing,
 }
 
@@ -55,7 +55,7 @@ pub(crate) struct ProxyPod {
     network: Network,
 }
 
-/// Does something on a thread in a network: what listens or connects there, and the processes that it starts, stay in it.
+/// Runs `work` on a thread in a network namespace, which its sockets and child processes inherit.
 fn within<T: Send>(network: &Network, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|scope| scope.spawn(|| network.enter().and_then(|()| work())).join())
         .map_err(|_| anyhow!("it panicked"))?
@@ -64,7 +64,7 @@ fn within<T: Send>(network: &Network, work: impl FnOnce() -> Result<T> + Send) -
 impl ProxyPod {
     fn signal(&self, program: &str, signal: Signal) -> Result<()> {
         let one = &self.proxy.process(program)?;
-        // Of `scalwsd` also its worker.
+        // Include the worker process of `scalwsd`.
         children_of(one.pid).iter().chain([one]).try_for_each(|one| send(one.pid, signal))
     }
 
@@ -176,7 +176,7 @@ impl FleetFixture {
                 let at = SocketAddr::new(address.parse()?, 8080);
                 runtime.block_on(server::open(at, Owner::new(Endpoint { service: "app".to_owned(), pod: address })))?;
             }
-            // They listen here, and connect from the threads of the runtime.
+            // The relays listen in this namespace and connect from the runtime's.
             let ends = CONTROLLERS.iter().flat_map(|address| [ENROLL, PUSH].map(|port| format!("{address}:{port}")));
             let relays =
                 ends.map(|end| Relay::start(runtime.handle(), end.parse()?, end.parse()?)).collect::<Result<_>>()?;
@@ -209,7 +209,7 @@ impl FleetFixture {
         self.leading().map(drop)
     }
 
-    /// What `scalwsctl` answers as JSON, be it yes or no.
+    /// Returns the JSON output of `scalwsctl`, whatever its exit code.
     pub(crate) fn scalwsctl_json<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T> {
         let socket = self.leader()?.socket().display().to_string();
         let output = scalwsctl([command, &["--socket", &socket, "-o", "json"]].concat())?;
@@ -231,7 +231,7 @@ impl FleetFixture {
         })
     }
 
-    /// Which endpoint answers each of these hosts and paths at one proxy; empty where none does.
+    /// Returns the endpoint that serves each host and path through one proxy, or an empty string.
     pub(crate) fn requests(&self, proxy: &ProxyPod, targets: &[(&str, &str)]) -> Result<Vec<String>> {
         let runtime = &self.runtime;
         within(&proxy.network, || {

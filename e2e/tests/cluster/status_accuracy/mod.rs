@@ -1,5 +1,4 @@
-//! What is said to be live is live, and who is stuck is named: twenty real proxies and two controllers with the rights of the chart, at a
-//! real API server.
+//! This test checks the reported status of twenty real proxies, using two controllers with the chart's RBAC rules.
 
 mod apps;
 mod claims;

@@ -1,4 +1,4 @@
-//! A stuck proxy among twenty is named wherever an operator looks, and no other is; also by a leader that it never spoke to.
+//! Every status interface must list exactly the stuck proxies, even after a failover.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use testkit::until;
 use crate::status_accuracy::apps::{self, SECURE};
 use crate::status_accuracy::fixture::{FAULTS, Fault, FleetFixture, PROXIES, ProxyPod, TIMEOUT};
 
-/// Waits until every place names these proxies and no other. Gives how long each took.
+/// Waits until every interface lists exactly these proxies, and returns how long each took.
 fn named(fixture: &FleetFixture, stuck: &[(&ProxyPod, AgentState)]) -> Result<String> {
     let (began, mut times) = (Instant::now(), Vec::new());
     let mut wait = |place: &str, holds: &dyn Fn() -> Result<bool>| {
@@ -68,7 +68,7 @@ pub(crate) fn are_named_everywhere(fixture: &mut FleetFixture) -> Result<()> {
         "it still gets traffic: {answer:?}"
     );
 
-    // A node that is lost must not hold up every deployment until its pods are evicted.
+    // A failed node must not block every rollout until its pods are evicted.
     FAULTS
         .into_iter()
         .enumerate()

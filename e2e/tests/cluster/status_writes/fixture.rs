@@ -1,4 +1,4 @@
-//! Two controllers, a few agents, and a ProxyFleet behind a load balancer.
+//! This fixture runs two controllers, a few agents and a ProxyFleet with a load balancer.
 
 use std::fs;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use testkit::until;
 
 pub(crate) const CONTROLLERS: u8 = 2;
-/// Agents that stay. There are tokens for as many more.
+/// The number of permanent agents. There are twice as many tokens.
 pub(crate) const AGENTS: usize = 3;
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 pub(crate) const FLEET: &str = "/apis/scalws.io/v1alpha1/namespaces/scalws/proxyfleets/default";
@@ -69,7 +69,7 @@ fn may_be_done(entry: &Entry) -> bool {
 }
 
 impl AuditFixture {
-    /// With so many writes a second; returns when all is written. The Ingresses are `still` and `app-0` to `app-2` in `team`.
+    /// Starts with `rate` writes per second and waits for the initial writes to `team/still` and `team/app-{0,1,2}`.
     pub(crate) fn start(what: &str, rate: u32) -> Result<Option<AuditFixture>> {
         let (audit, settings) = Audit::new()?;
         let Some(environment) = Environment::start_with(what, 2 * AGENTS, ["6s", "5s", "1s"], &settings)? else {
@@ -107,12 +107,12 @@ impl AuditFixture {
             .with_context(|| self.replicas.iter().map(Replica::logs).collect::<Vec<_>>().join("\n"))
     }
 
-    /// What the controllers asked for about objects whose names begin so.
+    /// Returns the controllers' requests for objects whose names start with `prefix`.
     pub(crate) fn asked(&mut self, prefix: &str) -> Result<impl Iterator<Item = &Entry>> {
         Ok(self.audit.entries()?.iter().filter(move |entry| entry.is_ours && entry.name.starts_with(prefix)))
     }
 
-    /// Waits until so many writes of this kind may be done about objects whose names begin so.
+    /// Waits for `count` possibly successful writes to objects whose names start with `prefix`.
     pub(crate) fn until_written(&mut self, prefix: &str, what: &str, count: usize) -> Result<()> {
         let (mut read, mut done) = (0, 0);
         self.until(&format!("{count} times {what} of {prefix}*"), |fixture| {
@@ -145,7 +145,7 @@ impl AuditFixture {
         self.environment.runtime.block_on(self.workload.send(Method::PATCH, path, MERGE, patch))
     }
 
-    /// The place of the controller that serves all agents, once the other could take over.
+    /// Returns the leader's index once it serves all agents and the follower is ready.
     pub(crate) fn leader(&mut self) -> Result<usize> {
         let mut found = None;
         self.until("one leads, and all are ready", |AuditFixture { replicas, agent_group, environment, .. }| {

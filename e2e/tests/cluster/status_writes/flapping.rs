@@ -1,4 +1,4 @@
-//! Agents and objects that flap cause a bounded number of writes, and what other controllers wrote survives.
+//! Flapping agents and objects must cause a bounded number of writes, and other controllers' fields must survive.
 
 use std::time::Instant;
 
@@ -28,7 +28,6 @@ fn foreign_condition() -> Value {
     })
 }
 
-/// The load balancer moves: Ingresses of ours follow, and that is no change to anybody.
 fn addresses_follow(fixture: &mut AuditFixture) -> Result<()> {
     let figures = |fixture: &mut AuditFixture| {
         anyhow::Ok((fixture.metric("changes_total")?, fixture.agent_group.progress().generation()))
@@ -109,7 +108,7 @@ fn gateways_are_shared(fixture: &mut AuditFixture) -> Result<()> {
     fixture.until_field(&route, "/status/parents", [entry])
 }
 
-/// Of the two Gateways and the route that has left ours, only our Gateway counts as not served.
+/// Only the Gateway of our class counts as not served.
 fn wait_judges_only_ours(fixture: &mut AuditFixture) -> Result<()> {
     let leader = fixture.leader()?;
     let socket = fixture.replicas[leader].socket().display().to_string();
@@ -124,7 +123,7 @@ fn wait_judges_only_ours(fixture: &mut AuditFixture) -> Result<()> {
 fn flapping_causes_bounded_writes_and_foreign_fields_survive() -> Result<()> {
     let Some(mut fixture) = AuditFixture::start("statuses of what flaps", 50)? else { return Ok(()) };
     addresses_follow(&mut fixture)?;
-    // Behind the same load balancer: the address does not tell who wrote it.
+    // The foreign Ingress has the same address, so the address cannot identify the writer.
     fixture.create(&ingresses("team"), &ingress("foreign", "another", "still"))?;
     fixture.patch(&format!("{}/status", path("foreign")), &reached_at(ADDRESS))?;
     fixture.patch(&format!("{FLEET}/status"), &json!({ "status": { "conditions": [foreign_condition()] } }))?;

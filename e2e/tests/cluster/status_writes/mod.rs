@@ -1,4 +1,4 @@
-//! What controllers with the documented rights write to a real API server, counted in its audit log.
+//! These tests count the controllers' status and Event writes in a real API server's audit log.
 
 mod fixture;
 mod flapping;

@@ -1,4 +1,4 @@
-//! Thousands of Ingresses appear, change and vanish while leaders fail: one write for each transition, and no push waits for any.
+//! While thousands of Ingresses change and leaders fail, each transition must be written once and never delay a push.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -13,17 +13,17 @@ use testkit::scaled;
 use crate::status_writes::fixture::{ADDRESS, AGENTS, AuditFixture, FLEET, LIMIT, MERGE, STATUS, ingress, ingresses};
 
 const NAMESPACES: usize = 4;
-/// How the names of the storm's objects begin.
+/// The name prefix of the test's objects.
 const STORM: &str = "storm-";
-/// How many requests a leader has under way at most.
+/// A leader's limit on requests in flight.
 const UNDER_WAY: usize = 8;
 
-/// Of the objects, every second loses its Service and the others go to another controller.
+/// Even Ingresses lose their Service, and odd ones move to another class.
 fn changed(number: usize, name: &str) -> Value {
     if number.is_multiple_of(2) { ingress(name, "nginx", "missing") } else { ingress(name, "another", "web") }
 }
 
-/// Sends a request about each object. At so many even distances the leader is killed meanwhile.
+/// Sends one request per object, and kills the leader `kills` times at even intervals.
 fn wave(
     fixture: &mut AuditFixture,
     count: usize,
@@ -99,7 +99,7 @@ fn until_stored(fixture: &mut AuditFixture, count: usize, reason: &str) -> Resul
     Ok(())
 }
 
-/// No object got more than its transitions ask for.
+/// Checks that no object received more writes than it had transitions.
 fn count_writes(fixture: &mut AuditFixture, count: usize, kills: usize) -> Result<()> {
     let mut written: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     let (done, others): (Vec<_>, Vec<_>) = fixture.asked(STORM)?.partition(|entry| entry.code < 300);
@@ -119,7 +119,7 @@ fn count_writes(fixture: &mut AuditFixture, count: usize, kills: usize) -> Resul
     Ok(())
 }
 
-/// Both controllers begin anew, with one write a second. They write nothing again.
+/// Restarts both controllers at one write per second, and checks that they repeat no write.
 fn restart_throttled(fixture: &mut AuditFixture) -> Result<()> {
     let (leader, before) = (fixture.leader()?, fixture.asked(STORM)?.count());
     for at in [1 - leader, leader] {
@@ -138,7 +138,7 @@ fn restart_throttled(fixture: &mut AuditFixture) -> Result<()> {
     Ok(())
 }
 
-/// A new address for everybody at one write a second holds up neither pushes, nor the fleet's status, nor a small namespace.
+/// Checks that a write backlog delays neither pushes, the fleet's status nor a small namespace.
 fn pass_a_backlog(fixture: &mut AuditFixture) -> Result<()> {
     eprintln!("push lag without a backlog: {}", push_lag(fixture, 1..51)?);
     let (began, before) = (Instant::now(), fixture.asked(STORM)?.count());
@@ -164,7 +164,7 @@ fn each_transition_is_written_once_across_failovers() -> Result<()> {
         let service = json!({ "metadata": { "name": "web" }, "spec": { "ports": [{ "port": 80 }] } });
         fixture.create(&format!("/api/v1/namespaces/{STORM}{number}/services"), &service)?;
     }
-    // Services come in their order, so the leader knows them all when this is live.
+    // Service events are ordered, so the leader has seen them all once this is live.
     fixture.create(&ingresses(&format!("{STORM}{}", NAMESPACES - 1)), &ingress("first", "nginx", "web"))?;
     fixture.until_written("first", "Live", 1)?;
 

@@ -1,4 +1,4 @@
-//! A receiver of OTLP over gRPC, made from OpenTelemetry's own definition of the service.
+//! The collector receives OTLP over gRPC, using OpenTelemetry's own service definition.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
-/// Every span that came, with the name of its service. While the test holds the lock, the collector hangs.
+/// The received spans with their service names. Holding the lock makes the collector hang.
 #[derive(Clone, Default)]
 pub(crate) struct Collector(pub(crate) Arc<Mutex<Vec<(String, Span)>>>);
 
 impl Collector {
-    /// Serves; gives its URL.
+    /// Starts the server and returns its URL.
     pub(crate) async fn serve(&self) -> Result<String> {
         let incoming = TcpIncoming::bind("127.0.0.1:0".parse()?)?;
         let url = format!("http://{}", incoming.local_addr()?);

@@ -1,4 +1,4 @@
-//! Agents that the test plays on the wire, to see what is sent and to answer when it likes.
+//! A fake agent lets a test inspect push messages and delay its acknowledgements.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ fn no_members() -> Bytes {
     Bytes::copy_from_slice(&proxy_api::MemberTree::default().root().0)
 }
 
-/// Enrolls as `agent-NUMBER` and says Hello, with what it runs as in `runs`.
+/// Enrolls as `agent-NUMBER` and sends a Hello with the state in `runs`.
 pub(crate) async fn connect_agent(environment: &Environment, number: usize, runs: Hello) -> Result<Link> {
     let trust = pki::bundle_from_pem(&std::fs::read_to_string(&environment.trust)?)?;
     let token = std::fs::read_to_string(&environment.tokens[number])?;
@@ -31,7 +31,7 @@ pub(crate) async fn connect_agent(environment: &Environment, number: usize, runs
     Ok(link)
 }
 
-/// Acknowledges everything and keeps each trace context. While the test holds the lock, it does not answer.
+/// Acknowledges everything and records each trace context. Holding the lock delays the responses.
 pub(crate) async fn acknowledge(mut link: Link, contexts: Arc<Mutex<Vec<String>>>) -> Result<()> {
     let mut root = Bytes::copy_from_slice(&proxy_api::Tree::default().root().0);
     while let Some(message) = link.receive.message().await? {

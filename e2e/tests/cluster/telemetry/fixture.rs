@@ -1,4 +1,4 @@
-//! A controller that traces every change, a proxy with its agent, and all that their metrics ever showed.
+//! This fixture runs a tracing controller and a proxy, and records every metric it scrapes.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,11 +16,10 @@ use testkit::until;
 use crate::telemetry::collector::Collector;
 use crate::telemetry::reference::rows_in;
 
-/// No condition takes this long unless it never comes.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// An address of the control plane's own network, for endpoints.
 pub(crate) const ENDPOINT: &str = "198.51.100.20";
-/// Agents that the test may play, beside `agent-0`, the real one.
+/// The number of fake agents, in addition to the real `agent-0`.
 pub(crate) const FAKE_AGENTS: usize = 40;
 
 pub(crate) struct TelemetryFixture {
@@ -36,7 +35,6 @@ pub(crate) struct TelemetryFixture {
 }
 
 impl TelemetryFixture {
-    /// None where there is no API server, which is said.
     pub(crate) fn start(what: &str) -> Result<Option<TelemetryFixture>> {
         let Some(mut environment) = Environment::start(what, 1 + FAKE_AGENTS, ["15s", "10s", "2s"])? else {
             return Ok(None);
@@ -44,7 +42,7 @@ impl TelemetryFixture {
         let collector = Collector::default();
         let url = environment.runtime.block_on(collector.serve())?;
         environment.config.more = vec![format!("--trace-endpoint={url}"), "--trace-sample-ratio=1".to_owned()];
-        // So slowly that writes are seen to wait.
+        // Slow enough for the write queue to be visible.
         environment.config.more.push("--status-rate=1".to_owned());
         let workload = environment.runtime.block_on(Workload::create(environment.client.clone(), 10, 4, ENDPOINT))?;
         let controller = Replica::start(environment.runtime.handle(), 1, &environment.config)?;
@@ -83,7 +81,7 @@ impl TelemetryFixture {
         self.controller.log().with_file_name(name)
     }
 
-    /// Scrapes for `NAME LABEL=VALUE …`; gives the sum of the series that match, if any does.
+    /// Returns the sum of the series that match `NAME LABEL=VALUE ...`, if any.
     pub(crate) fn sum(&self, query: &str) -> Result<Option<f64>> {
         let mut words = query.split(' ');
         let name = words.next().unwrap_or_default();
@@ -108,7 +106,7 @@ impl TelemetryFixture {
         Ok(sum)
     }
 
-    /// Waits until [`Scene::sum`] is so.
+    /// Waits until [`Self::sum`] satisfies `holds`.
     pub(crate) fn becomes(&self, query: &str, holds: impl Fn(Option<f64>) -> bool) -> Result<()> {
         until(LIMIT, query, || Ok(self.sum(query).is_ok_and(&holds)))
             .with_context(|| format!("it is {:?}\n{}\n{}", self.sum(query), self.controller.logs(), self.proxy.logs()))
@@ -122,7 +120,7 @@ impl TelemetryFixture {
         self.becomes(query, |sum| sum > Some(0.0))
     }
 
-    /// Waits until so many agents have all that is published.
+    /// Waits until `agents` agents are current.
     pub(crate) fn settled(&self, agents: u32) -> Result<()> {
         self.is("scalws_controller_agents state=current", agents)?;
         self.is("scalws_controller_oldest_unacknowledged_seconds", 0)

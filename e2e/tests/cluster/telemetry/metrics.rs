@@ -1,4 +1,4 @@
-//! Every metric that a program declares is there, and leaves 0 when what it tells of happens.
+//! Every registered metric must be exported, and become nonzero when its event occurs.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -22,7 +22,7 @@ use testkit::until;
 use crate::telemetry::fixture::{ENDPOINT, FAKE_AGENTS, LIMIT, TelemetryFixture};
 use crate::telemetry::{fake_agent, reference};
 
-/// What has to be there and is not moved here, and why.
+/// Metrics that stay zero in this test, with the reason.
 const STAY: [(&str, &str); 3] = [
     ("scalws_controller_ca_expiration_timestamp_seconds", "it needs the authority in a Secret; enrollment.rs reads it"),
     (
@@ -190,7 +190,7 @@ fn bad_connections(fixture: &TelemetryFixture) -> Result<()> {
     fixture.rises("scalwsd_accept_pauses_total")
 }
 
-/// More agents than there are places come at once, with what nobody remembers.
+/// Connects more agents with unknown state than there are admission slots.
 fn reconnect_storm(fixture: &TelemetryFixture) -> Result<()> {
     let runs = Hello {
         applied: Some(Version { epoch: 0, generation: 1 }),

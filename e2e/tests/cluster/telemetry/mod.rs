@@ -1,4 +1,4 @@
-//! Metrics and traces of real processes at a real API server, and the reference page of the metrics.
+//! These tests check the metrics and traces of real processes, and the metrics reference.
 
 mod collector;
 mod fake_agent;

@@ -1,4 +1,4 @@
-//! docs/reference/metrics.md, written from what the three programs declare.
+//! This test generates docs/reference/metrics.md from the metric registries.
 
 use std::fmt::Debug;
 
@@ -47,9 +47,9 @@ pub(crate) fn rows_in(text: &str) -> Vec<Row> {
     rows
 }
 
-/// The metrics of a program that has all its series from the start.
+/// Returns the metrics of a registry in which every family has a series at startup.
 fn all_in(text: &str, registry: &impl Debug) -> Result<Vec<Row>> {
-    // A registry tells in no other way of a family without series.
+    // Only the debug output reveals a family without series.
     let (rows, registered) = (rows_in(text), format!("{registry:?}").matches("Descriptor {").count());
     ensure!(rows.len() == registered, "{registered} metrics are registered; give each a series at the start:\n{text}");
     Ok(rows)

@@ -1,4 +1,4 @@
-//! One edit is one trace at an OTLP receiver, up to the slowest acknowledgement; a receiver that hangs holds nothing up.
+//! One edit must produce one trace that ends with the slowest ACK, and a hung collector must block nothing.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +13,7 @@ use crate::telemetry::collector::attribute;
 use crate::telemetry::fake_agent;
 use crate::telemetry::fixture::{LIMIT, TelemetryFixture};
 
-/// `agent-1` is played, and tells no times, like one of a release before traces.
+/// The fake `agent-1` reports no timings, like an agent that predates tracing.
 const OF_A_ROUTE: &str = "\
 scalws-controller change Ingress/team/app-0
   scalws-controller translate

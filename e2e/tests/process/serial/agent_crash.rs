@@ -1,4 +1,4 @@
-//! An agent dies before each effect of an update, under traffic: the update arrives whole, and leaves no unused key.
+//! An update must arrive complete and leave no unused key, whichever step the agent crashes at.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -12,16 +12,16 @@ use testkit::{scaled, until};
 
 /// The host that is changed.
 const HOST: &str = "moving.example.com";
-/// Within this an agent that came back has what it missed.
+/// The time within which a restarted agent must be current.
 const CONVERGED: Duration = Duration::from_secs(1);
 /// No update has more effects than this.
 const MANY: u32 = 200;
 
-/// One file, so that certificate, route and members change at the same moment.
+/// Returns one file, so that the certificate, route and members change atomically.
 fn world(secret: &str, turn: u32, address: &str) -> String {
     let (service, port) = if turn.is_multiple_of(2) { ("web", 80) } else { ("moving", 80) };
     let route = ingress_tls("shop", "moving", HOST, service, port, "moving");
-    // Its echo server stays; only its fleet hears of it when the route goes there.
+    // The Service always exists, but is pushed only while the route refers to it.
     let service = format!(
         "---\napiVersion: v1\nkind: Service\nmetadata: {{name: moving, namespace: shop}}\nspec: {{ports: [{{port: 80, \
          targetPort: 19090}}]}}\n---\napiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\nmetadata: {{name: moving-1, \
@@ -52,7 +52,7 @@ fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
     })?;
     let keys = fixture.keys(0)?.len();
     let (mut crashes, mut slowest) = (0, Duration::ZERO);
-    // Every second effect in the short form.
+    // The default tier crashes at every second effect.
     let step = scaled(2, 1);
     for (turn, effect) in (1..=MANY).step_by(step).enumerate() {
         let turn = u32::try_from(turn)? + 1;
@@ -69,7 +69,7 @@ fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
             Ok(died || fixture.up.wait_output("200ms")?.status.success())
         })
         .with_context(|| fixture.up.logs())?;
-        // What follows the verdict, as taking old keys away, has effects too.
+        // Cleanup after the ACK, such as deleting old keys, has effects too.
         died = died || fs::remove_file(&order).is_err();
         if died {
             crashes += 1;

@@ -1,4 +1,4 @@
-//! Pods come and go, 100 changes a second: no request fails, and a removed one gets none 100 ms after the acknowledgement.
+//! Under 100 endpoint changes per second no request may fail, or reach a pod 100 ms after its removal was acknowledged.
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,10 +28,9 @@ const RATE: u32 = 100;
 /// How long after the acknowledgement a request may still come.
 const GRACE: Duration = Duration::from_millis(100);
 
-/// When each pod got its requests.
 type Log = Arc<Vec<Mutex<Vec<Instant>>>>;
 
-/// A pod that answers whatever the slice says of it, as a real one does until it has ended.
+/// Serves requests regardless of readiness, as a real pod does, and logs their times.
 async fn pod(listener: TcpListener, number: usize, log: Log) {
     loop {
         let Ok((stream, _)) = listener.accept().await else { return };
@@ -44,13 +43,11 @@ async fn pod(listener: TcpListener, number: usize, log: Log) {
         });
         let serve = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
         tokio::spawn(async move {
-            // A proxy that closes its connection is no error here.
             let _ended = serve.await;
         });
     }
 }
 
-/// What the slice says of a pod.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Phase {
     Ready,
@@ -85,7 +82,7 @@ fn slice(addresses: &[Ipv4Addr], phases: &[Phase]) -> String {
     )
 }
 
-/// One absence of a pod: it may get no request from the acknowledgement, plus the grace, until it is ready again.
+/// An interval in which a pod must receive no requests, starting `GRACE` after the acknowledgement.
 #[derive(Debug)]
 struct Absence {
     pod: usize,
@@ -93,7 +90,7 @@ struct Absence {
     back: Option<Instant>,
 }
 
-/// The first so many removals are acknowledged.
+/// Marks the first `removed` removals as acknowledged.
 fn acknowledge(absences: &Mutex<Vec<Absence>>, removed: usize, now: Instant) {
     let mut all = absences.lock();
     for absence in all.iter_mut().take(removed).filter(|a| a.acknowledged.is_none()) {
@@ -110,7 +107,7 @@ async fn a_removed_endpoint_receives_no_requests() -> Result<()> {
     let addresses: Vec<Ipv4Addr> = (0..PODS).map(|n| Ipv4Addr::new(a, b, c, 100 + n as u8)).collect();
     let log: Log = Arc::new((0..PODS).map(|_| Mutex::default()).collect());
     for (number, address) in addresses.iter().enumerate() {
-        // Before the echo server of `up`, which then leaves the address alone.
+        // Bind first, so that `up` starts no echo server on this address.
         let listener = TcpListener::bind(SocketAddr::from((*address, PORT))).await?;
         tokio::spawn(pod(listener, number, Arc::clone(&log)));
     }
@@ -123,7 +120,7 @@ async fn a_removed_endpoint_receives_no_requests() -> Result<()> {
 
     let absences: Arc<Mutex<Vec<Absence>>> = Arc::default();
     let over = Arc::new(std::sync::atomic::AtomicBool::new(false));
-    // Acknowledges what was removed before it asked, again and again.
+    // Each successful wait acknowledges the removals made before it started.
     let acknowledging = {
         let (absences, over) = (Arc::clone(&absences), Arc::clone(&over));
         let mut controller = scalwsctl::client::Controller::at(scalwsctl::client::Target::Up(fixture.shop.state()));
@@ -137,7 +134,7 @@ async fn a_removed_endpoint_receives_no_requests() -> Result<()> {
                 ensure!(answer.live, "{answer:?}");
                 asked += 1;
                 acknowledge(&absences, removed, now);
-                // sleep: leaves the processor to the others; how often is no matter.
+                // sleep: limits CPU usage.
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
             anyhow::Ok(asked)

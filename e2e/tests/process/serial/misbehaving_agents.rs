@@ -1,4 +1,4 @@
-//! Agents that refuse, hang, do not read, flood or lie: the others do not notice, and each costs bounded memory.
+//! Agents that reject, hang, stop reading, flood or lie must not delay others or use unbounded memory.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,11 +18,11 @@ use testkit::scaled;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// How many agents are bad in each way.
+/// The number of agents per behavior.
 const EACH: usize = 4;
 /// What one bad agent may cost the controller.
 const MEMORY: u64 = 2 * 1024 * 1024;
-/// Good changes that are measured at a time.
+/// The number of changes per measurement.
 const CHANGES: u32 = 15;
 const CONFIGURATION: &str = "lane=\"configuration\"";
 
@@ -30,22 +30,20 @@ const CONFIGURATION: &str = "lane=\"configuration\"";
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Behavior {
     Good,
-    /// Refuses every configuration for good.
+    /// Permanently rejects every configuration.
     Refuses,
-    /// Says Hello and nothing more, but reads.
+    /// Sends only Hello, but keeps reading.
     NeverAnswers,
-    /// Says Hello and reads nothing more.
+    /// Sends Hello and stops reading.
     StopsReading,
-    /// Says the same again and again, as fast as the connection takes it.
+    /// Repeats a message as fast as possible.
     Floods,
-    /// Says that it applied what it did not, and that it holds other things.
+    /// Acknowledges updates that it did not apply or receive.
     Lies,
 }
 
-/// One agent; it ends when it is dropped.
 struct FakeAgent {
     task: JoinHandle<()>,
-    /// The members that it has, for the good ones.
     members: watch::Receiver<Vec<Arc<str>>>,
 }
 
@@ -60,7 +58,7 @@ async fn spawn_agent(controller: &LocalController, name: &str, behavior: Behavio
     let link = controller.connect(&credentials).await?;
     let (publish, members) = watch::channel(Vec::new());
     let task = tokio::spawn(async move {
-        // A stream that the controller ends is what bad agents ask for.
+        // The controller may close a misbehaving agent's stream.
         let _ended = run_session(link, behavior, publish).await;
     });
     Ok(FakeAgent { task, members })
@@ -102,7 +100,6 @@ async fn run_session(mut link: Link, behavior: Behavior, publish: watch::Sender<
                 }
             }
             if behavior == Behavior::StopsReading {
-                // The stream stays open, and nobody reads it.
                 std::future::pending::<()>().await;
             }
         }
@@ -113,7 +110,7 @@ async fn run_session(mut link: Link, behavior: Behavior, publish: watch::Sender<
     }
 }
 
-/// What an agent of this manner says about a configuration.
+/// Returns the ACK or NACK for a configuration.
 fn acknowledge(
     stored: &mut MemoryVolume,
     behavior: Behavior,
@@ -171,7 +168,7 @@ fn manifests(address: u32) -> String {
     )
 }
 
-/// How long changes of members take from the rename of the file to the good agent, one after another.
+/// Returns the latency of each member change, from the file rename to the good agent.
 async fn changes(
     controller: &LocalController,
     good: &mut FakeAgent,
@@ -213,7 +210,7 @@ async fn misbehaving_agents_use_bounded_memory_and_delay_no_others() -> Result<(
         let (mut without, mut with) = (Vec::new(), Vec::new());
         let (mut cost, mut again) = (0, 0.0);
         for round in 0..scaled(2, 10) {
-            // As many good ones in their place, so that only their manner differs.
+            // The baseline has the same number of agents.
             let mut more = Vec::new();
             for number in 0..EACH {
                 more.push(spawn_agent(&controller, &format!("good-{number}"), Behavior::Good).await?);
@@ -229,13 +226,13 @@ async fn misbehaving_agents_use_bounded_memory_and_delay_no_others() -> Result<(
                         .await?,
                 );
             }
-            // Each is welcomed, and those that take a configuration got it once.
+            // Let the new agents finish their initial synchronization.
             changes(&controller, &mut good, &mut next, 5).await?;
             with.extend(changes(&controller, &mut good, &mut next, CHANGES).await?);
-            // Nothing of the configuration changes from here on: what is sent is sent again.
+            // The configuration does not change, so any further bytes are resends.
             let sent = controller.sent(CONFIGURATION).await?;
             with.extend(changes(&controller, &mut good, &mut next, CHANGES).await?);
-            // sleep: time in which nothing may be sent; in the full form longer than any limit of the protocol.
+            // sleep: nothing may be sent in this interval, which at night exceeds every protocol timeout.
             tokio::time::sleep(Duration::from_millis(scaled(300, 40_000))).await;
             again += controller.sent(CONFIGURATION).await? - sent;
             cost = resident(controller.pid())?.saturating_sub(memory).max(cost);
@@ -248,7 +245,7 @@ async fn misbehaving_agents_use_bounded_memory_and_delay_no_others() -> Result<(
              configuration again",
             each / 1024
         );
-        // A time is judged on a machine that does nothing else: in the full form.
+        // Latency is asserted only in nightly runs, on an otherwise idle machine.
         let late = with > without + without / 20 + Duration::from_millis(3);
         ensure!(!testkit::nightly() || !late, "{behavior:?}: {with:?}, without {without:?}");
         ensure!(each < MEMORY, "{behavior:?}: {each} bytes of memory each");

@@ -1,4 +1,4 @@
-//! The shipped sessions do what `sessions.rs` says: every agent and every leader of a small world, each pair of them.
+//! The production sessions must match `sessions.rs` for every pair of small agent and leader states.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,6 @@ use push::{Version, limits};
 
 use super::sessions::{Agent, Push, Taken, Versions};
 
-/// The objects, as the resources that are made of them.
 fn item(object: usize, version: u8) -> Item {
     let body = Bytes::from(format!("{{\"version\":{version}}}"));
     Item { key: Key::new("fragment", &object.to_string()), body, secrets: Vec::new() }
@@ -53,7 +52,6 @@ impl Volume {
         HelloFacts { boot_id: "boot".to_owned(), schema_version: 1, highest_epoch, applied, ..HelloFacts::default() }
     }
 
-    /// In the words of the model.
     fn holds(&self) -> Agent {
         let small = |number: u64| u8::try_from(number).unwrap();
         let version = |object: usize| {
@@ -69,7 +67,7 @@ impl Volume {
     }
 }
 
-/// The desired state of a leader whose newest generation is this.
+/// Returns the desired state of a leader whose newest generation is `push`.
 fn fleet(push: Push) -> Fleet {
     let mut fleet = Fleet::new(push.epoch.into());
     let publish = |fleet: &mut Fleet, content: Versions| {
@@ -84,7 +82,6 @@ fn fleet(push: Push) -> Fleet {
     fleet
 }
 
-/// What a conversation came to.
 #[derive(Debug, Default)]
 struct Outcome {
     reported: Option<u64>,
@@ -93,8 +90,7 @@ struct Outcome {
     fenced: bool,
 }
 
-/// Both sessions talk until neither has anything to say. The controller hears `hello` instead of what the agent says,
-/// when there is one: a Hello that was said before the agent moved on.
+/// Runs both sessions until they are idle. With `hello`, the controller receives a stale Hello for that volume.
 fn exchange(volume: &mut Volume, fleet: &mut Fleet, hello: Option<&Volume>) -> Outcome {
     let mut outcome = Outcome::default();
     let mut agent = AgentSession::new(limits::STAGING);
@@ -192,7 +188,7 @@ fn a_shipped_leader_serves_or_reports_as_the_model_does() {
     assert!(served > 100 && reported > 100, "{served} {reported}");
 }
 
-/// The leader does not know how far the agent has come: what it sends is late.
+/// A stale Hello makes the leader send a push that may be outdated.
 #[test]
 fn a_shipped_agent_takes_or_refuses_what_is_late_as_the_model_does() {
     let (mut applied, mut refused, mut same) = (0, 0, 0);
@@ -217,7 +213,7 @@ fn a_shipped_agent_takes_or_refuses_what_is_late_as_the_model_does() {
     assert!(applied > 100 && refused > 100 && same > 10, "{applied} {refused} {same}");
 }
 
-/// What the model calls hearing: the stream breaks after Welcome.
+/// The stream breaks after Welcome.
 #[test]
 fn an_agent_records_the_epoch_of_an_aborted_push_as_the_model_does() {
     for agent in agents() {

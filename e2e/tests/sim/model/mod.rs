@@ -1,7 +1,7 @@
-//! Every run of two controllers within stated bounds: no two lead in one epoch, and no agent goes back.
+//! The model checker explores every bounded run of two controllers: no epoch has two leaders and no agent rolls back.
 //!
-//! The controllers run the elector as it ships. What a session does is a page (`sessions.rs`) that `conformance.rs` holds
-//! against the shipped sessions. `docs/robustness.md` says what this covers and what it does not.
+//! It uses the production elector. Sessions are modeled in `sessions.rs`, which `conformance.rs` compares with the
+//! production code. `docs/robustness.md` describes the coverage.
 
 #![allow(missing_docs, unreachable_pub, reason = "a test is no library")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its figures")]
@@ -20,15 +20,15 @@ use properties::{Leaders, NEVER, REFUSED};
 use state::{Bounds, Mutation};
 use stateright::{Checker, HasDiscoveries, Model};
 
-/// What most runs have; each names what it has besides.
+/// The defaults that each test overrides.
 const BOUNDS: Bounds = Bounds { ticks: 4, edits: 0, faults: 1, agents: 0, in_flight: 0, deletion: false };
 
-/// One with `MODEL=deep` in the environment: further than there is time for at each change.
+/// Returns 1 if `MODEL=deep` is set, which extends the bounds.
 fn deeper() -> u8 {
     std::env::var_os("MODEL").is_some_and(|how| how == "deep").into()
 }
 
-/// Looks at everything within the bounds, and at whether all of this was met on the way.
+/// Checks the invariants in every state, and that each situation in `met` is reachable.
 fn holds(what: &str, bounds: Bounds, settles: bool, met: &[&str]) {
     let began = std::time::Instant::now();
     let refused = REFUSED.load(Relaxed);
@@ -48,7 +48,7 @@ fn holds(what: &str, bounds: Bounds, settles: bool, met: &[&str]) {
     assert!(bounds.in_flight == 0 || REFUSED.load(Relaxed) > refused, "{what}: no agent ever refused a push");
 }
 
-/// With this planted, the checker finds how it comes to what must never happen.
+/// Checks that a mutation leads to a violation of `never`.
 fn breaks(mutation: Mutation, bounds: Bounds, never: &'static str) {
     let when = HasDiscoveries::AnyOf(BTreeSet::from([never]));
     let model = Leaders { bounds, mutation, settles: false };
@@ -112,8 +112,8 @@ fn a_leader_that_does_not_look_at_its_clock_takes_an_object_back() {
     breaks(Mutation::NoClock, Bounds { edits: 1, agents: 1, ..BOUNDS }, NEVER[2]);
 }
 
-/// The known limit: when the Lease is deleted and nobody is left that saw it, its number comes again. No agent goes back
-/// for that, and one that knows better makes the leader go above it.
+/// A known limitation: an epoch can repeat if the Lease is deleted and no running controller has seen it. An agent that
+/// knows the epoch then makes the leader skip past it.
 #[test]
 fn deleting_the_lease_can_repeat_an_epoch_but_no_agent_rolls_back() {
     let bounds = Bounds { agents: 1, deletion: true, ..BOUNDS };

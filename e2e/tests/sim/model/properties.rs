@@ -1,4 +1,4 @@
-//! What must never happen, what has to happen sometimes, and the model as the checker sees it.
+//! This module defines the invariants and the situations that must be reachable.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -8,7 +8,7 @@ use stateright::{Model, Property};
 use super::settle::settles;
 use super::state::{Action, Bounds, Controller, Mutation, Request, State, Violation};
 
-/// The promises.
+/// The invariants.
 pub const NEVER: [&str; 5] = [
     "no two lead in one epoch",
     "no agent applies a version below one that it applied",
@@ -20,12 +20,11 @@ pub const NEVER: [&str; 5] = [
 /// Pushes that agents refused, in all runs together.
 pub static REFUSED: AtomicU64 = AtomicU64::new(0);
 
-/// A run's frame.
 #[derive(Clone, Debug)]
 pub struct Leaders {
     pub bounds: Bounds,
     pub mutation: Mutation,
-    /// Whether each last state is followed on without faults.
+    /// Whether to check that each final state converges.
     pub settles: bool,
 }
 
@@ -57,7 +56,7 @@ impl Model for Leaders {
             always(NEVER[1], |_, state| state.violation != Some(Violation::VersionWentBack)),
             always(NEVER[2], |_, state| state.violation != Some(Violation::ObjectWentBack)),
             always(NEVER[3], |_, state| {
-                // Who does not lead now leads no sooner by a look at its clock.
+                // A tick cannot turn a follower into a leader.
                 let one = |one: &&Controller| is_leading(one) && one.leads(state.now);
                 state.controllers.iter().filter(one).count() <= 1
             }),

@@ -1,8 +1,7 @@
-//! What a session does, as far as the model of leaders needs it. `conformance.rs` holds the shipped sessions against this.
+//! This module models the fencing rules of push sessions.
 
 use std::cmp::Ordering;
 
-/// How many objects there are.
 pub const OBJECTS: usize = 3;
 
 /// The version of each object.
@@ -11,7 +10,6 @@ pub type Versions = [u8; OBJECTS];
 /// A generation of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Push {
-    /// Of the leader.
     pub epoch: u8,
     /// Counts within the epoch.
     pub generation: u8,
@@ -20,7 +18,6 @@ pub struct Push {
 }
 
 impl Push {
-    /// What is compared.
     pub fn version(&self) -> (u8, u8) {
         (self.epoch, self.generation)
     }
@@ -35,10 +32,9 @@ pub struct Agent {
     pub applied: Option<Push>,
 }
 
-/// What became of a push.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// It is of a leader of the past, or of a past of this leader.
+    /// It has an outdated epoch or generation.
     Refused,
     /// It runs already.
     Same,
@@ -47,7 +43,7 @@ pub enum Taken {
 }
 
 impl Agent {
-    /// A push arrives. `fence`: whether the agent compares it with what it knows.
+    /// Receives a push, with or without fencing.
     pub fn take(&mut self, push: Push, fence: bool) -> Taken {
         let below = self.applied.is_some_and(|applied| push.version() < applied.version());
         if fence && (push.epoch < self.seen || below) {
@@ -57,15 +53,14 @@ impl Agent {
         if self.applied.replace(push) == Some(push) { Taken::Same } else { Taken::Applied }
     }
 
-    /// Only its beginning arrives: the epoch is noted.
+    /// Receives only the start of a push.
     pub fn record_epoch(&mut self, push: Push, fence: bool) {
         if !fence || push.epoch >= self.seen {
             self.seen = self.seen.max(push.epoch);
         }
     }
 
-    /// What a leader whose newest generation is this makes of the agent's Hello: the epoch that it has to go above, or
-    /// nothing when the agent can be served.
+    /// Returns the epoch that a leader at `newest` must exceed, or `None` if it can serve this agent.
     pub fn reports(&self, newest: Push) -> Option<u8> {
         let beyond = self.applied.is_some_and(|applied| match applied.version().cmp(&newest.version()) {
             Ordering::Greater => true,

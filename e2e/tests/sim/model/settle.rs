@@ -1,8 +1,8 @@
-//! What becomes of a state when nothing goes wrong any more.
+//! This module checks that a state converges once faults stop.
 
 use super::state::{Action, CONTROLLERS, Mutation, State};
 
-/// Longer than a Lease, and a round more for each thing that may still be in the way.
+/// Longer than the Lease, plus a round for each pending operation.
 const TICKS: u8 = 10;
 
 /// Whether in the end one leads, and all agents have the newest of every object.

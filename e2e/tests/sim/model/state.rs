@@ -1,7 +1,7 @@
-//! Two controllers with the shipped elector, one Lease, three objects and two agents: a state, and what may happen next.
+//! A state consists of two controllers, one Lease, three objects and up to two agents.
 //!
-//! Time is counted in ticks. Whatever may happen at a tick happens in any order or not before a later one, so a controller
-//! may stop, a message may be late and a watch may lag for any time.
+//! Time advances in ticks. Actions interleave in any order and can be postponed, so controllers, messages and watches
+//! can be delayed arbitrarily.
 
 use std::sync::Arc;
 
@@ -9,27 +9,26 @@ use controller::leader::election::{Elector, Input, Moment, Observed, Record, Set
 
 use super::sessions::{Agent, OBJECTS, Push, Versions};
 
-/// How many controllers there are.
 pub const CONTROLLERS: usize = 2;
 /// Lease, renew deadline and retry period, in ticks.
 pub const TIMES: (u64, u64, u64) = (3, 2, 1);
 /// Epochs that a run can reach, with some to spare.
 const EPOCHS: usize = 8;
 
-/// How much may happen in a run. Within this everything is tried.
+/// The limits of the exhaustive search.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
     /// The last tick.
     pub ticks: u8,
     /// Edits of objects.
     pub edits: u8,
-    /// Stalls, lost requests and answers, late writes, and ends of controllers, all together.
+    /// The total number of stalls, dropped messages, late writes and controller exits.
     pub faults: u8,
     /// Agents that there are.
     pub agents: usize,
-    /// Messages to agents that are under way at once.
+    /// The number of pushes in flight.
     pub in_flight: usize,
-    /// Whether somebody may delete the Lease, once.
+    /// Whether the Lease may be deleted once.
     pub deletion: bool,
 }
 
@@ -38,43 +37,35 @@ pub struct Bounds {
 pub enum Mutation {
     /// Nothing.
     Nothing,
-    /// Agents take whatever comes.
+    /// Agents accept every push.
     NoFence,
-    /// A new leader serves what it happens to have seen.
+    /// A new leader serves from a stale cache.
     NoBarrier,
-    /// A Lease of somebody else counts as expired at once.
+    /// Another holder's Lease expires immediately.
     NoWait,
-    /// The API server takes a write whatever version it names.
+    /// The API server ignores resource versions.
     NoVersionCheck,
-    /// A leader takes in changes and pushes without a look at its clock.
+    /// A leader pushes without checking its renew deadline.
     NoClock,
-    /// Nothing; but that two lead in one epoch is let pass, to see what comes of it.
+    /// No bug, but a repeated epoch is tolerated in order to explore its consequences.
     EpochMayRepeat,
 }
 
-/// What must never happen, and did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Violation {
     /// Two led in one epoch.
     TwoInOneEpoch,
-    /// An agent applied a version below what it had applied.
     VersionWentBack,
-    /// An agent applied an object older than what it had applied.
     ObjectWentBack,
 }
 
-/// A request about the Lease that is under way.
+/// A Lease request (`Read`, `Write`) or response in flight.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Request {
-    /// On its way to the API server.
     Read,
-    /// On its way to the API server.
     Write(Write),
-    /// The answer to a read, on its way back.
     ReadIs(Option<Arc<Observed>>),
-    /// The answer to a write, on its way back.
     Written(Arc<Observed>),
-    /// The answer to a write that named another version, on its way back.
     Conflict,
 }
 
@@ -92,7 +83,7 @@ pub struct Term {
     pub epoch: u8,
     /// Counts from 1.
     pub generation: u8,
-    /// What the API server had at the promotion, until the watches have it too: nothing is served before.
+    /// The object versions that the watches must reach before the leader serves.
     pub needs: Option<Versions>,
 }
 
@@ -107,11 +98,11 @@ pub struct Controller {
     pub stalled: bool,
     /// At most one.
     pub request: Option<Request>,
-    /// A write that was given up, and may still come to be.
+    /// A timed-out write that can still take effect.
     pub late: Option<Write>,
-    /// What its watches have shown; each object has its own.
+    /// The object versions in the watch caches.
     pub view: Versions,
-    /// While it leads, or cannot say whether it does.
+    /// Set while the controller leads or is unsure.
     pub term: Option<Term>,
 }
 
@@ -130,7 +121,7 @@ pub struct State {
     pub controllers: [Controller; CONTROLLERS],
     /// The agents.
     pub agents: Vec<Agent>,
-    /// What is on the way to an agent, whoever sent it.
+    /// Pushes with their destination agent.
     pub in_flight: Vec<(usize, Push)>,
     /// Which process led in an epoch.
     pub led: [u8; EPOCHS],
@@ -138,11 +129,9 @@ pub struct State {
     pub violation: Option<Violation>,
     /// Whether the first controller did anything.
     pub begun: bool,
-    /// So many faults there were.
     pub faults: u8,
-    /// So many processes there were.
+    /// The number of processes started.
     pub lives: u8,
-    /// Whether the Lease was deleted.
     pub deleted: bool,
     /// Pushes that this step saw refused; not a part of the state.
     pub refused: u8,
@@ -162,48 +151,46 @@ pub enum Where {
 /// What happens next. The numbers are those of controllers, agents and objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// A tick passes. Whoever is not stalled has done all that was due.
+    /// Time advances, once every controller is idle or stalled.
     Pass,
     /// Somebody edits an object.
     Edit(usize),
     /// A watch shows the next version of an object.
     Watch(usize, usize),
-    /// The elector does what is due: it asks the API server, and has the answer at once.
+    /// The elector sends its due request and receives the response immediately.
     Round(usize),
-    /// Fault: the elector does not get to what is due, or its request or the answer is under way, for any time, until its
-    /// next round. A controller that stops, or a slow network.
+    /// Fault: the controller or the network stalls until the next round.
     Stall(usize, Where),
-    /// Fault: the request is lost.
+    /// Fault: the request is dropped.
     Lose(usize),
-    /// Fault: the request is served, and the answer is lost.
+    /// Fault: the response is dropped.
     LoseAnswer(usize),
-    /// Fault: a write is given up, and is under way still.
+    /// Fault: a write times out but stays in flight.
     GiveUp(usize),
-    /// The API server does what was given up.
+    /// A timed-out write takes effect.
     ServeLate(usize),
-    /// Fault: the controller dies, and another begins.
+    /// Fault: the controller crashes and restarts.
     Crash(usize),
-    /// Fault: the controller gives the Lease back and ends; then another begins.
+    /// Fault: the controller releases the Lease and restarts.
     Release(usize),
-    /// Fault: the leader finds that it is of no use, and lets others lead.
+    /// Fault: the leader steps down.
     StepDown(usize),
-    /// Somebody deletes the Lease.
     Delete,
     /// A leader sends its newest generation, which arrives at once.
     Push(usize, usize),
-    /// The same, and the stream breaks when only the beginning has arrived.
+    /// A push is aborted after its epoch has arrived.
     Break(usize, usize),
-    /// The same, and it is under way for as long as it likes.
+    /// A push is delayed indefinitely.
     Send(usize, usize),
-    /// What was under way arrives.
+    /// A delayed push arrives.
     Arrive(usize),
-    /// A leader hears that the agent is beyond it.
+    /// A leader learns that an agent is ahead of it.
     Report(usize, usize),
 }
 
 fn elector(life: u8, mutation: Mutation) -> Arc<Elector> {
     let (lease_ms, renew_deadline_ms, retry_ms) = TIMES;
-    // It waits for others as long as it lets others wait.
+    // The elector uses its own lease duration to expire other holders.
     let lease_ms = if mutation == Mutation::NoWait { 0 } else { lease_ms };
     let (identity, address) = (life.to_string(), String::new());
     Arc::new(Elector::new(Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms }))
@@ -217,22 +204,20 @@ pub fn controller(life: u8, mutation: Mutation) -> Controller {
 }
 
 impl Controller {
-    /// The moment of a tick; all clocks go alike.
+    /// Converts a tick to a time. Clocks do not drift.
     pub fn moment(now: u8) -> Moment {
         Moment { ms: now.into(), wall_us: now.into() }
     }
 
-    /// Whether its elector wants to be asked.
     pub fn is_due(&self, now: u8) -> bool {
         self.elector.deadline().is_some_and(|at| at <= now.into())
     }
 
-    /// Whether something is due or under way.
     pub fn is_busy(&self, now: u8) -> bool {
         self.request.is_some() || self.is_due(now)
     }
 
-    /// Whether it leads, if it looks at its clock now.
+    /// Returns whether the controller would still lead after checking its clock.
     pub fn leads(&self, now: u8) -> bool {
         let mut elector = self.elector.clone();
         if self.is_due(now) {
@@ -250,7 +235,7 @@ impl Controller {
 }
 
 impl State {
-    /// A Lease that nobody holds, as the chart makes it, and two controllers that begin.
+    /// Returns the initial state: an unheld Lease and two new controllers.
     pub fn new(agents: usize, mutation: Mutation) -> State {
         let lease = Observed { uid: "a".to_owned(), version: "0".to_owned(), record: Record::default() };
         State {
@@ -280,14 +265,14 @@ impl State {
             actions.push(Action::Pass);
         }
         if self.objects.iter().sum::<u8>() < bounds.edits {
-            // Objects are alike: which is edited first is of no consequence.
+            // Objects are symmetric, so edit them in order.
             let touched = self.objects.iter().take_while(|version| **version > 0).count();
             actions.extend((0..OBJECTS.min(touched + 1)).map(Action::Edit));
         }
         if bounds.deletion && !self.deleted && self.lease.is_some() {
             actions.push(Action::Delete);
         }
-        // Controllers are alike: the one that does something first is the first.
+        // Controllers are symmetric, so the first one acts first.
         for who in 0..if self.begun { CONTROLLERS } else { 1 } {
             self.of_elector(who, bounds, actions);
             self.of_leader(who, bounds, mutation, actions);

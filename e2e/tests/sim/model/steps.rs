@@ -1,4 +1,4 @@
-//! One step of the world: what an action does.
+//! This module implements the model's transitions.
 
 use std::sync::Arc;
 
@@ -8,7 +8,6 @@ use super::sessions::{OBJECTS, Push, Taken};
 use super::state::{Action, Controller, Mutation, Request, State, Term, Violation, Where, Write, controller};
 
 impl State {
-    /// It happens. `false`: it is nothing at this moment.
     pub fn apply(&mut self, action: Action, mutation: Mutation) -> bool {
         let done = match action {
             Action::Round(who)
@@ -63,7 +62,7 @@ impl State {
                 self.faults += 1;
                 return fresh;
             }
-            // A read that is lost is lost, wherever that is.
+            // Dropping a read's response is equivalent to dropping its request.
             Action::LoseAnswer(_) if write.is_some() => self.serve(who, mutation),
             Action::LoseAnswer(_) => return false,
             Action::GiveUp(_) if write.is_none() || self.controllers[who].late.is_some() => return false,
@@ -156,7 +155,7 @@ impl State {
         true
     }
 
-    /// What can change nothing any more is gone.
+    /// Discards messages that can no longer have an effect, to reduce the state space.
     fn forget(&mut self, mutation: Mutation) {
         if mutation != Mutation::NoVersionCheck {
             for controller in &mut self.controllers {
@@ -181,7 +180,7 @@ impl State {
         }
     }
 
-    /// Agents are alike: which of them is which is of no consequence. What is under way has no order.
+    /// Normalizes the order of the agents and of the messages in flight, which is irrelevant.
     fn sort(&mut self) {
         self.in_flight.sort_unstable();
         if self.agents.len() != 2 {
@@ -212,7 +211,7 @@ impl State {
             _ => return Request::Conflict,
         };
         self.written += 1;
-        // Only that it grows is of consequence, not how often it was written before.
+        // Only the order of resource versions matters, so equivalent histories share them.
         let version = u16::from(self.now) * 16 + u16::from(self.written);
         let lease = Arc::new(Observed { uid, version: version.to_string(), record: (*record).clone() });
         self.lease = Some(Arc::clone(&lease));
@@ -231,7 +230,7 @@ impl State {
                 Effect::Become(Standing::Leading { epoch }) => self.lead(who, epoch, mutation),
                 Effect::Become(Standing::Unsure) => {}
                 Effect::Become(Standing::Following { .. }) => {
-                    // What the watches of a follower show is of no consequence until it leads. It may be anything then.
+                    // A follower's cache is irrelevant until it leads, and may then be arbitrarily stale.
                     (self.controllers[who].term, self.controllers[who].view) = (None, [0; OBJECTS]);
                 }
                 Effect::Released => self.restart(who, mutation),
@@ -249,7 +248,7 @@ impl State {
             *led = *life;
         }
         *term = match *term {
-            // The Lease was ours all the time, so nobody served anything newer.
+            // The Lease never changed hands, so no other controller served anything newer.
             Some(term) if term.epoch == epoch => Some(term),
             Some(term) => Some(Term { epoch, generation: 1, ..term }),
             None => {

@@ -1,4 +1,4 @@
-//! `scalwsctl explain` as it is typed: its words and exit codes.
+//! These tests check the output and exit codes of `scalwsctl explain`.
 
 mod property;
 mod random;
@@ -14,7 +14,7 @@ use testkit::until;
 use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::objects::{fleet, ingress, object, rule};
 
-/// Arguments, the exit code, and a part of what is said.
+/// Arguments, the expected exit code and an output fragment.
 const TYPED: [(&str, i32, &str); 12] = [
     ("https://a.test/api --client-ip 192.0.2.7 -H X-Canary:always", 0, "\n  goes to shop/next:8000"),
     ("https://a.test/api", 1, "gets 403: 203.0.113.1 is not on an allow list"),

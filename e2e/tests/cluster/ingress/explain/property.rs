@@ -1,4 +1,4 @@
-//! Over random worlds and requests, what is explained is what `scalwsd` does, from a folder as from the controller.
+//! For random objects and requests, `explain` must predict what `scalwsd` does, from manifests and from the controller.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use super::random::{self, CREDENTIALS, TOKEN};
 use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::client::{Reply, Request};
 
-/// `SCALWS_EXPLAIN_WORLDS` asks for more.
+/// The default number of seeds.
 const WORLDS: u64 = 100;
 const REQUESTS: usize = 25;
-/// What must have happened for the comparison to mean something.
+/// The outcomes that the random requests must cover.
 const KINDS: [&str; 27] = [
     "204",
     "301",
@@ -97,7 +97,7 @@ fn to_explain(request: &Request) -> Result<explain::Request> {
     })
 }
 
-/// The little that the controller gives is enough, and has no secret in it.
+/// Checks that the controller's excerpt gives the same explanation and contains no secret.
 fn controller_agrees(
     fixture: &IngressFixture,
     fleet: &FleetConfig,
@@ -115,13 +115,13 @@ fn controller_agrees(
     Ok(())
 }
 
-/// Gives the kinds of things that happened.
+/// Checks the explanation against the proxy and returns the outcomes covered.
 fn proxy_agrees(fixture: &IngressFixture, request: &Request, explanation: &Explanation) -> Result<Vec<String>> {
     let unmet =
         explanation.conditions.iter().find(|condition| !condition.any_of.iter().any(|need| has(request, *need)));
     let wanted = unmet
         .map_or(explanation.outcomes.iter().map(|branch| &branch.outcome).collect(), |unmet| vec![&unmet.otherwise]);
-    // A pod that ends TLS itself has a mind of its own about client certificates.
+    // With TLS passthrough, the pod would verify the client certificate itself.
     let certificate = request.certificate.clone().filter(|_| !matches!(wanted[..], [Outcome::Stream { .. }]));
     let reply = fixture.send(&Request { certificate, ..request.clone() });
     let outcome = wanted.iter().find(|outcome| is(fixture, outcome, reply.as_ref().ok())).with_context(|| {
@@ -155,7 +155,7 @@ fn has(request: &Request, need: Need) -> bool {
     }
 }
 
-/// Whether this is what came of the last request.
+/// Returns whether the last request had this outcome.
 fn is(fixture: &IngressFixture, outcome: &Outcome, reply: Option<&Reply>) -> bool {
     let backends: Vec<_> = fixture.pods.reached().into_iter().filter(|pod| pod != "auth" && pod != "mirror").collect();
     let is_among = |endpoints: &[String], pod| {

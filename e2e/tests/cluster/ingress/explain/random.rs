@@ -1,4 +1,4 @@
-//! Random worlds and requests, from so few hosts and paths that they meet.
+//! This module generates objects and requests from few hosts and paths, so that they collide.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::client::Request;
 use crate::ingress::fixture::objects::{backend, fleet, ingress, object, rule, service, tls_secret};
 
-/// Stands wherever people keep credentials.
+/// A marker placed wherever users put credentials.
 pub(super) const TOKEN: &str = "planted-token";
 /// `ann:password`.
 pub(super) const CREDENTIALS: &str = "Basic YW5uOnBhc3N3b3Jk";
@@ -113,7 +113,7 @@ const HEADERS: [(&str, &str); 10] = [
     ("origin", "https://other.test"),
 ];
 
-/// What every world has: Services, Secrets and a ConfigMap in each namespace.
+/// Returns the Services, Secrets and ConfigMaps that all seeds share.
 pub(super) fn base_objects(fixture: &IngressFixture) -> Result<Vec<Value>> {
     let mut objects = Vec::new();
     for namespace in ["shop", "blog", "scalws"] {
@@ -159,7 +159,7 @@ pub(super) fn world(fixture: &IngressFixture, rng: &mut Rng) -> Vec<Value> {
     objects
 }
 
-/// One, and at times its canary.
+/// Returns an Ingress, sometimes with a canary.
 fn ingresses(fixture: &IngressFixture, rng: &mut Rng, number: usize) -> Vec<Value> {
     let name = format!("{}/i{number}", rng.pick(&["shop", "shop", "shop", "blog"]));
     let (host, (path, path_type)) = (*rng.pick(&HOSTS), *rng.pick(&PATHS));

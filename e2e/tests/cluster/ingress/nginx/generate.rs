@@ -1,4 +1,4 @@
-//! Ingresses and requests from a seed, made of few words so that they meet each other.
+//! This module generates Ingresses and requests from a small vocabulary, so that they collide.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -100,7 +100,7 @@ pub(super) struct Ingress {
     pub(super) name: String,
     pub(super) host: &'static str,
     pub(super) tls: bool,
-    /// With their types.
+    /// Paths and path types.
     pub(super) paths: Vec<(&'static str, &'static str)>,
     pub(super) annotations: BTreeMap<&'static str, &'static str>,
 }
@@ -135,7 +135,7 @@ pub(super) fn ingresses(rng: &mut Rng) -> Vec<Ingress> {
     all
 }
 
-/// What expressions are mostly used for: the rest of a path, however it is spelled, goes into another.
+/// Returns an Ingress that strips a prefix, the most common use of regular expressions.
 fn stripping(rng: &mut Rng) -> Ingress {
     let paths = vec![(*rng.pick(&["/foo(.*)", "/[a-z]+(.*)", "/(?:foo|api)/(.*)"]), "ImplementationSpecific")];
     let annotations = [("rewrite-target", *rng.pick(&["/$1", "/new/$1"])), ("ssl-redirect", "false")].into();
@@ -174,7 +174,7 @@ pub(super) fn request(rng: &mut Rng, ingresses: &[Ingress]) -> Request {
     request
 }
 
-/// Odd in at most one way.
+/// Returns a path with at most one unusual feature.
 fn path(rng: &mut Rng) -> String {
     let oddity = rng.below(8);
     let end = if oddity == 0 { rng.pick(&ODD_ENDS) } else { rng.pick(&ENDS) };

@@ -1,4 +1,4 @@
-//! The same Ingresses and requests to a real nginx and to us. Every difference must be one that the reference explains.
+//! This test sends the same requests to nginx and to `scalwsd`, and requires every difference to be documented.
 
 mod generate;
 mod normalization;
@@ -22,15 +22,15 @@ use render::AMENDMENTS;
 
 const WHAT: &str = "the comparison with nginx";
 const PAGE: &str = include_str!("../../../../../docs/reference/differences-from-nginx.md");
-/// How many worlds, unless `SCALWS_NGINX_SEEDS` says more; within these every class occurs.
+/// The minimum number of seeds, which covers every class of difference.
 const SEEDS: u64 = 30;
-/// How many requests to each.
+/// The number of requests per seed.
 const REQUESTS: u64 = 200;
-/// Of an answer: what each server says of itself, of the connection, and of its own error page.
+/// Response fields that describe the server, the connection or its error page, and are not compared.
 const OWN: [&str; 8] =
     ["x-route", "server", "date", "connection", "content-type", "content-length", "@bytes", "@certificate"];
 
-/// The `status`, the headers of the answer after `< `, and all that a pod got after `> `.
+/// The `status`, the response headers (prefix `< `) and the backend's request (prefix `> `).
 type Seen = BTreeMap<String, String>;
 
 fn start_nginx(fixture: &IngressFixture, ingresses: &[Ingress]) -> Result<ChildGuard> {
@@ -70,7 +70,7 @@ fn see(fixture: &IngressFixture, request: &Request, port: u16) -> Result<Seen> {
         fixture.send(&Request { port, ..request.clone() }).with_context(|| format!("at port {port}: {request:?}"))?;
     let mut seen = Seen::from([("status".to_owned(), reply.status.to_string())]);
     let got = fixture.pods.reached().into_iter().flat_map(|pod| fixture.pods.got(&pod)).flat_map(|fields| fields.0);
-    // What cannot be parsed is answered before any header is added.
+    // A 400 is sent before any header is added.
     let answered = reply.fields.0.into_iter().filter(|(name, _)| !OWN.contains(&name.as_str()) && reply.status != 400);
     for (way, (name, value)) in got.map(|field| ('>', field)).chain(answered.map(|field| ('<', field))) {
         let drawn = name == "x-request-id" && value.len() == 32;
@@ -85,7 +85,7 @@ fn route(fixture: &IngressFixture, request: &Request, path: &str) -> Result<Opti
     Ok(fixture.send(&Request { port, target: path.to_owned(), ..request.clone() })?.fields.get("x-route"))
 }
 
-/// The classes that lead from what nginx does to exactly what we do; none if the two are the same. Otherwise what is left over.
+/// Returns the classes that account for the difference from nginx, or describes the unexplained remainder.
 fn explain(fixture: &IngressFixture, request: &Request, ours: &Seen) -> Result<Result<Vec<String>, String>> {
     let (mut theirs, mut classes) = (see(fixture, request, render::port(request.port, 0))?, Vec::new());
     for (amendment, count) in AMENDMENTS.iter().zip(1..) {
@@ -111,7 +111,7 @@ fn explain(fixture: &IngressFixture, request: &Request, ours: &Seen) -> Result<R
     Ok(Ok(classes))
 }
 
-/// What one has and the other has not; only who answered and how, if that differs.
+/// Returns the fields of `one` that differ. If the backends differ, returns only the routing fields.
 fn only(one: &Seen, other: &Seen) -> Seen {
     let same_pod = one.get("> @pod") == other.get("> @pod");
     let tells = |name: &str| same_pod || ["status", "> @pod", "> @target", "< location"].contains(&name);

@@ -1,15 +1,16 @@
-//! Deliberate differences in how an odd path is read, which no configuration of nginx can make.
+//! These deliberate differences in path normalization cannot be reproduced by an nginx configuration.
 
 use super::Seen;
 
 /// The path of a request.
 pub(super) struct Path<'a> {
     pub(super) written: &'a str,
-    /// Where nginx routes it, and where its [`other_reading`].
+    /// The nginx locations for the path and for its [`other_reading`].
     pub(super) routes: [Option<String>; 2],
 }
 
-/// The path so that nginx reads it as other servers do: `//` has a segment within, `%2F` separates nothing, and `;` begins parameters.
+/// Rewrites a path so that nginx parses it as other servers do: `//` is not merged, `%2F` is not a separator, and `;`
+/// starts parameters.
 pub(super) fn other_reading(path: &str) -> String {
     path.split(';').next().unwrap_or_default().replace("//", "/~/").replace("%2F", "~2F")
 }
@@ -53,7 +54,7 @@ pub(super) const SPELLINGS: [(&str, Explains); 6] = [
     }),
 ];
 
-/// What the groups of an expression are put into.
+/// The fields into which capture groups are substituted.
 const FILLED: &[&str] = &["> @target", "> x-forwarded-prefix", "< location"];
 
 fn is_refused(seen: &Seen) -> bool {

@@ -1,4 +1,6 @@
-//! The configuration of nginx that ingress-nginx would make of Ingresses, with directives in place of its Lua. It shares nothing with `translate`.
+//! This module renders the nginx configuration that ingress-nginx would, with directives instead of Lua.
+//!
+//! It shares no code with `translate`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -6,7 +8,7 @@ use std::collections::BTreeSet;
 use super::generate::{Ingress, LISTED};
 use crate::ingress::fixture::pods::{POD_PORT, Pods};
 
-/// A deliberate difference that can be said in the configuration of nginx.
+/// A deliberate difference that an nginx configuration can reproduce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Amendment {
     NoSlashRedirect,
@@ -21,7 +23,7 @@ pub(super) enum Amendment {
 }
 use Amendment::*;
 
-/// In the order in which they are made.
+/// Amendments accumulate in this order.
 pub(super) const AMENDMENTS: [Amendment; 9] = [
     NoSlashRedirect,
     LiteralStaysLiteral,
@@ -61,7 +63,7 @@ const HEADERS: [(&str, &str); 10] = [
     ("Connection", ""),
 ];
 
-/// Where nginx serves what is meant for a port, with so many amendments.
+/// Returns the port of the nginx server that has the first `amendments` amendments.
 pub(super) fn port(public: u16, amendments: usize) -> u16 {
     10_000 + public + amendments as u16
 }
@@ -98,7 +100,7 @@ struct Location<'a> {
     ingress: &'a Ingress,
     path: &'a str,
     exact: bool,
-    /// False for the `/` that a host has by itself.
+    /// False for the implicit `/` location.
     claimed: bool,
 }
 
@@ -222,7 +224,7 @@ impl Host<'_> {
         [format!("{bare}/")].into_iter().chain(free.then(|| format!("= {itself}"))).collect()
     }
 
-    /// The redirect to https, and the lists.
+    /// Renders the HTTPS redirect and the source ranges.
     fn guard(&self, location: &Location<'_>) -> String {
         let mut out = String::new();
         if location.get("force-ssl-redirect").is_some() || (self.tls && location.get("ssl-redirect").is_none()) {

@@ -1,4 +1,4 @@
-//! One line of a story's requests: what is sent, `=>`, and what is expected.
+//! An exchange is one request line of a story, in the form `REQUEST => EXPECTATION`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use testkit::until;
 use crate::ingress::fixture::client::{Reply, Request};
 use crate::ingress::fixture::{Fields, IngressFixture};
 
-/// The clients of one story. Of a request that is sent several times, each has one turn.
+/// The clients of one story. Each repetition (turn) of a request is a separate client.
 pub(super) struct Clients<'a> {
     fixture: &'a IngressFixture,
     patience: Duration,
@@ -99,7 +99,7 @@ impl<'a> Clients<'a> {
         Ok(())
     }
 
-    /// `POD`, `STATUS by POD`, or `STATUS` of the proxy. If a backend was asked before that, it is `STATUS after POD`.
+    /// Returns `POD`, `STATUS by POD`, the proxy's `STATUS`, or `STATUS after POD` if a backend was tried first.
     fn outcome(&self, reply: &Reply) -> String {
         match (reply.status, reply.fields.get("x-pod"), self.backends().first()) {
             (200, Some(pod), _) => pod,
@@ -109,7 +109,7 @@ impl<'a> Clients<'a> {
         }
     }
 
-    /// The pods that got the request itself. What others get may come at any time.
+    /// Returns the backends that received the request, without auxiliary pods.
     fn backends(&self) -> Vec<String> {
         let mut reached = self.fixture.pods.reached();
         reached.retain(|pod| !["auth", "mirror", "collector"].contains(&pod.as_str()));

@@ -1,4 +1,4 @@
-//! From the short notation of a story to manifests.
+//! This module expands a story's short notation into manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::objects::{self, object, split};
 use crate::ingress::fixture::pods::POD_PORT;
 
-/// What the steps of a story have said so far.
+/// The merged changes of the steps so far.
 pub(super) struct Manifests(Value);
 
 #[derive(Deserialize)]
@@ -26,7 +26,7 @@ struct Ingress {
     copies: Option<usize>,
     /// Merged into the manifest.
     with: Option<Value>,
-    /// A key that is misspelled becomes a warning that nobody expected.
+    /// A misspelled key causes an unexpected warning, which fails the story.
     #[serde(flatten)]
     annotations: BTreeMap<String, Value>,
 }
@@ -112,7 +112,7 @@ impl Ingress {
     }
 }
 
-/// Its data, or the hosts of a certificate; `CN=` before them gives that another name than the Secret's.
+/// Builds a Secret from its data or from a certificate's hosts. A `CN=` entry overrides the common name.
 fn secret(name: &str, data: &Value, fixture: &IngressFixture) -> Result<Value> {
     let Ok(mut hosts) = Vec::<&str>::deserialize(data) else {
         return Ok(object("v1", "Secret", name, json!({"stringData": data})));

@@ -1,4 +1,4 @@
-//! Tells the stories of `stories/`, whose README has their form, and holds that they leave nothing out.
+//! These tests run the stories in `stories/` (see its README) and check their coverage.
 
 mod exchange;
 mod manifests;
@@ -17,8 +17,8 @@ use runner::{Runner, Step};
 
 /// What stories are numbered by, and how many there are of each.
 const CATALOGUE: [(&str, usize); 3] = [("bug", 103), ("hazard", 15), ("seed", 9)];
-/// Honoured annotations that a story has, though no answer depends on them: the only version is the default, and reading ahead only
-/// changes when a backend is done, which the tests of `scalwsd` look at.
+/// Annotations that no response depends on. The only HTTP version is the default, and the tests of `scalwsd` cover
+/// buffering.
 const UNSEEN: [&str; 2] = ["proxy-http-version", "proxy-buffering"];
 
 #[derive(Deserialize)]
@@ -103,7 +103,7 @@ fn every_bug_hazard_and_seed_has_a_story() -> Result<()> {
     Ok(())
 }
 
-/// That a story has an annotation shows nothing. Its requests must go otherwise when the annotation is left out.
+/// A story covers an annotation only if removing the annotation changes a response.
 #[test]
 fn every_supported_annotation_has_a_story_that_fails_without_it() -> Result<()> {
     let mut stories = stories()?;

@@ -1,4 +1,4 @@
-//! Tells one story, step by step, and collects all that is not as it says.
+//! The runner executes one story step by step and collects its failures.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use super::exchange::{Clients, fits};
 use super::manifests::Manifests;
 use crate::ingress::fixture::IngressFixture;
 
-/// How long something is waited for that is expected not to come; longer than the timeouts in the stories.
+/// The timeout for something that is expected not to happen. It exceeds the timeouts in the stories.
 const NEGATIVE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The most bytes of a finding, whatever the object holds.
 const FINDING_BYTES_MAX: usize = 2048;
 
-/// A change of the world, and what holds after it.
+/// A change of the objects and the expectations after it.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct Step {
@@ -34,7 +34,6 @@ pub(super) struct Step {
 }
 
 impl Step {
-    /// Roughly how much work it is.
     pub(super) fn size(&self) -> usize {
         let copies: u64 = self.ingresses.values().filter_map(|ingress| ingress["copies"].as_u64()).sum();
         1 + self.each.len() + copies as usize
@@ -60,7 +59,8 @@ impl Step {
 
 pub(super) struct Runner<'a> {
     fixture: &'a IngressFixture,
-    /// An annotation that is left out. Then only requests count, where nothing is refused, and the first fault ends the story.
+    /// An annotation to omit. The runner then checks only requests, skips rejected steps and stops at the first
+    /// failure.
     without: Option<&'a str>,
     pub(super) clients: Clients<'a>,
     pub(super) faults: Vec<String>,
@@ -73,7 +73,7 @@ impl<'a> Runner<'a> {
     }
 
     pub(super) fn run(&mut self, steps: &[Step]) -> Result<()> {
-        // No counter and no last good version of another story stays.
+        // Reset the counters and last good versions of the previous story.
         self.fixture.serve(&[])?;
         let mut state = Manifests::new();
         for (step, number) in steps.iter().zip(1..) {
