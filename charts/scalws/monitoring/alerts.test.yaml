@@ -2,7 +2,7 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
-- name: a proxy is named through a failover and a change of its state, and one that is late once is not
+- name: a stuck proxy fires across a failover and a state change; a briefly late one does not
   interval: 1m
   input_series:
   - {series: 'scalws_controller_agent_stuck{pod="controller-1",fleet="a/b",agent="edge-1",node="n1",state="lagging"}', values: 1x1 stale}
@@ -16,7 +16,7 @@ tests:
     - exp_labels: {severity: warning, fleet: a/b, pod: edge-1, node: n1}
       exp_annotations:
         summary: Proxy edge-1 on node n1 of fleet a/b is not current.
-        description: It may serve old routes and endpoints. `scalwsctl agents` says why.
+        description: It may serve old routes and endpoints. Run `scalwsctl agents`.
   - {alertname: ScalwsProxyStuck, eval_time: 5m, exp_alerts: []}
 - name: a fleet whose proxies are all absent is stuck; an empty one, or one that cannot serve one resource, is not
   interval: 1m
@@ -33,8 +33,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, fleet: a/b}
       exp_annotations:
-        summary: No proxy of fleet a/b takes changes.
-        description: They serve what they had. `scalwsctl agents` says why.
+        summary: No proxy of fleet a/b is applying changes.
+        description: They serve their last configuration. Run `scalwsctl agents`.
   - {alertname: ScalwsFleetStuck, eval_time: 4m, exp_alerts: []}
 - name: one push in ten is slow, and then none
   interval: 1m
@@ -49,10 +49,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, lane: members}
       exp_annotations:
-        summary: Changes of members take over a second to be live in fleet a/b.
-        description: The dashboard shows in which stage.
+        summary: Changes of members take over a second to become live in fleet a/b.
+        description: The dashboard shows the slow stage.
   - {alertname: ScalwsPushSlow, eval_time: 22m, exp_alerts: []}
-- name: all controllers follow
+- name: all controllers are followers
   interval: 1m
   input_series:
   - {series: 'scalws_controller_leader{pod="a"}', values: 1 0x5}
@@ -64,8 +64,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: No controller leads, or the leader is not scraped.
-        description: Proxies serve what they had, and new ones wait. Run `scalwsctl check`.
+        summary: No controller is the leader, or the leader is not scraped.
+        description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
 - name: all controllers are gone
   interval: 1m
@@ -78,10 +78,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: No controller leads, or the leader is not scraped.
-        description: Proxies serve what they had, and new ones wait. Run `scalwsctl check`.
+        summary: No controller is the leader, or the leader is not scraped.
+        description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
-- name: only what the leader holds counts
+- name: only a pause on the leader fires
   interval: 1m
   input_series:
   - {series: 'scalws_controller_updates_paused{pod="a"}', values: 1x3 0}
@@ -95,10 +95,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: So many objects vanished at once that the controller holds changes back.
-        description: If that was meant, run `scalwsctl confirm`.
+        summary: The controller detected a mass deletion and paused updates.
+        description: If the deletion is intended, run `scalwsctl confirm`.
   - {alertname: ScalwsUpdatesPaused, eval_time: 4m, exp_alerts: []}
-- name: a kind fails again and again, and one that the cluster lacks is no fault
+- name: a failing watch fires; a kind that is not installed does not
   interval: 1m
   input_series:
   - {series: 'scalws_controller_watches{kind="Secret",state="waiting"}', values: 1 1 0 1x3 0}
@@ -111,7 +111,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, kind: Secret}
       exp_annotations:
-        summary: A controller cannot follow the objects of kind Secret.
+        summary: A controller cannot watch objects of kind Secret.
         description: It does not see their changes. Run `scalwsctl check`.
   - {alertname: ScalwsWatchFailing, eval_time: 7m, exp_alerts: []}
 - name: the queue of statuses does not empty
@@ -125,10 +125,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        summary: Statuses and Events have been waiting to be written for half an hour.
-        description: What kubectl shows may be old; serving is not affected. Run `scalwsctl check`.
+        summary: The status and Event write queue has not drained for 30 minutes.
+        description: Object status may be stale; traffic is not affected. Run `scalwsctl check`.
   - {alertname: ScalwsStatusBehind, eval_time: 32m, exp_alerts: []}
-- name: an agent renews late, and one without a certificate has none that ends
+- name: an agent renews late, and one without a certificate does not fire
   interval: 1m
   input_series:
   - {series: 'scalws_agent_certificate_expiration_timestamp_seconds{pod="edge-1"}', values: 14000x6 86400}
@@ -142,7 +142,7 @@ tests:
     - exp_labels: {severity: warning, pod: edge-1}
       exp_annotations:
         summary: The certificate of edge-1 was not renewed.
-        description: When it ends, so do pushes. The log of that pod says why.
+        description: Pushes stop when it expires. Check that pod's log.
   - {alertname: ScalwsCertificateExpiring, eval_time: 7m, exp_alerts: []}
 - name: a controller renews late
   interval: 1m
@@ -156,9 +156,9 @@ tests:
     - exp_labels: {severity: warning, pod: a}
       exp_annotations:
         summary: The certificate of a was not renewed.
-        description: When it ends, so do pushes. The log of that pod says why.
+        description: Pushes stop when it expires. Check that pod's log.
   - {alertname: ScalwsCertificateExpiring, eval_time: 7m, exp_alerts: []}
-- name: the authority is replaced late, and 0 is no date
+- name: the CA is rotated late, and a timestamp of 0 is ignored
   interval: 1m
   input_series:
   - {series: 'scalws_controller_ca_expiration_timestamp_seconds{pod="a"}', values: 1200000x6 31536000}
@@ -170,10 +170,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        summary: The authority that signs proxies was not replaced.
-        description: When it ends, so do all pushes. The log of the leader says why.
+        summary: The CA that signs agent certificates was not rotated.
+        description: All pushes stop when it expires. Check the leader's log.
   - {alertname: ScalwsCAExpiring, eval_time: 7m, exp_alerts: []}
-- name: a tenth of the requests fails, and a fleet with hardly any is left alone
+- name: a tenth of the requests fails, and a fleet with hardly any does not fire
   interval: 1m
   input_series:
   - {series: 'scalwsd_requests_total{fleet="a/b",code="5xx"}', values: 0+60x15 900x9}
@@ -186,8 +186,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b}
       exp_annotations:
-        summary: Fleet a/b answers 10% of requests with 5xx.
-        description: Errors of backends count too. The access log names the hosts.
+        summary: Fleet a/b fails 10% of requests with 5xx.
+        description: This includes backend errors. The access log names the hosts.
   - {alertname: ScalwsProxyErrors, eval_time: 22m, exp_alerts: []}
 - name: the certificate of a host is renewed late
   interval: 1m

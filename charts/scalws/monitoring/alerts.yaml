@@ -1,59 +1,59 @@
-# Alerting rules for Prometheus. What to do about each: docs/guides/monitoring.md.
+# Alerting rules for Prometheus. Runbooks: docs/guides/monitoring.md.
 groups:
 - name: scalws
   rules:
-  # Without the state and the controller among its labels, so that the alert stays the same one when they change.
+  # Drops the state and controller labels, so that the alert survives a state change or a failover.
   - alert: ScalwsProxyStuck
     expr: max by (fleet, pod, node) (label_replace(scalws_controller_agent_stuck, "pod", "$1", "agent", "(.+)")) > 0
     for: 30s
     labels: {severity: warning}
     annotations:
       summary: Proxy {{ $labels.pod }}{{ with $labels.node }} on node {{ . }}{{ end }} of fleet {{ $labels.fleet }} is not current.
-      description: It may serve old routes and endpoints. `scalwsctl agents` says why.
-  # A share, so that a fleet that is scaled to nothing is left alone.
+      description: It may serve old routes and endpoints. Run `scalwsctl agents`.
+  # A ratio, so that a fleet scaled to zero does not fire.
   - alert: ScalwsFleetStuck
     expr: sum by (fleet) (scalws_controller_agents{state=~"current|not_live"}) / sum by (fleet) (scalws_controller_agents) == 0
     for: 2m
     labels: {severity: critical}
     annotations:
-      summary: No proxy of fleet {{ $labels.fleet }} takes changes.
-      description: They serve what they had. `scalwsctl agents` says why.
+      summary: No proxy of fleet {{ $labels.fleet }} is applying changes.
+      description: They serve their last configuration. Run `scalwsctl agents`.
   - alert: ScalwsPushSlow
     expr: histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket[5m]))) > 1
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: Changes of {{ $labels.lane }} take over a second to be live in fleet {{ $labels.fleet }}.
-      description: The dashboard shows in which stage.
+      summary: Changes of {{ $labels.lane }} take over a second to become live in fleet {{ $labels.fleet }}.
+      description: The dashboard shows the slow stage.
   - alert: ScalwsNoLeader
     expr: (sum(scalws_controller_leader) or vector(0)) == 0
     for: 2m
     labels: {severity: critical}
     annotations:
-      summary: No controller leads, or the leader is not scraped.
-      description: Proxies serve what they had, and new ones wait. Run `scalwsctl check`.
+      summary: No controller is the leader, or the leader is not scraped.
+      description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - alert: ScalwsUpdatesPaused
     expr: max(scalws_controller_updates_paused and scalws_controller_leader == 1) > 0
     for: 2m
     labels: {severity: critical}
     annotations:
-      summary: So many objects vanished at once that the controller holds changes back.
-      description: If that was meant, run `scalwsctl confirm`.
+      summary: The controller detected a mass deletion and paused updates.
+      description: If the deletion is intended, run `scalwsctl confirm`.
   - alert: ScalwsWatchFailing
     expr: max by (kind) (scalws_controller_watches{state=~"waiting|listing"}) > 0
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: A controller cannot follow the objects of kind {{ $labels.kind }}.
+      summary: A controller cannot watch objects of kind {{ $labels.kind }}.
       description: It does not see their changes. Run `scalwsctl check`.
   - alert: ScalwsStatusBehind
     expr: max(scalws_controller_status_queue_depth) > 0
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: Statuses and Events have been waiting to be written for half an hour.
-      description: What kubectl shows may be old; serving is not affected. Run `scalwsctl check`.
-  # Four hours. They last 24 by default, and are renewed at half of that.
+      summary: The status and Event write queue has not drained for 30 minutes.
+      description: Object status may be stale; traffic is not affected. Run `scalwsctl check`.
+  # Four hours. Certificates are valid for 24 h by default and are renewed after 12 h.
   - alert: ScalwsCertificateExpiring
     expr: |-
       min by (namespace, pod, instance) (
@@ -63,15 +63,15 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: The certificate of {{ or $labels.pod $labels.instance }} was not renewed.
-      description: When it ends, so do pushes. The log of that pod says why.
-  # Two weeks. It lasts a year by default, and is replaced at half of that.
+      description: Pushes stop when it expires. Check that pod's log.
+  # Two weeks. The CA is valid for a year by default and is rotated after six months.
   - alert: ScalwsCAExpiring
     expr: min(scalws_controller_ca_expiration_timestamp_seconds > 0) - time() < 1209600
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: The authority that signs proxies was not replaced.
-      description: When it ends, so do all pushes. The log of the leader says why.
+      summary: The CA that signs agent certificates was not rotated.
+      description: All pushes stop when it expires. Check the leader's log.
   - alert: ScalwsHostCertificateExpiring
     expr: max by (state) (scalws_controller_tls_certificates{state!="valid"}) > 0
     for: 5m
@@ -79,12 +79,12 @@ groups:
     annotations:
       summary: Hosts are served with {{ $labels.state }} certificates.
       description: Renew them. `scalwsctl status` names the Secrets.
-  # From one request a second on: below that a single failure is a large share.
+  # Requires one request per second; below that, a single failure dominates the ratio.
   - alert: ScalwsProxyErrors
     expr: |-
       sum by (fleet) (rate(scalwsd_requests_total{code="5xx"}[5m])) / (sum by (fleet) (rate(scalwsd_requests_total[5m])) >= 1) > 0.05
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: Fleet {{ $labels.fleet }} answers {{ $value | humanizePercentage }} of requests with 5xx.
-      description: Errors of backends count too. The access log names the hosts.
+      summary: Fleet {{ $labels.fleet }} fails {{ $value | humanizePercentage }} of requests with 5xx.
+      description: This includes backend errors. The access log names the hosts.

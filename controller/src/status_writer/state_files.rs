@@ -63,7 +63,7 @@ pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, saved_counts:
         let is_stale = (path.is_some() && written != Some(*changed.borrow())) || is_unsaved;
         tokio::select! {
             gone = changed.changed() => if gone.is_err() { return },
-            () = tokio::time::sleep_until(next), if is_stale = (path.is_some() && written != Some(*changed.borrow())) || is_unsaved; //X> {}
+            () = tokio::time::sleep_until(next), if is_stale => {}
         }
     }
 }

@@ -1,15 +1,15 @@
-//! What a controller says of what is live: the types of its status API, for who answers and who asks.
+//! Defines the request and response types of the controller's status API.
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
-//! | `GET /v1/status` | [`Document`]: everything, as long as the world is large |
-//! | `GET /v1/overview` | [`Overview`]: fleets, agents and the first objects in trouble |
+//! | `GET /v1/status` | [`Document`]: the full status, which grows with the cluster |
+//! | `GET /v1/overview` | [`Overview`]: fleets, agents and the first objects with warnings |
 //! | `GET /v1/objects/KIND/NAMESPACE/NAME` | [`Why`], or 404 with a [`Failure`] |
 //! | `GET /v1/hosts/NAME` | [`Excerpts`], or 503 when they changed while they were read |
-//! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitResponse`]: 200 live, 408 time is up, 409 held |
+//! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitResponse`]: 200 live, 408 timeout, 409 updates paused |
 //!
-//! Only the leader hears the agents: a follower answers the last three with 421 and a [`Failure`]. Keys that are missing read as
-//! their default and unknown ones are left out, so that neighbouring releases understand each other.
+//! A follower responds to the last three with 421 and a [`Failure`]. In responses, missing keys take their default and
+//! unknown keys are ignored, so that adjacent releases are compatible.
 
 mod certificate;
 mod fleet;

@@ -1,6 +1,6 @@
-// Makes elements, and brings shown ones up to date in place. No string is ever parsed as markup.
+// Creates DOM elements and updates them in place. No string is ever parsed as markup.
 
-/** An element. Strings and numbers among the children become text; false, null, undefined and "" are left out. */
+/** Creates an element. Strings and numbers among the children become text; false, null, undefined and "" are left out. */
 export function element(tag, attributes, ...children) {
   const made = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
@@ -8,7 +8,7 @@ export function element(tag, attributes, ...children) {
   return made;
 }
 
-/** Nodes by what identifies them among their siblings: `data-key`, else their tag and how many such came before. */
+/** Indexes sibling nodes by tag, `data-key` and occurrence. */
 function identify(nodes) {
   const counts = new Map();
   return new Map([...nodes].map((node) => {
@@ -18,7 +18,7 @@ function identify(nodes) {
   }));
 }
 
-/** Gives `parent` these children, touching only what differs: focus, selection and a screen reader's place stay. */
+/** Sets the children of `parent` with minimal changes, preserving focus, selection and screen reader position. */
 export function update(parent, children) {
   const shown = identify(parent.childNodes);
   const wanted = identify(children);
@@ -27,7 +27,7 @@ export function update(parent, children) {
   for (const [key, model] of wanted) {
     const node = shown.get(key) ?? model;
     if (!node.isEqualNode(model)) adopt(node, model);
-    // Moving a node takes the focus from it, so the others move around that one.
+    // Moving a node would drop its focus, so move the others instead.
     if (node === next || node.contains(document.activeElement)) next = node.nextSibling;
     else parent.insertBefore(node, next);
   }
@@ -38,7 +38,7 @@ function adopt(node, model) {
     node.data = model.data;
     return;
   }
-  // Whether details are open is the reader's choice.
+  // Keep <details> open or closed as the user left it.
   for (const name of node.getAttributeNames()) if (name !== "open" && !model.hasAttribute(name)) node.removeAttribute(name);
   for (const { name, value } of model.attributes) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
   update(node, model.childNodes);

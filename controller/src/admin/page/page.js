@@ -1,20 +1,20 @@
-// Asks the controller every second for what the address names, shows it, and says when what is shown is old.
+// Polls the status API for the view in the URL, renders it and flags stale data.
 
 import { element as el, update } from "./dom.js";
 import { encode, follower, overview, why } from "./views.js";
 
 const INTERVAL_MS = 1000;
-/** Without an answer in this time the page is stale. */
-const PATIENCE_MS = 3000;
+/** The request timeout, after which the page is marked stale. */
+const TIMEOUT_MS = 3000;
 const part = (id) => document.getElementById(id);
 
-/** When the answer came that is shown, for people; empty before the first. */
-let answeredAt = "";
+/** The formatted time of the displayed response; empty before the first. */
+let updatedAt = "";
 let paused = false;
-/** Ends the polling that is under way. */
+/** Cancels the current polling loop. */
 let polling = new AbortController();
 
-/** The object that the address names, or "" for the overview. */
+/** Returns the object in the URL fragment, or "" for the overview. */
 function reference() {
   const named = location.hash.slice("#/".length);
   try {
@@ -24,33 +24,33 @@ function reference() {
   }
 }
 
-async function ask(object) {
+async function fetchView(object) {
   const response = await fetch(object ? `v1/objects/${encode(object)}` : "v1/overview", {
     cache: "no-store",
-    signal: AbortSignal.timeout(PATIENCE_MS),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   });
   if (response.ok) return (object ? why : overview)(await response.json());
   if (response.status === 421) return follower((await response.json()).error);
   if (response.status !== 404) throw new Error(`HTTP ${response.status}`);
-  return { verdict: { tone: "warn", title: "Not found", detail: (await response.json()).error }, sections: [] };
+  return { banner: { tone: "warn", title: "Not found", detail: (await response.json()).error }, sections: [] };
 }
 
-/** Shows a view. One without sections leaves the last ones, marked as old. */
-function show({ verdict, sections }) {
+/** Renders a view. Without sections, the previous ones stay and are marked stale. */
+function show({ banner, sections }) {
   const focused = document.activeElement;
-  part("verdict").className = verdict.tone;
-  update(part("verdict"), [el("strong", {}, verdict.title), el("p", {}, verdict.detail)]);
-  document.title = `${verdict.title} · ${reference() || "ScalWS"}`;
+  part("banner").className = banner.tone;
+  update(part("banner"), [el("strong", {}, banner.title), el("p", {}, banner.detail)]);
+  document.title = `${banner.title} · ${reference() || "ScalWS"}`;
   part("view").classList.toggle("old", !sections);
   if (!sections) return;
-  answeredAt = new Date().toLocaleTimeString("en-GB");
-  part("updated").textContent = `Updated ${answeredAt}`;
+  updatedAt = new Date().toLocaleTimeString("en-GB");
+  part("updated").textContent = `Updated ${updatedAt}`;
   update(part("view"), sections);
   if (!focused.isConnected) part("title").focus({ preventScroll: true });
 }
 
 function old(tone, title, cause = "") {
-  return { verdict: { tone, title, detail: `${answeredAt && `What is shown is from ${answeredAt}.`} ${cause}` } };
+  return { banner: { tone, title, detail: `${updatedAt && `Showing data from ${updatedAt}.`} ${cause}` } };
 }
 
 async function poll() {
@@ -58,22 +58,22 @@ async function poll() {
   polling = new AbortController();
   const { signal } = polling;
   part("pause").textContent = paused ? "Resume" : "Pause";
-  // Browsers slow the timers of a hidden tab down, and its title must not go on saying that all is well.
+  // Browsers throttle timers in hidden tabs, so the title could otherwise show an outdated state.
   if (paused || document.hidden) return show(old("", "Updates are paused"));
   while (!signal.aborted) {
-    const stale = (error) => old("bad", "Stale: the controller does not answer", `Trying again (${error.message}).`);
-    const view = await ask(reference()).catch(stale);
+    const stale = (error) => old("bad", "Stale: the controller is not responding", `Trying again (${error.message}).`);
+    const view = await fetchView(reference()).catch(stale);
     if (!signal.aborted) show(view);
     await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
   }
 }
 
 function enter() {
-  [answeredAt, paused] = ["", false];
+  [updatedAt, paused] = ["", false];
   part("title").textContent = reference() || "Status";
   part("back").hidden = !reference();
   part("view").replaceChildren();
-  show(old("", "Asking the controller"));
+  show(old("", "Loading"));
   poll();
 }
 

@@ -1,13 +1,13 @@
-// What the answers of the status API (crate `status`) look like: each view gives a verdict and the sections below it.
+// Renders status API responses (crate `status`) as a banner and a list of sections.
 
 import { element as el } from "./dom.js";
 
-/** Among more proxies than this, those that are well are folded away. */
+/** With more proxies than this, the healthy ones are collapsed. */
 const UNFOLDED = 5;
-/** How many proxies a verdict names. */
+/** The maximum number of proxies named in the banner. */
 const NAMED = 3;
 const TONES = { current: "good", lagging: "warn", not_live: "warn" };
-const SERVED = { partly: "Not served as written", refused: "Refused", "not ours": "Not of a class of this controller" };
+const SERVED = { partly: "Not served as written", refused: "Rejected", "not ours": "Belongs to another controller" };
 
 /** `Kind/namespace/name` as part of a URL. */
 export const encode = (reference) => reference.split("/").map(encodeURIComponent).join("/");
@@ -36,20 +36,20 @@ function table(label, columns, rows) {
     el("tbody", {}, rows.map(({ key, cells }) => el("tr", { role: "row", "data-key": key }, cells.map(cell)))));
 }
 
-/** Those in trouble first, and never folded away. */
+/** Lists unhealthy proxies first and never collapses them. */
 function proxies(label, columns, rows) {
-  const [well, unwell] = [rows.filter((row) => row.well), rows.filter((row) => !row.well)];
-  if (rows.length === 0) return note("There is no proxy.");
-  if (rows.length <= UNFOLDED) return table(label, columns, [...unwell, ...well]);
-  const summary = `${count(well.length, "proxy", "proxies")} without trouble`;
+  const [healthy, unhealthy] = [rows.filter((row) => row.healthy), rows.filter((row) => !row.healthy)];
+  if (rows.length === 0) return note("No proxies.");
+  if (rows.length <= UNFOLDED) return table(label, columns, [...unhealthy, ...healthy]);
+  const summary = `${count(healthy.length, "proxy", "proxies")} without trouble`;
   return [
-    unwell.length > 0 && table(label, columns, unwell),
-    el("details", {}, el("summary", {}, summary), well.length > 0 && table(summary, columns, well)),
+    unhealthy.length > 0 && table(label, columns, unhealthy),
+    el("details", {}, el("summary", {}, summary), healthy.length > 0 && table(summary, columns, healthy)),
   ];
 }
 
 function agentRow(agent) {
-  const well = agent.state === "current";
+  const healthy = agent.state === "current";
   const objects = new Set(agent.refused.flatMap((refused) => refused.objects ?? []));
   const state = [
     badge(TONES[agent.state] ?? "bad", agent.state.replace("_", " ")),
@@ -57,21 +57,21 @@ function agentRow(agent) {
     ...[...objects].map((reference) => el("p", { "data-key": reference }, link(reference))),
   ];
   let lag = "–";
-  if (well && agent.lag_us !== undefined) lag = duration(agent.lag_us / 1000);
-  if (!well && agent.behind_us !== undefined) lag = `${duration(agent.behind_us / 1000)} behind`;
-  return { key: agent.name, well, cells: [[agent.name, agent.node && note(`on ${agent.node}`)], state, agent.applied || "–", lag] };
+  if (healthy && agent.lag_us !== undefined) lag = duration(agent.lag_us / 1000);
+  if (!healthy && agent.behind_us !== undefined) lag = `${duration(agent.behind_us / 1000)} behind`;
+  return { key: agent.name, healthy, cells: [[agent.name, agent.node && note(`on ${agent.node}`)], state, agent.applied || "–", lag] };
 }
 
 function fleetSection(fleet) {
   const rows = fleet.agents.map(agentRow);
   return section(`Fleet ${fleet.name}`,
-    note(`${rows.filter((row) => row.well).length} of ${rows.length} current · generation ${fleet.generation} · epoch ${fleet.epoch}`),
+    note(`${rows.filter((row) => row.healthy).length} of ${rows.length} current · generation ${fleet.generation} · epoch ${fleet.epoch}`),
     proxies(`Proxies of ${fleet.name}`, ["Proxy", "State", "Generation", "Push lag"], rows));
 }
 
 function troubleSection({ troubles, troubled }) {
   const item = (object) => el("li", { "data-key": object.ref },
-    // A file is no object that could be asked about.
+    // Files have no detail view.
     object.served ? link(object.ref) : object.ref,
     warnings(object).map((event) => reason(event.reason, event.message)));
   return section("Objects with warnings",
@@ -79,19 +79,19 @@ function troubleSection({ troubles, troubled }) {
     troubles.length > 0 ? el("ul", {}, troubles.map(item)) : note("None."));
 }
 
-/** It is read aloud whenever it changes, so it holds no time and no count that moves while all is well. */
-function overallVerdict({ fleets, paused, stale_reason, troubled }) {
+/** Screen readers announce every change, so the banner omits times and counts that change in normal operation. */
+function overallBanner({ fleets, paused, stale_reason, troubled }) {
   const agents = fleets.flatMap((fleet) => fleet.agents);
   const stuck = agents.filter((agent) => agent.state !== "current");
   const empty = fleets.filter((fleet) => fleet.agents.length === 0).map((fleet) => fleet.name);
-  if (paused) return { tone: "bad", title: "Changes are held back", detail: paused };
-  if (stale_reason) return { tone: "bad", title: "Changes may go unseen", detail: stale_reason };
+  if (paused) return { tone: "bad", title: "Mass deletion paused", detail: paused };
+  if (stale_reason) return { tone: "bad", title: "A watch is failing", detail: stale_reason };
   if (stuck.length > 0) {
     const names = stuck.slice(0, NAMED).map(({ name, node }) => (node ? `${name} on ${node}` : name)).join(", ");
     const more = stuck.length > NAMED ? ` and ${stuck.length - NAMED} more` : "";
     return { tone: "bad", title: `${count(stuck.length, "proxy is", "proxies are")} not current`, detail: names + more };
   }
-  if (agents.length === 0) return { tone: "warn", title: "There is no proxy", detail: "Nothing is known to be served." };
+  if (agents.length === 0) return { tone: "warn", title: "No proxies", detail: "Nothing is known to be served." };
   const remarks = [
     ...(troubled > 0 ? [`${count(troubled, "object has", "objects have")} a warning.`] : []),
     ...(empty.length > 0 ? [`No proxy in ${empty.join(", ")}.`] : []),
@@ -99,37 +99,37 @@ function overallVerdict({ fleets, paused, stale_reason, troubled }) {
   return { tone: remarks.length > 0 ? "warn" : "good", title: "Every proxy is current", detail: remarks.join(" ") || "No object has a warning." };
 }
 
-/** Of a controller that does not lead. */
+/** Renders the notice for a follower. */
 export function follower(detail) {
-  return { verdict: { tone: "warn", title: "This controller is a follower", detail }, sections: [] };
+  return { banner: { tone: "warn", title: "This controller is a follower", detail }, sections: [] };
 }
 
-/** Of `GET /v1/overview`. */
-export function overview(answer) {
-  if (!answer.leading) {
-    return follower(`Only the leader knows what is live. ${answer.leader ? `Open the page of ${answer.leader}.` : "No leader is known."}`);
+/** Renders `GET /v1/overview`. */
+export function overview(response) {
+  if (!response.leading) {
+    return follower(`Only the leader knows what is live. ${response.leader ? `Open the page of ${response.leader}.` : "No leader is known."}`);
   }
-  const about = note(`${count(answer.objects, "object", "objects")} · controller ${answer.version}`);
-  return { verdict: overallVerdict(answer), sections: [...answer.fleets.map(fleetSection), troubleSection(answer), about] };
+  const about = note(`${count(response.objects, "object", "objects")} · controller ${response.version}`);
+  return { banner: overallBanner(response), sections: [...response.fleets.map(fleetSection), troubleSection(response), about] };
 }
 
-function objectVerdict({ object, agents, live, stale_reason }) {
+function objectBanner({ object, agents, live, stale_reason }) {
   const where = `${agents.filter((agent) => agent.live).length} of ${count(agents.length, "proxy", "proxies")}`;
   const reasons = [...new Set(warnings(object).map((event) => event.reason))].join(", ");
-  if (stale_reason) return { tone: "warn", title: "The newest version may not be known", detail: stale_reason };
+  if (stale_reason) return { tone: "warn", title: "This status may be out of date", detail: stale_reason };
   if (live) return { tone: reasons ? "warn" : "good", title: `Live on ${where}`, detail: reasons };
   if (object.served === "full") return { tone: "bad", title: "Not live everywhere", detail: `Accepted, and live on ${where}.` };
   return { tone: object.served === "refused" ? "bad" : "warn", title: SERVED[object.served] ?? "Not served", detail: reasons };
 }
 
-/** Of `GET /v1/objects/KIND/NAMESPACE/NAME`. */
-export function why(answer) {
-  const { object, agents, backends, generation } = answer;
+/** Renders `GET /v1/objects/KIND/NAMESPACE/NAME`. */
+export function why(response) {
+  const { object, agents, backends, generation } = response;
   const list = (title, items) => items.length > 0 && section(title, el("ul", {}, items.map((item) => el("li", {}, item))));
-  const has = () => (object.served === "full" ? badge("good", "live") : badge("warn", "has what was accepted"));
+  const has = () => (object.served === "full" ? badge("good", "live") : badge("warn", "partly served"));
   const row = (at) => ({
     key: `${at.fleet}/${at.agent}`,
-    well: at.live,
+    healthy: at.live,
     cells: [
       [at.agent, at.node && note(`on ${at.node}`)],
       [at.live ? has() : badge("bad", "not live"), at.why && note(at.why)],
@@ -143,7 +143,7 @@ export function why(answer) {
     list("Conditions", object.conditions.map(condition)),
     agents.length > 0 && section("Proxies", proxies("Where it is live", ["Proxy", "State", "Fleet", "For at least"], agents.map(row))),
     list("Backends", backends.map(({ service, endpoints }) => reason(service, count(endpoints.length, "endpoint", "endpoints")))),
-    generation > 0 && note(`All of this is about metadata.generation ${generation}.`),
+    generation > 0 && note(`This status describes metadata.generation ${generation}.`),
   ];
-  return { verdict: objectVerdict(answer), sections: sections.filter(Boolean) };
+  return { banner: objectBanner(response), sections: sections.filter(Boolean) };
 }

@@ -57,7 +57,7 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     let more = vec!["--echo".to_owned(), format!("--status-page={port}")];
     let up = shop.up(&Options { replicas: 20, more, ..Options::default() })?;
     let mut browser = Browser::open(&format!("http://127.0.0.1:{port}/"))?;
-    browser.shows("#verdict", "Every proxy is current")?;
+    browser.shows("#banner", "Every proxy is current")?;
     browser.value("window.neverReloaded = true")?;
 
     // Updates must preserve the focus and expanded sections.
@@ -72,24 +72,24 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     let agent = up.find("scalws-agent", "replica-4")?;
     send(agent.pid, Signal::STOP)?;
     shop.write("shop/news.yaml", &ingress("shop", "news", "news.example.com", "web", 80))?;
-    let named = browser.shows("#verdict", "replica-4").and_then(|took| {
+    let named = browser.shows("#banner", "replica-4").and_then(|took| {
         eprintln!("the page names a stopped proxy after {took:.1?}");
         while_one_is_stopped(&mut browser, &shop, link)
     });
     send(agent.pid, Signal::CONT)?;
     named?;
-    browser.shows("#verdict", "Live on 20 of 20 proxies")?;
+    browser.shows("#banner", "Live on 20 of 20 proxies")?;
 
     let controller = up.find("scalws-controller", "")?;
     send(controller.pid, Signal::STOP)?;
-    let stale = browser.shows("#verdict", "Stale").and_then(|_| is_usable(&mut browser, "stale", &[]));
+    let stale = browser.shows("#banner", "Stale").and_then(|_| is_usable(&mut browser, "stale", &[]));
     send(controller.pid, Signal::CONT)?;
     stale?;
-    browser.shows("#verdict", "Live on")?;
+    browser.shows("#banner", "Live on")?;
     browser.tab_to("#pause")?;
     for verdict in ["Updates are paused", "Live on"] {
         browser.press("Enter")?;
-        browser.shows("#verdict", verdict)?;
+        browser.shows("#banner", verdict)?;
     }
 
     ensure!(browser.value("window.neverReloaded")? == true, "the page was loaded again");
@@ -118,7 +118,7 @@ fn while_one_is_stopped(browser: &mut Browser, shop: &Shop, link: &str) -> Resul
         browser.tab_to("input")?;
         browser.call("Input.insertText", json!({ "text": object }))?;
         browser.press("Enter")?;
-        browser.shows("#verdict", verdict)?;
+        browser.shows("#banner", verdict)?;
     }
     browser.shows("tbody tr", "replica-4").map(drop)
 }
@@ -133,10 +133,10 @@ fn the_page_is_opt_in_and_a_follower_shows_no_fleets() -> Result<()> {
     let without = fixture.runtime.block_on(get(STATUS[0], "localhost", "/"))?;
     ensure!(without.status == 404, "without --status-page: {without:?}");
     let mut browser = Browser::open(&format!("http://127.0.0.1:{}/#/Ingress/team/still", STATUS[1]))?;
-    browser.shows("#verdict", "This controller is a follower")?;
+    browser.shows("#banner", "This controller is a follower")?;
     browser.tab_to("#back")?;
     browser.press("Enter")?;
-    browser.shows("#verdict", "Only the leader knows")?;
+    browser.shows("#banner", "Only the leader knows")?;
     ensure!(browser.value("document.querySelector('#view').innerText")? == "", "a follower shows fleets");
     drop(fixture.controllers.remove(0));
     browser.shows("tbody tr", "on node-7").map(drop)

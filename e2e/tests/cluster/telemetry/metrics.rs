@@ -217,14 +217,23 @@ fn reconnect_storm(fixture: &TelemetryFixture) -> Result<()> {
 fn controller_failures(fixture: &mut TelemetryFixture) -> Result<()> {
     fixture.rises("scalws_controller_watch_restarts_total")?;
     fixture.rises("scalws_controller_status_lag_seconds_count")?;
+    // Block the temporary file of the object counts, then change a count.
+    let temporary = fixture.file("state/status/last.json.new");
+    until(LIMIT, "no write is in progress", || Ok(fs::create_dir(&temporary).is_ok()))?;
+    fixture.environment.plane.kubectl(&[
+        "create",
+        "service",
+        "clusterip",
+        "uncounted",
+        "--tcp=80",
+        "--namespace",
+        NAMESPACE,
+    ])?;
+    fixture.rises("scalws_controller_state_write_failures_total")?;
     fixture.controller.kill()?;
-    let statuses = fixture.file("state/status/objects.json");
-    fs::remove_file(&statuses)?;
-    fs::create_dir(&statuses)?;
     fixture.environment.plane.kubectl(&["delete", "ingresses", "--all", "--wait=false", "--namespace", NAMESPACE])?;
     fixture.controller.start_again()?;
     fixture.is("scalws_controller_updates_paused", 1)?;
-    fixture.rises("scalws_controller_state_write_failures_total")?;
     ensure!(fixture.sum("scalws_controller_agents")?.is_none(), "a controller that does not lead counts agents");
     Ok(())
 }
