@@ -15,7 +15,7 @@ use translate::FleetName;
 use crate::auth::Membership;
 use crate::fleets::convert;
 use crate::leader::epoch::Epochs;
-use crate::leader::leadership::Lead;
+use crate::leader::leadership::Leadership;
 use crate::pipeline::Publisher;
 use crate::report::{AgentEvent, Rejection};
 use crate::telemetry::metrics::Registry;
@@ -43,14 +43,14 @@ impl SentBytes {
 #[derive(Debug)]
 pub struct Sessions {
     publisher: Publisher,
-    lead: Lead,
+    lead: Leadership,
     membership: Option<Membership>,
     sent: SentBytes,
 }
 
 impl Sessions {
     /// Creates the handler. Without `membership`, a valid certificate is sufficient authorization.
-    pub fn new(publisher: Publisher, lead: Lead, membership: Option<Membership>, sent: SentBytes) -> Sessions {
+    pub fn new(publisher: Publisher, lead: Leadership, membership: Option<Membership>, sent: SentBytes) -> Sessions {
         Sessions { publisher, lead, membership, sent }
     }
 
@@ -68,8 +68,9 @@ impl Sessions {
 
     /// Before the initial sync the declarations are unknown, but sessions are parked and receive nothing.
     fn is_member(&self, agent: &AgentIdentity) -> bool {
-        let holds =
-            |membership: &Membership| membership.holds(agent, Instant::now()) || !self.publisher.fleets.is_published();
+        let holds = |membership: &Membership| {
+            membership.is_member(agent, Instant::now()) || !self.publisher.fleets.is_published()
+        };
         self.membership.as_ref().is_none_or(holds)
     }
 

@@ -85,7 +85,7 @@ async fn ready(State(api): State<Api>) -> impl IntoResponse {
         false => (StatusCode::SERVICE_UNAVAILABLE, "the initial sync is not complete\n"),
     };
     let paused = api.status.report.read(|report| report.paused().map(|why| format!("paused: {why}\n")));
-    (code, format!("{first}{}{}", paused.unwrap_or_default(), api.watches.troubles()))
+    (code, format!("{first}{}{}", paused.unwrap_or_default(), api.watches.errors()))
 }
 
 async fn metrics(State(api): State<Api>) -> impl IntoResponse {
@@ -193,7 +193,7 @@ fn agents(report: &Report) -> Value {
 impl Api {
     /// Describes the first failing watch.
     fn watch_error(&self) -> Option<String> {
-        self.watches.troubles().lines().next().map(str::to_owned)
+        self.watches.errors().lines().next().map(str::to_owned)
     }
 
     fn paused(&self, message: &str) -> Response {

@@ -1,8 +1,9 @@
 //! Starts the process: its log, then the way it was told to run.
 
+mod authenticator;
 pub(crate) mod metrics;
-mod replica;
 mod service;
+mod startup;
 
 use std::process::ExitCode;
 
@@ -16,7 +17,7 @@ pub fn run(args: &Args) -> ExitCode {
         LogFormat::Text => process::logging::Format::Text,
         LogFormat::Json => process::logging::Format::Json,
     };
-    process::logging::start(format, LOGGED);
+    process::logging::start(format, DEFAULT_LOG_FILTER);
     match start(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -28,15 +29,15 @@ pub fn run(args: &Args) -> ExitCode {
 
 /// What is logged when nobody asks for something else. The client of the API server would call each request without an answer an
 /// error, several a second while there is no API server; whoever sends a request says it once.
-const LOGGED: &str = "info,kube_client::client::builder=off";
+const DEFAULT_LOG_FILTER: &str = "info,kube_client::client::builder=off";
 
 fn start(args: &Args) -> anyhow::Result<()> {
     process::hardening::disable_core_dumps().context("core dumps cannot be forbidden")?;
     if args.http == args.https {
         bail!("--http and --https are both {}; a proxy needs a port for each", args.http);
     }
-    if let (SourceKind::Cluster, Some(folder)) = (args.source, &args.manifests) {
-        bail!("--manifests {} is not read with --source cluster; give one of them", folder.display());
+    if let (SourceKind::Cluster, Some(directory)) = (args.source, &args.manifests) {
+        bail!("--manifests {} is not read with --source cluster; give one of them", directory.display());
     }
     if args.supervised {
         process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)
@@ -48,5 +49,5 @@ fn start(args: &Args) -> anyhow::Result<()> {
              --ca-secret NAMESPACE/NAME, or let `scalwsctl up` start the controller for a folder of manifests"
         );
     }
-    replica::run(args)
+    startup::run(args)
 }

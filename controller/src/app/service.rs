@@ -18,7 +18,7 @@ use crate::args::{Args, SourceKind};
 use crate::auth::Membership;
 use crate::ca::server_certificate;
 use crate::deletion_guard::SavedCounts;
-use crate::leader::leadership::Lead;
+use crate::leader::leadership::Leadership;
 use crate::pipeline::{Publisher, Worker, WorkerHandle};
 use crate::report::ProxyPod;
 use crate::sessions::Sessions;
@@ -98,16 +98,16 @@ impl Service {
     /// Why it could not go on.
     pub(crate) async fn run<R: enroll::Authenticator>(
         self,
-        authority: Arc<ArcSwap<Ca>>,
+        ca: Arc<ArcSwap<Ca>>,
         authenticator: R,
         (enroll_listener, push_listener): (TcpListener, TcpListener),
-        lead: Lead,
+        lead: Leadership,
         membership: Option<Membership>,
-        ended: impl Future<Output = anyhow::Result<&'static str>>,
+        shutdown: impl Future<Output = &'static str>,
     ) -> anyhow::Result<()> {
         let Service { publisher, metrics, registry, worker, worker_end, saved_counts, socket, probes, status, args } =
             self;
-        let (enroll_tls, push_tls) = server_certificate::slots(&authority.load(), &metrics.server_expiry)?;
+        let (enroll_tls, push_tls) = server_certificate::slots(&ca.load(), &metrics.server_expiry)?;
         let api = admin::Api {
             status: publisher.status(),
             watches: metrics.watches,
@@ -119,8 +119,8 @@ impl Service {
                 false => "scalwsctl confirm".to_owned(),
             },
         };
-        let probed = OptionFuture::from(probes.map(|listener| admin::serve_probes(listener, api.clone())));
-        let asked =
+        let probe_server = OptionFuture::from(probes.map(|listener| admin::serve_probes(listener, api.clone())));
+        let status_server =
             OptionFuture::from(status.map(|listener| admin::serve_status(listener, args.supervised, api.clone())));
         let stop = CancellationToken::new();
         let enrollment = enroll::serve(
@@ -128,7 +128,7 @@ impl Service {
             Arc::clone(&enroll_tls),
             accept::Limits::default(),
             enroll::Rate::default(),
-            Arc::clone(&authority),
+            Arc::clone(&ca),
             authenticator,
             stop.clone().cancelled_owned(),
         );
@@ -144,7 +144,7 @@ impl Service {
         let statuses =
             status_writer::state_files::run(publisher.status(), status_file, saved_counts, metrics.state_failures);
         let why = tokio::select! {
-            ended = ended => ended,
+            reason = shutdown => Ok(reason),
             end = worker_end => match end {
                 Ok(Ok(())) => Ok("the pipeline ended"),
                 Ok(Err(error)) => Err(anyhow!(error).context("the pipeline")),
@@ -154,15 +154,15 @@ impl Service {
             end = push => Err(end.err().map_or_else(|| anyhow!("the push ended"), anyhow::Error::from)),
             () = admin::serve(socket, api) => Err(anyhow!("the local API ended")),
             never = publisher.report.check_health_periodically() => match never {},
-            Some(()) = asked => Err(anyhow!("the listener for the status ended")),
-            Some(()) = probed => Err(anyhow!("the listener for probes ended")),
+            Some(()) = status_server => Err(anyhow!("the listener for the status ended")),
+            Some(()) = probe_server => Err(anyhow!("the listener for probes ended")),
             () = statuses => Err(anyhow!("the status writer ended")),
-            error = server_certificate::renew(&authority, &enroll_tls, &push_tls, &metrics.server_expiry) => Err(error),
+            error = server_certificate::renew(&ca, &enroll_tls, &push_tls, &metrics.server_expiry) => Err(error),
         };
         stop.cancel();
         // A file that is left behind is replaced at the next start.
         let _ = std::fs::remove_file(&args.socket);
-        tracing::info!(why = why?, "controller stops");
+        tracing::info!(reason = why?, "controller stops");
         Ok(())
     }
 }

@@ -23,7 +23,7 @@ const NODE_NAME: &str = "authentication.kubernetes.io/node-name";
 /// Why a token proves nobody. The words are fixed, and the caller hears none of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the message says it")]
-pub enum Refusal {
+pub enum Rejection {
     #[error("the API server does not know the token, or it has expired")]
     NotAuthenticated,
     #[error("the token is not for the audience {AUDIENCE}")]
@@ -54,37 +54,37 @@ pub enum Refusal {
     Unavailable,
 }
 
-impl Refusal {
+impl Rejection {
     /// The value of the label `result` in the metrics.
     pub fn label(self) -> &'static str {
         match self {
-            Refusal::NotAuthenticated => "not_authenticated",
-            Refusal::Audience => "audience",
-            Refusal::NotServiceAccount => "not_service_account",
-            Refusal::NotPodBound => "not_pod_bound",
-            Refusal::NoPod => "no_pod",
-            Refusal::PodEnded => "pod_ended",
-            Refusal::OtherServiceAccount => "other_service_account",
-            Refusal::OtherNode => "other_node",
-            Refusal::NoWorkload => "no_workload",
-            Refusal::NotDeclared => "not_declared",
-            Refusal::Ambiguous => "ambiguous",
-            Refusal::NoConsent => "no_consent",
-            Refusal::Throttled => "throttled",
-            Refusal::Unavailable => "unavailable",
+            Rejection::NotAuthenticated => "not_authenticated",
+            Rejection::Audience => "audience",
+            Rejection::NotServiceAccount => "not_service_account",
+            Rejection::NotPodBound => "not_pod_bound",
+            Rejection::NoPod => "no_pod",
+            Rejection::PodEnded => "pod_ended",
+            Rejection::OtherServiceAccount => "other_service_account",
+            Rejection::OtherNode => "other_node",
+            Rejection::NoWorkload => "no_workload",
+            Rejection::NotDeclared => "not_declared",
+            Rejection::Ambiguous => "ambiguous",
+            Rejection::NoConsent => "no_consent",
+            Rejection::Throttled => "throttled",
+            Rejection::Unavailable => "unavailable",
         }
     }
 
     /// Whether the same token will be refused again, whatever happens in the cluster.
-    pub fn is_of_the_token(self) -> bool {
-        use Refusal::{Audience, NotAuthenticated, NotPodBound, NotServiceAccount};
+    pub fn is_permanent(self) -> bool {
+        use Rejection::{Audience, NotAuthenticated, NotPodBound, NotServiceAccount};
         matches!(self, NotAuthenticated | Audience | NotServiceAccount | NotPodBound)
     }
 }
 
 /// What a token says that the API server vouches for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Bound {
+pub struct BoundToken {
     /// The namespace of the service account, and so of the pod.
     pub namespace: String,
     /// The service account.
@@ -109,47 +109,48 @@ pub fn claimed(token: &str) -> Option<(String, String)> {
 ///
 /// # Errors
 /// When it does not vouch for a token of ours that is bound to a pod.
-pub fn bound(status: &TokenReviewStatus) -> Result<Bound, Refusal> {
+pub fn bound(status: &TokenReviewStatus) -> Result<BoundToken, Rejection> {
     if status.authenticated != Some(true) || status.error.as_ref().is_some_and(|error| !error.is_empty()) {
-        return Err(Refusal::NotAuthenticated);
+        return Err(Rejection::NotAuthenticated);
     }
     // An authenticator that knows nothing of audiences leaves this empty: the token is then for the API server.
     if !status.audiences.iter().flatten().any(|audience| audience == AUDIENCE) {
-        return Err(Refusal::Audience);
+        return Err(Rejection::Audience);
     }
-    let user = status.user.as_ref().ok_or(Refusal::NotServiceAccount)?;
+    let user = status.user.as_ref().ok_or(Rejection::NotServiceAccount)?;
     let name = user.username.as_deref().and_then(|name| name.strip_prefix("system:serviceaccount:"));
-    let (namespace, service_account) = name.and_then(|name| name.split_once(':')).ok_or(Refusal::NotServiceAccount)?;
+    let (namespace, service_account) =
+        name.and_then(|name| name.split_once(':')).ok_or(Rejection::NotServiceAccount)?;
     if !is_name(namespace) || !is_name(service_account) {
-        return Err(Refusal::NotServiceAccount);
+        return Err(Rejection::NotServiceAccount);
     }
     let extra = |key: &str| match user.extra.as_ref()?.get(key)?.as_slice() {
         [value] if is_name(value) => Some(value.clone()),
         _ => None,
     };
-    let (pod, uid) = extra(POD_NAME).zip(extra(POD_UID)).ok_or(Refusal::NotPodBound)?;
+    let (pod, uid) = extra(POD_NAME).zip(extra(POD_UID)).ok_or(Rejection::NotPodBound)?;
     let (namespace, service_account) = (namespace.to_owned(), service_account.to_owned());
-    Ok(Bound { namespace, service_account, pod, uid, node: extra(NODE_NAME) })
+    Ok(BoundToken { namespace, service_account, pod, uid, node: extra(NODE_NAME) })
 }
 
 /// Whether the pod, as the API server has it now, is the one that the token is bound to, and alive. Gives its controller.
 ///
 /// # Errors
 /// When it is another one, none, or on its way out.
-pub fn controller_of(bound: &Bound, pod: Option<&Pod>) -> Result<OwnerReference, Refusal> {
-    let pod = pod.filter(|pod| pod.metadata.uid.as_deref() == Some(&*bound.uid)).ok_or(Refusal::NoPod)?;
+pub fn controller_of(bound: &BoundToken, pod: Option<&Pod>) -> Result<OwnerReference, Rejection> {
+    let pod = pod.filter(|pod| pod.metadata.uid.as_deref() == Some(&*bound.uid)).ok_or(Rejection::NoPod)?;
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     if pod.metadata.deletion_timestamp.is_some() || matches!(phase, Some("Succeeded" | "Failed")) {
-        return Err(Refusal::PodEnded);
+        return Err(Rejection::PodEnded);
     }
-    let spec = pod.spec.as_ref().ok_or(Refusal::NoPod)?;
+    let spec = pod.spec.as_ref().ok_or(Rejection::NoPod)?;
     if spec.service_account_name.as_deref() != Some(&*bound.service_account) {
-        return Err(Refusal::OtherServiceAccount);
+        return Err(Rejection::OtherServiceAccount);
     }
-    if let (Some(said), Some(node)) = (&bound.node, &spec.node_name)
-        && said != node
+    if let (Some(reported), Some(node)) = (&bound.node, &spec.node_name)
+        && reported != node
     {
-        return Err(Refusal::OtherNode);
+        return Err(Rejection::OtherNode);
     }
     controller(&pod.metadata)
 }
@@ -158,12 +159,12 @@ pub fn controller_of(bound: &Bound, pod: Option<&Pod>) -> Result<OwnerReference,
 ///
 /// # Errors
 /// When nobody controls it, or somebody else.
-pub fn controller(metadata: &ObjectMeta) -> Result<OwnerReference, Refusal> {
+pub fn controller(metadata: &ObjectMeta) -> Result<OwnerReference, Rejection> {
     let mut owners = metadata.owner_references.iter().flatten().filter(|owner| owner.controller == Some(true));
-    let owner = owners.next().filter(|owner| owner.api_version == "apps/v1").ok_or(Refusal::NoWorkload)?;
+    let owner = owners.next().filter(|owner| owner.api_version == "apps/v1").ok_or(Rejection::NoWorkload)?;
     // The API server lets no object have two.
     if owners.next().is_some() || !is_name(&owner.name) {
-        return Err(Refusal::NoWorkload);
+        return Err(Rejection::NoWorkload);
     }
     Ok(owner.clone())
 }
@@ -182,18 +183,18 @@ pub fn workload_kind(owner: &OwnerReference) -> Option<WorkloadKind> {
 ///
 /// # Errors
 /// When it is none's, several fleets', or one that no class names.
-pub fn fleet(declared: &Declared, namespace: &str, kind: WorkloadKind, name: &str) -> Result<FleetName, Refusal> {
+pub fn fleet(declared: &Declared, namespace: &str, kind: WorkloadKind, name: &str) -> Result<FleetName, Rejection> {
     let mut fleets = declared.fleets.iter().filter(|(fleet, declaration)| {
         let workload = declaration.workload.as_ref();
         *fleet.namespace == *namespace
             && workload.is_some_and(|workload| workload.kind == kind && workload.name == name)
     });
-    let (fleet, declaration) = fleets.next().ok_or(Refusal::NotDeclared)?;
+    let (fleet, declaration) = fleets.next().ok_or(Rejection::NotDeclared)?;
     if fleets.next().is_some() {
-        return Err(Refusal::Ambiguous);
+        return Err(Rejection::Ambiguous);
     }
     if !declaration.consented {
-        return Err(Refusal::NoConsent);
+        return Err(Rejection::NoConsent);
     }
     Ok(fleet.clone())
 }

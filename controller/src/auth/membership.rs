@@ -6,7 +6,7 @@ use std::time::Instant;
 use pki::AgentIdentity;
 use tokio::sync::watch;
 
-use super::presence::Presence;
+use super::pod_index::PodIndex;
 use crate::fleets::convert;
 use crate::fleets::declared::{Declared, Workload};
 
@@ -14,22 +14,22 @@ use crate::fleets::declared::{Declared, Workload};
 #[derive(Clone, Debug)]
 pub struct Membership {
     declared: watch::Receiver<Arc<Declared>>,
-    presence: Arc<Presence>,
+    pod_index: Arc<PodIndex>,
 }
 
 impl Membership {
     /// As these have it.
-    pub fn new(declared: watch::Receiver<Arc<Declared>>, presence: Arc<Presence>) -> Membership {
-        Membership { declared, presence }
+    pub fn new(declared: watch::Receiver<Arc<Declared>>, pod_index: Arc<PodIndex>) -> Membership {
+        Membership { declared, pod_index }
     }
 
     /// Whether its fleet is declared with the workload that it was proven to be of, a class names the fleet, and its pod is there.
-    pub fn holds(&self, agent: &AgentIdentity, now: Instant) -> bool {
+    pub fn is_member(&self, agent: &AgentIdentity, now: Instant) -> bool {
         let declared = self.declared.borrow();
         let declaration = declared.get(&convert::fleet_name(&agent.fleet));
         let is_of = |workload: &Workload| agent.workload == workload.to_string();
         declaration.is_some_and(|declaration| declaration.workload.as_ref().is_some_and(is_of) && declaration.consented)
-            && self.presence.is_there(&agent.fleet.namespace, &agent.uid, now)
+            && self.pod_index.contains(&agent.fleet.namespace, &agent.uid, now)
     }
 }
 
@@ -44,7 +44,7 @@ mod tests {
     use crate::fleets::declared::WorkloadKind;
 
     #[test]
-    fn whoever_lost_its_pod_its_workload_its_fleet_or_its_class_is_no_proxy_any_more() {
+    fn membership_requires_the_pod_workload_fleet_and_class() {
         let now = Instant::now();
         let fleet = FleetName::new("proxies", "edge");
         let named = |name: &str| Some(Workload { kind: WorkloadKind::Deployment, name: name.to_owned() });
@@ -54,23 +54,23 @@ mod tests {
             Arc::new(Declared::new([(fleet.clone(), workload)], &named))
         };
         let sender = watch::Sender::new(of(workload.clone(), true));
-        let presence = Arc::new(Presence::default());
-        let membership = Membership::new(sender.subscribe(), Arc::clone(&presence));
+        let pod_index = Arc::new(PodIndex::default());
+        let membership = Membership::new(sender.subscribe(), Arc::clone(&pod_index));
         let agent = AgentIdentity::new(FleetId::new("proxies", "edge"), "edge-1", "u-1").expect("a valid name");
         let agent = agent.of_workload("Deployment/edge");
-        assert!(!membership.holds(&agent, now), "nobody has seen its pod");
-        presence.listed("proxies", [("u-1".to_owned(), None)], now);
-        assert!(membership.holds(&agent, now));
+        assert!(!membership.is_member(&agent, now), "nobody has seen its pod");
+        pod_index.listed("proxies", [("u-1".to_owned(), None)], now);
+        assert!(membership.is_member(&agent, now));
         sender.send_replace(of(workload.clone(), false));
-        assert!(!membership.holds(&agent, now), "no class names the fleet any more");
+        assert!(!membership.is_member(&agent, now), "no class names the fleet any more");
         sender.send_replace(of(named("other"), true));
-        assert!(!membership.holds(&agent, now), "the fleet has another workload");
+        assert!(!membership.is_member(&agent, now), "the fleet has another workload");
         sender.send_replace(of(None, true));
-        assert!(!membership.holds(&agent, now), "a fleet of a flag has no pods");
+        assert!(!membership.is_member(&agent, now), "a fleet of a flag has no pods");
         sender.send_replace(Arc::default());
-        assert!(!membership.holds(&agent, now), "the fleet is gone");
+        assert!(!membership.is_member(&agent, now), "the fleet is gone");
         sender.send_replace(of(workload, true));
-        presence.went("proxies", "u-1");
-        assert!(!membership.holds(&agent, now), "its pod is gone");
+        pod_index.remove("proxies", "u-1");
+        assert!(!membership.is_member(&agent, now), "its pod is gone");
     }
 }

@@ -2,11 +2,11 @@
 //! token of its pod, from the API server.
 
 pub mod bound_token;
+pub mod expected_pods;
 mod membership;
 pub(crate) mod metrics;
 pub(crate) mod pod_authenticator;
+pub mod pod_index;
 pub(crate) mod pod_watch;
-pub mod presence;
-pub mod running;
 
 pub use membership::Membership;

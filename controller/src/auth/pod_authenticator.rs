@@ -16,71 +16,77 @@ use push::grpc::enroll::{self, Bucket, Rate};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-use super::bound_token::{self, AUDIENCE, Bound, Refusal};
+use super::bound_token::{self, AUDIENCE, BoundToken, Rejection};
 use super::metrics::Enrollments;
-use super::presence::Presence;
+use super::pod_index::PodIndex;
 use crate::fleets::declared::{Declared, Workload, WorkloadKind};
 
 /// How long the API server may take for all that one token needs.
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// How many tokens are reviewed of the pods of one namespace, of all sources together: the API server is not ours alone, and who may read the
 /// pods of one can say that it is each of them.
 const REVIEWS: Rate = Rate { burst: 200, per_second: 100 };
 /// How many are reviewed of all that do not even say that they are of a pod that is there.
-const REVIEWS_OF_STRANGERS: Rate = Rate { burst: 40, per_second: 20 };
+const UNKNOWN_POD_REVIEWS: Rate = Rate { burst: 40, per_second: 20 };
 /// A token that was refused for what it is is not reviewed again for so long.
-const REFUSED_FOR: Duration = Duration::from_secs(60);
+const REJECTION_TTL: Duration = Duration::from_secs(60);
 /// The most refused tokens that are remembered.
-const MOST_REFUSED: usize = 4_096;
+const MAX_CACHED_REJECTIONS: usize = 4_096;
 
 /// Turns bound tokens into identities.
 pub(crate) struct PodAuthenticator {
     client: Client,
     declared: watch::Receiver<Arc<Declared>>,
-    presence: Arc<Presence>,
+    pod_index: Arc<PodIndex>,
     enrollments: Enrollments,
-    gate: Mutex<Gate>,
+    limiter: Mutex<ReviewLimiter>,
 }
 
 impl PodAuthenticator {
     /// With a client whose service account may create TokenReviews, and get pods and the workloads of apps/v1.
     pub(crate) fn new(
         client: Client,
-        presence: Arc<Presence>,
+        pod_index: Arc<PodIndex>,
         declared: watch::Receiver<Arc<Declared>>,
         enrollments: Enrollments,
     ) -> PodAuthenticator {
-        PodAuthenticator { client, declared, presence, enrollments, gate: Mutex::new(Gate::new(Instant::now())) }
+        PodAuthenticator {
+            client,
+            declared,
+            pod_index,
+            enrollments,
+            limiter: Mutex::new(ReviewLimiter::new(Instant::now())),
+        }
     }
 
-    async fn check(&self, token: &Zeroizing<String>) -> Result<AgentIdentity, Refusal> {
+    async fn check(&self, token: &Zeroizing<String>) -> Result<AgentIdentity, Rejection> {
         let digest = blake3::hash(token.as_bytes());
         let now = Instant::now();
         let claimed = bound_token::claimed(token);
-        let known = claimed.filter(|(namespace, uid)| self.presence.is_there(namespace, uid, now));
-        self.gate.lock().pass(&digest, known.map(|(namespace, _)| namespace), now)?;
-        let bound = self.review(token).await.inspect_err(|refusal| {
-            if refusal.is_of_the_token() {
-                self.gate.lock().refused(digest, *refusal, Instant::now());
+        let known = claimed.filter(|(namespace, uid)| self.pod_index.contains(namespace, uid, now));
+        self.limiter.lock().admit(&digest, known.map(|(namespace, _)| namespace), now)?;
+        let bound = self.review(token).await.inspect_err(|rejection| {
+            if rejection.is_permanent() {
+                self.limiter.lock().rejected(digest, *rejection, Instant::now());
             }
         })?;
         let agent = self.agent(&bound).await;
-        if let Err(refusal) = &agent {
-            let Bound { namespace, service_account, pod, uid, .. } = &bound;
-            tracing::warn!(namespace, service_account, pod, uid, reason = %refusal, repeats = true, "a pod's enrollment was refused");
+        if let Err(rejection) = &agent {
+            let BoundToken { namespace, service_account, pod, uid, .. } = &bound;
+            tracing::warn!(namespace, service_account, pod, uid, reason = %rejection, repeats = true, "a pod's enrollment was refused");
         }
         agent
     }
 
-    async fn review(&self, token: &Zeroizing<String>) -> Result<Bound, Refusal> {
+    async fn review(&self, token: &Zeroizing<String>) -> Result<BoundToken, Rejection> {
         let spec = TokenReviewSpec { audiences: Some(vec![AUDIENCE.to_owned()]), token: Some(String::clone(token)) };
         let review = TokenReview { spec, ..TokenReview::default() };
         let api: Api<TokenReview> = Api::all(self.client.clone());
         let review = api.create(&PostParams::default(), &review).await.map_err(unavailable)?;
-        bound_token::bound(&review.status.ok_or(Refusal::Unavailable)?)
+        bound_token::bound(&review.status.ok_or(Rejection::Unavailable)?)
     }
 
-    async fn agent(&self, bound: &Bound) -> Result<AgentIdentity, Refusal> {
+    async fn agent(&self, bound: &BoundToken) -> Result<AgentIdentity, Rejection> {
         let namespace = &*bound.namespace;
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let pod = pods.get_opt(&bound.pod).await.map_err(unavailable)?;
@@ -89,7 +95,7 @@ impl PodAuthenticator {
             let replica_set = self.owner::<ReplicaSet>(namespace, &owner).await?;
             owner = bound_token::controller(&replica_set)?;
         }
-        let kind = bound_token::workload_kind(&owner).ok_or(Refusal::NoWorkload)?;
+        let kind = bound_token::workload_kind(&owner).ok_or(Rejection::NoWorkload)?;
         // Before the last request: most strangers end here.
         let fleet = bound_token::fleet(&self.declared.borrow(), namespace, kind, &owner.name)?;
         match kind {
@@ -98,43 +104,43 @@ impl PodAuthenticator {
             WorkloadKind::StatefulSet => self.owner::<StatefulSet>(namespace, &owner).await?,
         };
         let fleet = FleetId::new(&fleet.namespace, &fleet.name);
-        let agent = AgentIdentity::new(fleet, &bound.pod, &bound.uid).map_err(|_| Refusal::NoPod)?;
+        let agent = AgentIdentity::new(fleet, &bound.pod, &bound.uid).map_err(|_| Rejection::NoPod)?;
         Ok(agent.of_workload(Workload { kind, name: owner.name }))
     }
 
     /// The metadata of an owner, which has to be the very object that the reference means.
-    async fn owner<K>(&self, namespace: &str, owner: &OwnerReference) -> Result<ObjectMeta, Refusal>
+    async fn owner<K>(&self, namespace: &str, owner: &OwnerReference) -> Result<ObjectMeta, Rejection>
     where
         K: kube::Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>,
         K: Clone + std::fmt::Debug + serde::de::DeserializeOwned,
     {
         let api: Api<K> = Api::namespaced(self.client.clone(), namespace);
-        let found = api.get_metadata_opt(&owner.name).await.map_err(unavailable)?.ok_or(Refusal::NoWorkload)?;
+        let found = api.get_metadata_opt(&owner.name).await.map_err(unavailable)?.ok_or(Rejection::NoWorkload)?;
         if found.metadata.uid.as_deref() != Some(&*owner.uid) || found.metadata.deletion_timestamp.is_some() {
-            return Err(Refusal::NoWorkload);
+            return Err(Rejection::NoWorkload);
         }
         Ok(found.metadata)
     }
 }
 
-fn unavailable(error: kube::Error) -> Refusal {
+fn unavailable(error: kube::Error) -> Rejection {
     // It names requests and statuses; tokens are only in bodies of requests.
     tracing::warn!(%error, repeats = true, "a token could not be checked");
-    Refusal::Unavailable
+    Rejection::Unavailable
 }
 
 impl enroll::Authenticator for PodAuthenticator {
     async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
-        let checked = tokio::time::timeout(LIMIT, self.check(&token)).await.unwrap_or(Err(Refusal::Unavailable));
+        let checked = tokio::time::timeout(TIMEOUT, self.check(&token)).await.unwrap_or(Err(Rejection::Unavailable));
         match checked {
             Ok(agent) => {
                 self.enrollments.count("enrolled");
-                self.presence.vouch(&agent.fleet.namespace, &agent.uid, Instant::now());
+                self.pod_index.mark_verified(&agent.fleet.namespace, &agent.uid, Instant::now());
                 Some(agent)
             }
-            Err(refusal) => {
-                self.enrollments.count(refusal.label());
-                tracing::debug!(reason = %refusal, "a token was refused");
+            Err(rejection) => {
+                self.enrollments.count(rejection.label());
+                tracing::debug!(reason = %rejection, "a token was refused");
                 None
             }
         }
@@ -142,40 +148,44 @@ impl enroll::Authenticator for PodAuthenticator {
 }
 
 /// What comes before any TokenReview.
-struct Gate {
+struct ReviewLimiter {
     /// Of each namespace that has had a fleet's pods.
     reviews: HashMap<String, Bucket>,
-    of_strangers: Bucket,
-    refused: HashMap<blake3::Hash, (Refusal, Instant)>,
+    unknown_pods: Bucket,
+    rejected: HashMap<blake3::Hash, (Rejection, Instant)>,
 }
 
-impl Gate {
-    fn new(now: Instant) -> Gate {
-        Gate { reviews: HashMap::new(), of_strangers: Bucket::new(REVIEWS_OF_STRANGERS, now), refused: HashMap::new() }
+impl ReviewLimiter {
+    fn new(now: Instant) -> ReviewLimiter {
+        ReviewLimiter {
+            reviews: HashMap::new(),
+            unknown_pods: Bucket::new(UNKNOWN_POD_REVIEWS, now),
+            rejected: HashMap::new(),
+        }
     }
 
     /// Whether this token is reviewed now. `known` is the namespace of the pod that it says it is of, if there is such a pod.
-    fn pass(&mut self, token: &blake3::Hash, known: Option<String>, now: Instant) -> Result<(), Refusal> {
-        if let Some((refusal, until)) = self.refused.get(token)
+    fn admit(&mut self, token: &blake3::Hash, known: Option<String>, now: Instant) -> Result<(), Rejection> {
+        if let Some((rejection, until)) = self.rejected.get(token)
             && now < *until
         {
-            return Err(*refusal);
+            return Err(*rejection);
         }
         let permitted = match known {
             Some(namespace) => {
                 self.reviews.entry(namespace).or_insert_with(|| Bucket::new(REVIEWS, now)).take(REVIEWS, now)
             }
-            None => self.of_strangers.take(REVIEWS_OF_STRANGERS, now),
+            None => self.unknown_pods.take(UNKNOWN_POD_REVIEWS, now),
         };
-        if permitted { Ok(()) } else { Err(Refusal::Throttled) }
+        if permitted { Ok(()) } else { Err(Rejection::Throttled) }
     }
 
-    fn refused(&mut self, token: blake3::Hash, refusal: Refusal, now: Instant) {
-        if self.refused.len() >= MOST_REFUSED {
-            self.refused.retain(|_, (_, until)| now < *until);
+    fn rejected(&mut self, token: blake3::Hash, rejection: Rejection, now: Instant) {
+        if self.rejected.len() >= MAX_CACHED_REJECTIONS {
+            self.rejected.retain(|_, (_, until)| now < *until);
         }
-        if self.refused.len() < MOST_REFUSED {
-            self.refused.insert(token, (refusal, now + REFUSED_FOR));
+        if self.rejected.len() < MAX_CACHED_REJECTIONS {
+            self.rejected.insert(token, (rejection, now + REJECTION_TTL));
         }
     }
 }
@@ -185,41 +195,42 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refused_token_is_not_reviewed_again_for_a_while_and_reviews_are_paced() {
+    fn rejections_are_cached_and_reviews_are_rate_limited() {
         let start = Instant::now();
-        let mut gate = Gate::new(start);
+        let mut limiter = ReviewLimiter::new(start);
         let token = |n: usize| blake3::hash(&n.to_le_bytes());
         let of = |namespace: &str| Some(namespace.to_owned());
-        assert_eq!(gate.pass(&token(0), of("proxies"), start), Ok(()));
-        gate.refused(token(0), Refusal::Audience, start);
-        assert_eq!(gate.pass(&token(0), of("proxies"), start + REFUSED_FOR / 2), Err(Refusal::Audience));
+        assert_eq!(limiter.admit(&token(0), of("proxies"), start), Ok(()));
+        limiter.rejected(token(0), Rejection::Audience, start);
+        assert_eq!(limiter.admit(&token(0), of("proxies"), start + REJECTION_TTL / 2), Err(Rejection::Audience));
         assert_eq!(
-            gate.pass(&token(0), of("proxies"), start + REFUSED_FOR),
+            limiter.admit(&token(0), of("proxies"), start + REJECTION_TTL),
             Ok(()),
             "the clock of the API server may have been wrong"
         );
-        let later = start + REFUSED_FOR * 2;
-        let mut passed =
-            |known: Option<String>| (0..1_000).filter(|n| gate.pass(&token(*n), known.clone(), later).is_ok()).count();
+        let later = start + REJECTION_TTL * 2;
+        let mut passed = |known: Option<String>| {
+            (0..1_000).filter(|n| limiter.admit(&token(*n), known.clone(), later).is_ok()).count()
+        };
         let all = [passed(None), passed(of("tenant")), passed(of("proxies"))];
         assert_eq!(
             all,
             [40, 200, 200],
             "neither strangers nor the pods of one namespace take anything from the others"
         );
-        assert_eq!(gate.pass(&token(0), of("proxies"), later), Err(Refusal::Throttled));
-        assert_eq!(gate.pass(&token(0), of("proxies"), later + Duration::from_millis(11)), Ok(()));
+        assert_eq!(limiter.admit(&token(0), of("proxies"), later), Err(Rejection::Throttled));
+        assert_eq!(limiter.admit(&token(0), of("proxies"), later + Duration::from_millis(11)), Ok(()));
     }
 
     #[test]
-    fn what_is_remembered_of_refused_tokens_is_bounded() {
+    fn the_rejection_cache_is_bounded() {
         let start = Instant::now();
-        let mut gate = Gate::new(start);
-        for n in 0..2 * MOST_REFUSED {
-            gate.refused(blake3::hash(&n.to_le_bytes()), Refusal::NotAuthenticated, start);
+        let mut limiter = ReviewLimiter::new(start);
+        for n in 0..2 * MAX_CACHED_REJECTIONS {
+            limiter.rejected(blake3::hash(&n.to_le_bytes()), Rejection::NotAuthenticated, start);
         }
-        assert_eq!(gate.refused.len(), MOST_REFUSED);
-        gate.refused(blake3::hash(b"later"), Refusal::NotAuthenticated, start + REFUSED_FOR);
-        assert_eq!(gate.refused.len(), 1);
+        assert_eq!(limiter.rejected.len(), MAX_CACHED_REJECTIONS);
+        limiter.rejected(blake3::hash(b"later"), Rejection::NotAuthenticated, start + REJECTION_TTL);
+        assert_eq!(limiter.rejected.len(), 1);
     }
 }

@@ -9,11 +9,11 @@ use tokio_util::task::AbortOnDropHandle;
 use translate::NamespacedName;
 
 use super::bound_token;
-use super::presence::Presence;
-use super::running::Running;
+use super::expected_pods::RunningPod;
+use super::pod_index::PodIndex;
 use crate::fleets::declared::Declared;
 use crate::source::api_server::Connections;
-use crate::source::cluster::{Class, Decode, Failure, Out, POD, Pace, Scope, Standing, Watched, Watcher};
+use crate::source::cluster::{Decode, Failure, FailureKind, Output, POD, Scope, State, Timing, Watched, Watcher};
 
 /// The longest backoff, so that pods deleted during an outage are noticed soon after it.
 const MAX_BACKOFF_MS: u64 = 1_000;
@@ -21,10 +21,10 @@ const MAX_BACKOFF_MS: u64 = 1_000;
 const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// Keeps presence right for every namespace with a fleet whose workload is declared, for ever.
-pub(crate) async fn follow(
+pub(crate) async fn run(
     connections: Connections,
     mut declared: watch::Receiver<Arc<Declared>>,
-    presence: Arc<Presence>,
+    pod_index: Arc<PodIndex>,
 ) {
     let mut watches: BTreeMap<String, AbortOnDropHandle<()>> = BTreeMap::new();
     loop {
@@ -34,16 +34,16 @@ pub(crate) async fn follow(
         watches.retain(|namespace, _| {
             let stays = wanted.contains(namespace);
             if !stays {
-                presence.forget(namespace);
+                pod_index.forget(namespace);
             }
             stays
         });
         for namespace in wanted {
             watches.entry(namespace.clone()).or_insert_with(|| {
-                let (mut watcher, presence) = (watcher(connections.clone(), &namespace), Arc::clone(&presence));
+                let (mut watcher, pod_index) = (watcher(connections.clone(), &namespace), Arc::clone(&pod_index));
                 AbortOnDropHandle::new(tokio::spawn(async move {
                     loop {
-                        step(&mut watcher, &namespace, &presence).await;
+                        step(&mut watcher, &namespace, &pod_index).await;
                     }
                 }))
             });
@@ -55,49 +55,49 @@ pub(crate) async fn follow(
 }
 
 fn watcher(mut connections: Connections, namespace: &str) -> Watcher<WatchedPod> {
-    connections.leave();
+    connections.reconnect();
     let scope =
         Scope { kind: &POD, namespace: Some(namespace.into()), selector: None, field_selector: Some(NOT_TERMINATED) };
-    let pace = Pace {
-        watch_s: Pace::SHORT_WATCH_S,
-        longest_wait_ms: MAX_BACKOFF_MS,
-        longest_away_ms: MAX_BACKOFF_MS,
-        ..Pace::default()
+    let timing = Timing {
+        watch_s: Timing::SHORT_WATCH_S,
+        max_backoff_ms: MAX_BACKOFF_MS,
+        max_unreachable_backoff_ms: MAX_BACKOFF_MS,
+        ..Timing::default()
     };
-    Watcher::new(connections, scope, pace)
+    Watcher::new(connections, scope, timing)
 }
 
 /// Applies one step of the watch. Known pods are kept while the API server is unavailable.
-async fn step(watcher: &mut Watcher<WatchedPod>, namespace: &str, presence: &Presence) {
-    let was_listing = watcher.kind.standing() == Standing::Listing;
+async fn step(watcher: &mut Watcher<WatchedPod>, namespace: &str, pod_index: &PodIndex) {
+    let was_listing = watcher.kind.state() == State::Listing;
     watcher.step().await;
-    if !was_listing && watcher.kind.standing() == Standing::Listing {
+    if !was_listing && watcher.kind.state() == State::Listing {
         // An idle connection may be dead, and a paginated list takes 30 s to time out.
-        watcher.connections.leave();
+        watcher.connections.reconnect();
     }
     for out in watcher.kind.take() {
         match out {
-            Out::Listed { .. } => {
-                let pods = watcher.kind.store.objects().filter(|pod| pod.owned);
-                presence.listed(
+            Output::Listed { .. } => {
+                let pods = watcher.kind.cache.objects().filter(|pod| pod.owned);
+                pod_index.listed(
                     namespace,
                     pods.map(|pod| (pod.uid.clone(), pod.running.clone())),
                     watcher.list_started(),
                 );
             }
-            Out::Observed(changes) => {
+            Output::Observed(changes) => {
                 for [old, new] in changes {
                     if let Some(old) = old.filter(|old| new.as_ref().is_none_or(|new| new.uid != old.uid)) {
-                        presence.went(namespace, &old.uid);
+                        pod_index.remove(namespace, &old.uid);
                     }
                     match new {
-                        Some(pod) if pod.owned => presence.came(namespace, pod.uid.clone(), pod.running.clone()),
-                        Some(pod) => presence.went(namespace, &pod.uid),
+                        Some(pod) if pod.owned => pod_index.insert(namespace, pod.uid.clone(), pod.running.clone()),
+                        Some(pod) => pod_index.remove(namespace, &pod.uid),
                         None => {}
                     }
                 }
             }
-            Out::Findings(_) | Out::Stored(_) | Out::Agreed(_) => {}
+            Output::Findings(_) | Output::Stored(_) | Output::Synced(_) => {}
         }
     }
 }
@@ -107,7 +107,7 @@ struct WatchedPod {
     uid: String,
     /// Whether a workload controls the pod. Operators isolate a compromised pod by changing its labels, which removes its owner.
     owned: bool,
-    running: Option<Running>,
+    running: Option<RunningPod>,
 }
 
 impl Watched for WatchedPod {
@@ -120,8 +120,9 @@ impl Watched for WatchedPod {
 
 impl Decode for WatchedPod {
     fn decode(_: &str, _: &str, json: &str) -> Result<Result<Arc<Self>, String>, Failure> {
-        let pod: Pod = serde_json::from_str(json).map_err(|_| Failure::new(Class::Broken, "failed to parse a Pod"))?;
-        let (owned, running) = (bound_token::controller(&pod.metadata).is_ok(), Running::of(&pod));
+        let pod: Pod =
+            serde_json::from_str(json).map_err(|_| Failure::new(FailureKind::Broken, "failed to parse a Pod"))?;
+        let (owned, running) = (bound_token::controller(&pod.metadata).is_ok(), RunningPod::of(&pod));
         Ok(Ok(Arc::new(WatchedPod { uid: pod.metadata.uid.unwrap_or_default(), owned, running })))
     }
 }
@@ -137,23 +138,23 @@ mod tests {
     async fn server(script: Vec<(u16, String)>) -> (Connections, tokio::task::JoinHandle<Vec<String>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let asked = tokio::spawn(async move {
-            let mut asked = Vec::new();
+        let requested = tokio::spawn(async move {
+            let mut requested = Vec::new();
             for (status, body) in script {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut head = Vec::new();
                 while !head.ends_with(b"\r\n\r\n") {
                     head.push(stream.read_u8().await.unwrap());
                 }
-                asked.push(String::from_utf8(head).unwrap().split(' ').nth(1).unwrap().to_owned());
+                requested.push(String::from_utf8(head).unwrap().split(' ').nth(1).unwrap().to_owned());
                 let kind = "content-type: application/json\r\nconnection: close";
-                let answer = format!("HTTP/1.1 {status} X\r\n{kind}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                let response = format!("HTTP/1.1 {status} X\r\n{kind}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                stream.write_all(response.as_bytes()).await.unwrap();
             }
-            asked
+            requested
         });
         let config = Config::new(format!("http://{address}").parse().unwrap());
-        (Connections::new(config).unwrap(), asked)
+        (Connections::new(config).unwrap(), requested)
     }
 
     fn orphan(uid: &str, version: u32) -> String {
@@ -179,12 +180,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_goes_on_where_it_was_and_lists_anew_when_that_is_forgotten() {
+    async fn the_pod_watch_resumes_and_relists_after_410() {
         let expired = r#"{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure","message":"too old","reason":"Expired","code":410}"#;
         let events = ["u-2", "u-5"].map(|uid| event("ADDED", &pod(uid, 7))).concat()
             + &event("MODIFIED", &orphan("u-5", 8))
             + &event("DELETED", &pod("u-1", 9));
-        let (connections, asked) = server(vec![
+        let (connections, requested) = server(vec![
             (400, String::new()),
             list(&["u-1"], 5),
             (200, events),
@@ -196,16 +197,16 @@ mod tests {
             (500, expired.replace("410", "500")),
         ])
         .await;
-        let (presence, mut watcher, mut present) = (Presence::default(), watcher(connections, "proxies"), Vec::new());
-        while watcher.kind.trouble().is_none_or(|failure| failure.class == Class::Expired) {
-            step(&mut watcher, "proxies", &presence).await;
+        let (pod_index, mut watcher, mut present) = (PodIndex::default(), watcher(connections, "proxies"), Vec::new());
+        while watcher.kind.last_error().is_none_or(|failure| failure.class == FailureKind::Expired) {
+            step(&mut watcher, "proxies", &pod_index).await;
             let (now, uids) = (std::time::Instant::now(), ["u-1", "u-2", "u-3", "u-4", "u-5"].into_iter());
-            present.push(uids.filter(|uid| presence.is_there("proxies", uid, now)).collect::<Vec<_>>().join(" "));
+            present.push(uids.filter(|uid| pod_index.contains("proxies", uid, now)).collect::<Vec<_>>().join(" "));
         }
         present.dedup();
-        assert_eq!(watcher.kind.trouble().unwrap().class, Class::Refused(500));
+        assert_eq!(watcher.kind.last_error().unwrap().class, FailureKind::Refused(500));
         assert_eq!(present, ["", "u-1", "u-2", "u-3", "u-4"], "failures keep the known pods");
-        let asked = asked.await.unwrap();
+        let requested = requested.await.unwrap();
         let from = |target: &String| {
             let query = target.strip_prefix("/api/v1/namespaces/proxies/pods?").unwrap();
             let mut query: BTreeMap<_, _> = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
@@ -213,7 +214,7 @@ mod tests {
             assert!(!query.contains_key("watch") || query["timeoutSeconds"].parse::<u32>().unwrap() <= 5, "{target}");
             query.remove("resourceVersion").unwrap_or_default()
         };
-        let from: Vec<String> = asked.iter().map(from).collect();
+        let from: Vec<String> = requested.iter().map(from).collect();
         assert_eq!(from, ["", "", "5", "9", "", "20", "", "30", "30"], "lists have no version");
     }
 }

@@ -13,7 +13,7 @@ use pki::ca_dir::{CERTIFICATE, KEY};
 use pki::{Ca, CaError, bundle_from_pem, bundle_to_pem, validity_of};
 use zeroize::{Zeroize as _, Zeroizing};
 
-use super::rotation::{Held, Lifetimes, Step};
+use super::rotation::{Lifetimes, RotationState, Step};
 
 /// The key of the announced authority.
 const NEXT_KEY: &str = "next.key";
@@ -48,9 +48,14 @@ impl std::fmt::Debug for Contents {
 
 impl Contents {
     /// A new authority, alone.
-    pub(super) fn mint(now: SystemTime, lifetime: Duration) -> Result<Contents, CaError> {
-        let minted = Ca::generate(NAME, now, lifetime)?;
-        Ok(Contents { certificates: minted.certificate_pem, key: minted.key_pem, next_key: None, signs_since: None })
+    pub(super) fn generate(now: SystemTime, lifetime: Duration) -> Result<Contents, CaError> {
+        let generated = Ca::generate(NAME, now, lifetime)?;
+        Ok(Contents {
+            certificates: generated.certificate_pem,
+            key: generated.key_pem,
+            next_key: None,
+            signs_since: None,
+        })
     }
 
     /// Reads a Secret, and wipes the keys out of it.
@@ -74,7 +79,7 @@ impl Contents {
         let since = secret.metadata.annotations.as_ref().and_then(|all| all.get(SIGNS_SINCE));
         let signs_since = since.and_then(|text| text.parse::<Timestamp>().ok()).map(SystemTime::from);
         let contents = Contents { certificates, key, next_key, signs_since };
-        contents.authority()?;
+        contents.ca()?;
         if let Some(next) = &contents.next_key {
             let announced = contents.bundle()?.pop().map(|last| bundle_to_pem(&[last])).unwrap_or_default();
             Ca::from_pem(&announced, next).map_err(|error| ContentsError::Unusable(NEXT_KEY, error))?;
@@ -108,12 +113,12 @@ impl Contents {
     }
 
     /// The authority that signs, with all that is trusted.
-    pub(super) fn authority(&self) -> Result<Ca, ContentsError> {
+    pub(super) fn ca(&self) -> Result<Ca, ContentsError> {
         Ca::from_pem(&self.certificates, &self.key).map_err(|error| ContentsError::Unusable(KEY, error))
     }
 
     /// All certificates that are trusted, PEM: public.
-    pub(super) fn trust(&self) -> &str {
+    pub(super) fn bundle_pem(&self) -> &str {
         &self.certificates
     }
 
@@ -122,7 +127,7 @@ impl Contents {
     }
 
     /// What [`super::rotation::plan`] judges.
-    pub(super) fn held(&self) -> Result<Held, ContentsError> {
+    pub(super) fn rotation_state(&self) -> Result<RotationState, ContentsError> {
         let bundle = self.bundle()?;
         let validity = |at: usize| {
             let certificate = bundle.get(at).ok_or(ContentsError::Missing(CERTIFICATE))?;
@@ -130,7 +135,7 @@ impl Contents {
         };
         let next = self.next_key.as_ref().map(|_| validity(bundle.len().saturating_sub(1))).transpose()?;
         let has_old = bundle.len() > if next.is_some() { 2 } else { 1 };
-        Ok(Held { signer: validity(0)?, next, has_old, signs_since: self.signs_since })
+        Ok(RotationState { signer: validity(0)?, next, has_old, signs_since: self.signs_since })
     }
 
     /// What it holds after a step; none when nothing changes.
@@ -144,14 +149,14 @@ impl Contents {
         match step {
             Step::Keep => Ok(None),
             Step::Announce => {
-                let minted = Ca::generate(NAME, now, lifetimes.authority)
-                    .map_err(|error| ContentsError::Unusable(NEXT_KEY, error))?;
-                let announced = bundle_from_pem(&minted.certificate_pem)
+                let generated =
+                    Ca::generate(NAME, now, lifetimes.ca).map_err(|error| ContentsError::Unusable(NEXT_KEY, error))?;
+                let announced = bundle_from_pem(&generated.certificate_pem)
                     .map_err(|error| ContentsError::Unusable(CERTIFICATE, error))?;
                 bundle.extend(announced);
                 Ok(Some(Contents {
                     certificates: bundle_to_pem(&bundle),
-                    next_key: Some(minted.key_pem),
+                    next_key: Some(generated.key_pem),
                     ..self.clone()
                 }))
             }
@@ -172,39 +177,43 @@ impl Contents {
 mod tests {
     use super::*;
 
-    const LIFETIMES: Lifetimes =
-        Lifetimes { authority: Duration::from_secs(80_000), certificate: Duration::from_secs(1_000) };
+    const LIFETIMES: Lifetimes = Lifetimes { ca: Duration::from_secs(80_000), certificate: Duration::from_secs(1_000) };
 
     fn read_back(contents: &Contents) -> Contents {
         Contents::read(&mut contents.secret("scalws", "ca")).unwrap()
     }
 
     #[test]
-    fn it_is_in_the_secret_as_it_was_after_every_step() {
+    fn the_secret_round_trips_after_every_rotation_step() {
         let now = SystemTime::now();
-        let first = Contents::mint(now, LIFETIMES.authority).unwrap();
+        let first = Contents::generate(now, LIFETIMES.ca).unwrap();
         assert_eq!(read_back(&first), first);
         let announced = first.after(Step::Announce, now, LIFETIMES).unwrap().unwrap();
         assert_eq!(read_back(&announced), announced);
-        let (old, new) = (first.authority().unwrap(), announced.bundle().unwrap().pop().unwrap());
-        let authority = announced.authority().unwrap();
-        assert_eq!((authority.certificate(), authority.bundle().len()), (old.certificate(), 2), "the old one signs");
-        assert_eq!(announced.held().unwrap().next.map(|next| next.signed_at <= now), Some(true));
+        let (old, new) = (first.ca().unwrap(), announced.bundle().unwrap().pop().unwrap());
+        let ca = announced.ca().unwrap();
+        assert_eq!((ca.certificate(), ca.bundle().len()), (old.certificate(), 2), "the old one signs");
+        assert_eq!(announced.rotation_state().unwrap().next.map(|next| next.signed_at <= now), Some(true));
 
         let promoted = announced.after(Step::Promote, now, LIFETIMES).unwrap().unwrap();
-        let authority = promoted.authority().unwrap();
-        assert_eq!((authority.certificate(), authority.bundle().len()), (&new, 2), "the new one signs");
-        let held = read_back(&promoted).held().unwrap();
-        assert!(held.has_old && held.next.is_none() && held.signs_since.is_some(), "{held:?}");
+        let ca = promoted.ca().unwrap();
+        assert_eq!((ca.certificate(), ca.bundle().len()), (&new, 2), "the new one signs");
+        let rotation_state = read_back(&promoted).rotation_state().unwrap();
+        assert!(
+            rotation_state.has_old && rotation_state.next.is_none() && rotation_state.signs_since.is_some(),
+            "{rotation_state:?}"
+        );
 
         let alone = promoted.after(Step::Drop, now, LIFETIMES).unwrap().unwrap();
-        assert_eq!(alone.authority().unwrap().bundle(), [new]);
-        assert!(!alone.held().unwrap().has_old && promoted.after(Step::Keep, now, LIFETIMES).unwrap().is_none());
+        assert_eq!(alone.ca().unwrap().bundle(), [new]);
+        assert!(
+            !alone.rotation_state().unwrap().has_old && promoted.after(Step::Keep, now, LIFETIMES).unwrap().is_none()
+        );
     }
 
     #[test]
-    fn what_others_put_into_the_secret_stays() {
-        let contents = Contents::mint(SystemTime::now(), LIFETIMES.authority).unwrap();
+    fn unknown_secret_keys_are_preserved() {
+        let contents = Contents::generate(SystemTime::now(), LIFETIMES.ca).unwrap();
         let mut secret = contents.secret("scalws", "ca");
         secret.data.as_mut().unwrap().insert("note".to_owned(), ByteString(b"ours".to_vec()));
         let read = Contents::read(&mut secret).unwrap();
@@ -215,8 +224,8 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_used_is_named_without_a_word_of_a_key() {
-        let contents = Contents::mint(SystemTime::now(), LIFETIMES.authority).unwrap();
+    fn errors_name_the_entry_without_leaking_a_key() {
+        let contents = Contents::generate(SystemTime::now(), LIFETIMES.ca).unwrap();
         let with = |name: &str, value: Option<&str>| {
             let mut secret = contents.secret("scalws", "ca");
             let data = secret.data.as_mut().unwrap();
@@ -226,7 +235,7 @@ mod tests {
             }
             Contents::read(&mut secret).unwrap_err().to_string()
         };
-        let other = Contents::mint(SystemTime::now(), LIFETIMES.authority).unwrap();
+        let other = Contents::generate(SystemTime::now(), LIFETIMES.ca).unwrap();
         for (name, value) in [
             (CERTIFICATE, None),
             (CERTIFICATE, Some(" ")),
@@ -236,9 +245,9 @@ mod tests {
             (KEY, Some(&*other.key)),
             (NEXT_KEY, Some(&*other.key)),
         ] {
-            let said = with(name, value);
-            assert!(said.contains("ca.") || said.contains("next.key"), "{name}: {said}");
-            assert!(!said.contains("CANARY") && !said.contains("PRIVATE"), "{said}");
+            let reported = with(name, value);
+            assert!(reported.contains("ca.") || reported.contains("next.key"), "{name}: {reported}");
+            assert!(!reported.contains("CANARY") && !reported.contains("PRIVATE"), "{reported}");
         }
         assert!(!format!("{contents:?}").contains("PRIVATE"));
     }

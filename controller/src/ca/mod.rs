@@ -1,10 +1,10 @@
 //! The authority of the controllers in a Secret: made by whoever comes first, followed by all, replaced in time by the leader.
 
+mod bundle;
 mod contents;
 pub(crate) mod metrics;
 mod rotation;
 pub(crate) mod server_certificate;
-mod trust;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -19,19 +19,19 @@ use pki::ca_dir::CERTIFICATE;
 use push::server_session::Role;
 use tokio::sync::watch;
 
-pub use rotation::{Held, Lifetimes, Step, may_sign, plan};
+pub use rotation::{Lifetimes, RotationState, Step, may_sign, plan};
 
 use crate::fleets::declared::Declared;
 use crate::leader::election::Term;
 use crate::report::SharedReport;
 use crate::source::api_server::Named;
+use bundle::BundlePublisher;
 use contents::Contents;
-use trust::Trust;
 
 /// How often the Secret is looked at: a new authority is announced for much longer before anything depends on it.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The least time between two looks.
-const PAUSE: Duration = Duration::from_millis(500);
+const MIN_INTERVAL: Duration = Duration::from_millis(500);
 /// How long one request may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How often making it is tried while another replica makes it too, or is to make it again.
@@ -43,7 +43,7 @@ pub struct Settings {
     /// The Secret.
     pub secret: Named,
     /// The ConfigMap that has its certificates for everybody to read, here and where other fleets are; none: nobody writes one.
-    pub trust: Option<Named>,
+    pub config_map: Option<Named>,
     /// How long things are valid.
     pub lifetimes: Lifetimes,
 }
@@ -54,10 +54,10 @@ impl Settings {
     /// # Errors
     /// When an authority would end before the next one signs everything.
     pub fn check(&self) -> anyhow::Result<()> {
-        let Lifetimes { authority, certificate } = self.lifetimes;
-        if certificate * 8 > authority {
+        let Lifetimes { ca, certificate } = self.lifetimes;
+        if certificate * 8 > ca {
             bail!(
-                "--certificate-lifetime {certificate:?} has to be at most an eighth of --ca-lifetime {authority:?}: an \
+                "--certificate-lifetime {certificate:?} has to be at most an eighth of --ca-lifetime {ca:?}: an \
                  authority is replaced in half of its life, and each step of that takes as long as a certificate"
             );
         }
@@ -67,14 +67,14 @@ impl Settings {
 
 /// When we last saw what the Secret holds.
 #[derive(Debug)]
-pub(crate) struct Seen {
+pub(crate) struct LastSync {
     at: ArcSwap<SystemTime>,
     lifetimes: Lifetimes,
 }
 
-impl Seen {
-    pub(crate) fn new(at: SystemTime, lifetimes: Lifetimes) -> Seen {
-        Seen { at: ArcSwap::from_pointee(at), lifetimes }
+impl LastSync {
+    pub(crate) fn new(at: SystemTime, lifetimes: Lifetimes) -> LastSync {
+        LastSync { at: ArcSwap::from_pointee(at), lifetimes }
     }
 
     /// Whether that is not too long ago to sign with what we know.
@@ -82,34 +82,34 @@ impl Seen {
         may_sign(SystemTime::now(), **self.at.load(), self.lifetimes)
     }
 
-    fn just_now(&self) {
+    fn touch(&self) {
         self.at.store(Arc::new(SystemTime::now()));
     }
 }
 
 /// The authority in the Secret.
-pub struct Keeper {
+pub struct CaSync {
     client: Client,
     settings: Settings,
     contents: Contents,
-    authority: Arc<ArcSwap<Ca>>,
-    seen: Arc<Seen>,
+    ca: Arc<ArcSwap<Ca>>,
+    last_sync: Arc<LastSync>,
     /// What is wrong, as it was said last.
-    said: Option<String>,
+    reported: Option<String>,
 }
 
-impl Keeper {
+impl CaSync {
     /// Reads the authority, or makes it when there is no Secret.
     ///
     /// # Errors
     /// When there is none that can be used, and none can be made.
-    pub(crate) async fn open(client: Client, settings: Settings) -> anyhow::Result<Keeper> {
+    pub(crate) async fn open(client: Client, settings: Settings) -> anyhow::Result<CaSync> {
         settings.check()?;
         let Named { namespace, name } = settings.secret.clone();
         let what = || format!("--ca-secret {namespace}/{name}");
         let api: Api<Secret> = Api::namespaced(client.clone(), &namespace);
         for tries_left in (0..TRIES).rev() {
-            let contents = match within(api.get_opt(&name)).await.with_context(what)? {
+            let contents = match with_timeout(api.get_opt(&name)).await.with_context(what)? {
                 Some(mut secret) => Contents::read(&mut secret).with_context(|| {
                     format!(
                         "{}: mend the Secret; for a new authority, with which every agent enrolls anew, stop all controllers and \
@@ -118,15 +118,15 @@ impl Keeper {
                     )
                 })?,
                 // The Secret may have been deleted a moment ago: then the leader makes it again, with the authority that agents know.
-                None if tries_left > 0 && is_trusted_already(&client, &settings).await => {
-                    tokio::time::sleep(LOOK).await;
+                None if tries_left > 0 && bundle_exists(&client, &settings).await => {
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
                 }
                 None => {
                     let contents =
-                        Contents::mint(SystemTime::now(), settings.lifetimes.authority).with_context(what)?;
+                        Contents::generate(SystemTime::now(), settings.lifetimes.ca).with_context(what)?;
                     let secret = contents.secret(&namespace, &name);
-                    match within(api.create(&PostParams::default(), &secret)).await {
+                    match with_timeout(api.create(&PostParams::default(), &secret)).await {
                         Ok(_) => tracing::info!(secret = %format_args!("{namespace}/{name}"), "made a new authority"),
                         // Another replica was first: its authority counts.
                         Err(error) if is_conflict(&error) => continue,
@@ -135,26 +135,26 @@ impl Keeper {
                     contents
                 }
             };
-            let authority = contents.authority().with_context(what)?.with_lifetime(settings.lifetimes.certificate);
-            let authority = Arc::new(ArcSwap::from_pointee(authority));
-            let seen = Arc::new(Seen::new(SystemTime::now(), settings.lifetimes));
-            return Ok(Keeper { client, settings, contents, authority, seen, said: None });
+            let ca = contents.ca().with_context(what)?.with_lifetime(settings.lifetimes.certificate);
+            let ca = Arc::new(ArcSwap::from_pointee(ca));
+            let last_sync = Arc::new(LastSync::new(SystemTime::now(), settings.lifetimes));
+            return Ok(CaSync { client, settings, contents, ca, last_sync, reported: None });
         }
         bail!("{}: it comes and goes; look who deletes it", what())
     }
 
     /// The authority, and every later one.
-    pub(crate) fn authority(&self) -> Arc<ArcSwap<Ca>> {
-        Arc::clone(&self.authority)
+    pub(crate) fn ca(&self) -> Arc<ArcSwap<Ca>> {
+        Arc::clone(&self.ca)
     }
 
     /// Whether the authority is known well enough to sign with it.
-    pub(crate) fn seen(&self) -> Arc<Seen> {
-        Arc::clone(&self.seen)
+    pub(crate) fn last_sync(&self) -> Arc<LastSync> {
+        Arc::clone(&self.last_sync)
     }
 
     /// Follows the Secret, and while we lead takes care of it and of who has to know. For ever.
-    pub(crate) async fn keep(
+    pub(crate) async fn run(
         mut self,
         mut role: watch::Receiver<Role>,
         term: Arc<Term>,
@@ -162,27 +162,28 @@ impl Keeper {
         report: Arc<SharedReport>,
         expiry: metrics::ExpiryGauge,
     ) {
-        let mut trust = self.settings.trust.clone().map(|named| Trust::new(self.client.clone(), named));
+        let mut publisher =
+            self.settings.config_map.clone().map(|named| BundlePublisher::new(self.client.clone(), named));
         loop {
             let leads = *role.borrow_and_update() == Role::Leading;
-            let trouble = self.look(leads).await.err().map(|error| format!("{error:#}"));
-            if let Some(error) = trouble.as_ref().filter(|error| self.said.as_ref() != Some(error)) {
+            let failure = self.sync(leads).await.err().map(|error| format!("{error:#}"));
+            if let Some(error) = failure.as_ref().filter(|error| self.reported.as_ref() != Some(error)) {
                 tracing::error!(secret = ?self.settings.secret, error, "the authority stays as it was");
             }
-            self.said = trouble;
-            if let Ok(held) = self.contents.held() {
-                expiry.set(held.signer.not_after);
+            self.reported = failure;
+            if let Ok(rotation_state) = self.contents.rotation_state() {
+                expiry.set(rotation_state.signer.not_after);
             }
             // What is not known to be in force is told nobody.
-            if let Some(trust) = trust.as_mut().filter(|_| leads && self.said.is_none()) {
+            if let Some(publisher) = publisher.as_mut().filter(|_| leads && self.reported.is_none()) {
                 let fleets = Arc::clone(&declared.borrow_and_update());
-                let status = trust.tell(&fleets, self.contents.trust(), &term).await;
+                let status = publisher.publish(&fleets, self.contents.bundle_pem(), &term).await;
                 report.update(|report| report.set_ca_bundles(status));
             }
             // Whoever may change a ProxyFleet may do so all the time.
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(MIN_INTERVAL).await;
             tokio::select! {
-                () = tokio::time::sleep(LOOK - PAUSE) => {}
+                () = tokio::time::sleep(POLL_INTERVAL - MIN_INTERVAL) => {}
                 // A new leader looks at once, and pods of a new fleet wait for what they are to trust.
                 changed = role.changed() => if changed.is_err() { std::future::pending().await },
                 Ok(()) = declared.changed() => {}
@@ -191,26 +192,27 @@ impl Keeper {
     }
 
     /// One look, and the step that is due.
-    async fn look(&mut self, leads: bool) -> anyhow::Result<()> {
+    async fn sync(&mut self, leads: bool) -> anyhow::Result<()> {
         let Named { namespace, name } = self.settings.secret.clone();
         let api: Api<Secret> = Api::namespaced(self.client.clone(), &namespace);
-        let found = within(api.get_opt(&name)).await.context("the Secret cannot be read")?;
+        let found = with_timeout(api.get_opt(&name)).await.context("the Secret cannot be read")?;
         // What is gone or cannot be used is replaced by nobody: who knew the authority in force still does.
-        if self.seen.may_sign() {
-            self.seen.just_now();
+        if self.last_sync.may_sign() {
+            self.last_sync.touch();
         }
         match found {
             Some(mut secret) => {
                 let contents = Contents::read(&mut secret).context("the Secret holds no authority")?;
                 self.adopt(contents)?;
-                self.seen.just_now();
+                self.last_sync.touch();
                 if leads {
                     self.step(&api, secret).await?;
                 }
             }
             // Whoever deleted it wants it gone, or made a mistake: with a new authority every agent would be a stranger.
             None if leads => {
-                let made = within(api.create(&PostParams::default(), &self.contents.secret(&namespace, &name))).await;
+                let made =
+                    with_timeout(api.create(&PostParams::default(), &self.contents.secret(&namespace, &name))).await;
                 made.context("the Secret is gone and cannot be made again")?;
                 tracing::warn!(secret = ?self.settings.secret, "the Secret was gone; made it again with the authority in force");
             }
@@ -221,11 +223,11 @@ impl Keeper {
 
     async fn step(&mut self, api: &Api<Secret>, mut secret: Secret) -> anyhow::Result<()> {
         let (now, lifetimes) = (SystemTime::now(), self.settings.lifetimes);
-        let step = plan(now, &self.contents.held()?, lifetimes);
+        let step = plan(now, &self.contents.rotation_state()?, lifetimes);
         let Some(after) = self.contents.after(step, now, lifetimes)? else { return Ok(()) };
         after.write(&mut secret);
         // The resourceVersion is still the one that was read: somebody else's write in between makes it a conflict.
-        within(api.replace(&self.settings.secret.name, &PostParams::default(), &secret))
+        with_timeout(api.replace(&self.settings.secret.name, &PostParams::default(), &secret))
             .await
             .context("the Secret cannot be written")?;
         tracing::info!(secret = ?self.settings.secret, ?step, "the authority is being replaced");
@@ -234,8 +236,8 @@ impl Keeper {
 
     fn adopt(&mut self, contents: Contents) -> anyhow::Result<()> {
         if contents != self.contents {
-            let authority = contents.authority()?.with_lifetime(self.settings.lifetimes.certificate);
-            self.authority.store(Arc::new(authority));
+            let ca = contents.ca()?.with_lifetime(self.settings.lifetimes.certificate);
+            self.ca.store(Arc::new(ca));
             self.contents = contents;
         }
         Ok(())
@@ -243,10 +245,10 @@ impl Keeper {
 }
 
 /// Whether agents were told to trust an authority already.
-async fn is_trusted_already(client: &Client, settings: &Settings) -> bool {
-    let Some(Named { namespace, name }) = &settings.trust else { return false };
+async fn bundle_exists(client: &Client, settings: &Settings) -> bool {
+    let Some(Named { namespace, name }) = &settings.config_map else { return false };
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
-    let map = within(api.get_opt(name)).await.ok().flatten();
+    let map = with_timeout(api.get_opt(name)).await.ok().flatten();
     map.and_then(|map| map.data).is_some_and(|data| data.contains_key(CERTIFICATE))
 }
 
@@ -254,13 +256,13 @@ async fn is_trusted_already(client: &Client, settings: &Settings) -> bool {
 #[derive(Debug, thiserror::Error)]
 enum RequestFailed {
     #[error("the API server did not answer within {TIMEOUT:?}")]
-    Silent,
+    TimedOut,
     #[error(transparent)]
     Api(#[from] kube::Error),
 }
 
-async fn within<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, RequestFailed> {
-    Ok(tokio::time::timeout(TIMEOUT, request).await.map_err(|_| RequestFailed::Silent)??)
+async fn with_timeout<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, RequestFailed> {
+    Ok(tokio::time::timeout(TIMEOUT, request).await.map_err(|_| RequestFailed::TimedOut)??)
 }
 
 fn is_conflict(error: &RequestFailed) -> bool {

@@ -13,14 +13,14 @@ use pki::Validity;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lifetimes {
     /// Of a new authority.
-    pub authority: Duration,
+    pub ca: Duration,
     /// Of an agent's certificate. Agents renew at half of it.
     pub certificate: Duration,
 }
 
 /// What the Secret holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held {
+pub struct RotationState {
     /// The authority that signs.
     pub signer: Validity,
     /// The one that is announced, if there is one.
@@ -45,36 +45,36 @@ pub enum Step {
 }
 
 /// The step that is due.
-pub fn plan(now: SystemTime, held: &Held, lifetimes: Lifetimes) -> Step {
+pub fn plan(now: SystemTime, rotation_state: &RotationState, lifetimes: Lifetimes) -> Step {
     // A clock that was set back makes everything younger, and nothing due.
     let since = |at: SystemTime| now.duration_since(at).unwrap_or_default();
-    if let Some(next) = held.next {
+    if let Some(next) = rotation_state.next {
         // Made by a clock that was far ahead: whoever waits for that day may see the signer end. A better one is announced beside it.
         if next.signed_at.duration_since(now).is_ok_and(|ahead| ahead > lifetimes.certificate) {
             return Step::Announce;
         }
         return if since(next.signed_at) >= lifetimes.certificate { Step::Promote } else { Step::Keep };
     }
-    if held.has_old {
+    if rotation_state.has_old {
         // Without a record of when it began to sign, that is counted from when it was made, which was a whole lifetime earlier.
-        let signs_since = held.signs_since.unwrap_or(held.signer.signed_at + lifetimes.authority / 2);
+        let signs_since = rotation_state.signs_since.unwrap_or(rotation_state.signer.signed_at + lifetimes.ca / 2);
         if since(signs_since) >= lifetimes.certificate {
             return Step::Drop;
         }
     }
     // Whatever stands in the way of a drop is in the way of nothing else: trust only grows by this.
-    let life = held.signer.not_after.duration_since(held.signer.signed_at).unwrap_or_default();
-    if since(held.signer.signed_at) >= life / 2 { Step::Announce } else { Step::Keep }
+    let life = rotation_state.signer.not_after.duration_since(rotation_state.signer.signed_at).unwrap_or_default();
+    if since(rotation_state.signer.signed_at) >= life / 2 { Step::Announce } else { Step::Keep }
 }
 
 /// The least time for which a replica signs without a look at the Secret, which it looks at every 5 s.
-const LEAST: Duration = Duration::from_secs(10);
+const MIN_SIGNING_WINDOW: Duration = Duration::from_secs(10);
 
 /// Whether a replica may sign that saw then what the Secret holds. Others may have made a step since: a certificate that is signed
 /// regardless has to be renewed before the next step, which comes a certificate's lifetime later. That allows a half, and an agent may be late.
-pub fn may_sign(now: SystemTime, seen: SystemTime, lifetimes: Lifetimes) -> bool {
-    let since = now.duration_since(seen).unwrap_or_else(|back| back.duration());
-    since <= (lifetimes.certificate / 4).max(LEAST)
+pub fn may_sign(now: SystemTime, last_sync: SystemTime, lifetimes: Lifetimes) -> bool {
+    let since = now.duration_since(last_sync).unwrap_or_else(|back| back.duration());
+    since <= (lifetimes.certificate / 4).max(MIN_SIGNING_WINDOW)
 }
 
 #[cfg(test)]
@@ -82,44 +82,43 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const LIFETIMES: Lifetimes =
-        Lifetimes { authority: Duration::from_secs(10_000), certificate: Duration::from_secs(1_000) };
+    const LIFETIMES: Lifetimes = Lifetimes { ca: Duration::from_secs(10_000), certificate: Duration::from_secs(1_000) };
 
     fn at(seconds: u64) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000 + seconds)
     }
 
     fn made(seconds: u64) -> Validity {
-        Validity { signed_at: at(seconds), not_after: at(seconds) + LIFETIMES.authority }
+        Validity { signed_at: at(seconds), not_after: at(seconds) + LIFETIMES.ca }
     }
 
     #[test]
-    fn a_new_one_is_announced_at_half_life_signs_a_certificate_lifetime_later_and_is_alone_after_another() {
-        let alone = Held { signer: made(0), next: None, has_old: false, signs_since: None };
+    fn rotation_starts_at_half_life_and_each_step_takes_a_certificate_lifetime() {
+        let alone = RotationState { signer: made(0), next: None, has_old: false, signs_since: None };
         assert_eq!(plan(at(4_999), &alone, LIFETIMES), Step::Keep);
         assert_eq!(plan(at(5_000), &alone, LIFETIMES), Step::Announce);
-        let announced = Held { next: Some(made(5_000)), ..alone };
+        let announced = RotationState { next: Some(made(5_000)), ..alone };
         assert_eq!(plan(at(5_999), &announced, LIFETIMES), Step::Keep);
         assert_eq!(plan(at(6_000), &announced, LIFETIMES), Step::Promote);
-        let promoted = Held { signer: made(5_000), next: None, has_old: true, signs_since: Some(at(7_000)) };
+        let promoted = RotationState { signer: made(5_000), next: None, has_old: true, signs_since: Some(at(7_000)) };
         assert_eq!(plan(at(7_999), &promoted, LIFETIMES), Step::Keep);
         assert_eq!(plan(at(8_000), &promoted, LIFETIMES), Step::Drop);
         assert_eq!(plan(at(0), &promoted, LIFETIMES), Step::Keep, "a clock that was set back");
     }
 
     #[test]
-    fn no_date_that_a_wrong_clock_or_a_hand_left_keeps_an_authority_from_being_replaced_in_time() {
+    fn wrong_timestamps_do_not_block_rotation() {
         let (far, short) = (1_000_000, Validity { signed_at: at(0), not_after: at(4_000) });
-        let alone = Held { signer: made(0), next: None, has_old: false, signs_since: None };
+        let alone = RotationState { signer: made(0), next: None, has_old: false, signs_since: None };
         // Signs since a day that is yet to come; made for less time than we would, beside one that was put there by hand.
-        let ahead = Held { has_old: true, signs_since: Some(at(far)), ..alone };
+        let ahead = RotationState { has_old: true, signs_since: Some(at(far)), ..alone };
         assert_eq!(plan(at(4_999), &ahead, LIFETIMES), Step::Keep);
         assert_eq!(plan(at(5_000), &ahead, LIFETIMES), Step::Announce);
-        let by_hand = Held { signer: short, has_old: true, ..alone };
+        let by_hand = RotationState { signer: short, has_old: true, ..alone };
         assert_eq!(plan(at(1_999), &by_hand, LIFETIMES), Step::Keep);
         assert_eq!(plan(at(2_000), &by_hand, LIFETIMES), Step::Announce);
         // Announced by a clock that was ahead: a little is waited for, more is not.
-        let announced = |seconds| Held { next: Some(made(seconds)), ..alone };
+        let announced = |seconds| RotationState { next: Some(made(seconds)), ..alone };
         assert_eq!(plan(at(5_000), &announced(6_000), LIFETIMES), Step::Keep);
         assert_eq!(plan(at(5_000), &announced(far), LIFETIMES), Step::Announce);
     }
@@ -136,12 +135,12 @@ mod tests {
     #[derive(Debug)]
     struct Replica {
         bundle: Vec<u64>,
-        seen: u64,
+        last_sync: u64,
     }
 
     impl Replica {
         fn signs(&self, now: u64) -> bool {
-            may_sign(at(now), at(self.seen), LIFETIMES)
+            may_sign(at(now), at(self.last_sync), LIFETIMES)
         }
     }
 
@@ -153,7 +152,7 @@ mod tests {
             looks in prop::collection::vec((1..900u64, 0..4usize), 50..300), agents in 1..8u64,
         ) {
             let (mut bundle, mut next, mut signs_since, mut now) = (vec![0], None, None, 0);
-            let mut replicas: Vec<Replica> = (0..3).map(|_| Replica { bundle: vec![0], seen: 0 }).collect();
+            let mut replicas: Vec<Replica> = (0..3).map(|_| Replica { bundle: vec![0], last_sync: 0 }).collect();
             let mut leaves: Vec<Leaf> =
                 (0..agents).map(|n| Leaf { signer: 0, bundle: vec![0], enrolled: n * 60 }).collect();
             let mut rotations = 0;
@@ -164,7 +163,7 @@ mod tests {
                     now += 5;
                     for (_, replica) in replicas.iter_mut().enumerate().filter(|(number, _)| *number != cut_off) {
                         replica.bundle.clone_from(&bundle);
-                        replica.seen = now;
+                        replica.last_sync = now;
                     }
                     let signing: Vec<_> = replicas.iter().filter(|replica| replica.signs(now)).collect();
                     for leaf in leaves.iter_mut().filter(|leaf| now >= leaf.enrolled + 500) {
@@ -179,10 +178,10 @@ mod tests {
                         }
                     }
                 }
-                let held = Held {
+                let rotation_state = RotationState {
                     signer: made(bundle[0]), next: next.map(made), has_old: bundle.len() > 1 && next.is_none(), signs_since,
                 };
-                match plan(at(now), &held, LIFETIMES) {
+                match plan(at(now), &rotation_state, LIFETIMES) {
                     Step::Keep => {}
                     Step::Announce => {
                         bundle.push(now);

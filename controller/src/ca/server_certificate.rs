@@ -13,32 +13,32 @@ use super::metrics::ExpiryGauge;
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// How often it is looked whether a next one has to be made: agents who come meanwhile may be refused because of the time, or by an
 /// authority that they do not trust any more.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// TLS for both listeners with a fresh certificate, whose end the metrics say: enrollment, push.
 ///
 /// # Errors
 /// When none can be made.
-pub(crate) fn slots(authority: &Ca, metrics: &ExpiryGauge) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
-    let own = authority.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), LIFETIME)?;
+pub(crate) fn slots(ca: &Ca, metrics: &ExpiryGauge) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
+    let own = ca.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), LIFETIME)?;
     if let Some(leaf) = own.chain.first() {
         metrics.set(validity_of(leaf)?.not_after);
     }
-    Ok((tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, authority.bundle())?)))
+    Ok((tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, ca.bundle())?)))
 }
 
 /// Replaces the certificate in time, and whom it trusts when the authority changes, for ever. Gives an error when no new one can be
 /// made.
 pub(crate) async fn renew(
-    authority: &ArcSwap<Ca>,
+    ca: &ArcSwap<Ca>,
     enroll_tls: &tls::TlsSlot,
     push_tls: &tls::TlsSlot,
     metrics: &ExpiryGauge,
 ) -> anyhow::Error {
-    let (mut made, mut by) = (SystemTime::now(), authority.load_full());
+    let (mut made, mut by) = (SystemTime::now(), ca.load_full());
     loop {
-        tokio::time::sleep(LOOK).await;
-        let (now, present) = (SystemTime::now(), authority.load_full());
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let (now, present) = (SystemTime::now(), ca.load_full());
         if !is_due(made, now) && Arc::ptr_eq(&by, &present) {
             continue;
         }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_is_replaced_long_before_it_is_out_of_its_time_wherever_the_clock_is_set() {
+    fn the_certificate_is_renewed_after_a_clock_jump_in_either_direction() {
         let (made, hour) = (SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000), Duration::from_secs(3600));
         assert!(!is_due(made, made));
         for hours in 1..=100 {

@@ -71,8 +71,8 @@ impl Counter {
 
     fn locked(&self) -> Result<File, EpochError> {
         let fail = |source: io::Error| EpochError::Io { path: self.lock.clone(), source };
-        if let Some(folder) = self.lock.parent() {
-            std::fs::create_dir_all(folder).map_err(fail)?;
+        if let Some(directory) = self.lock.parent() {
+            std::fs::create_dir_all(directory).map_err(fail)?;
         }
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(&self.lock).map_err(fail)?;
         // Held for a few milliseconds by whoever raises the counter; freed when the file is closed.

@@ -11,7 +11,7 @@ use push::server_session::Role;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::leader::election::{Standing, Term};
+use crate::leader::election::{ElectionState, Term};
 use crate::leader::epoch::Epochs;
 use crate::pipeline::{Publisher, Stopped, WorkerHandle};
 use crate::report::{Report, SharedReport};
@@ -21,52 +21,52 @@ const RETRY_MS: u32 = 50;
 
 /// What a standing means for the sessions. No clock and no I/O, so that the simulation runs the same rules.
 #[derive(Debug, Default)]
-pub struct Office {
+pub struct PromotionBarrier {
     /// The epoch for which our view was proven.
-    proven: Option<u64>,
+    verified: Option<u64>,
 }
 
 /// What is to be done, in this order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Duty {
+pub struct Transition {
     /// What the sessions are told.
     pub role: Role,
     /// Every fleet enters this epoch.
     pub epoch: Option<u64>,
-    /// Our view has to be proven, for [`Office::proven`].
-    pub prove: bool,
+    /// Our view has to be proven, for [`PromotionBarrier::verified`].
+    pub verify: bool,
 }
 
-impl Office {
+impl PromotionBarrier {
     /// The election says what we are.
-    pub fn stands(&mut self, standing: &Standing) -> Duty {
-        let (epoch, role, prove) = match standing {
-            Standing::Following { leader: Some(address) } => {
+    pub fn on_state_change(&mut self, state: &ElectionState) -> Transition {
+        let (epoch, role, verify) = match state {
+            ElectionState::Following { leader: Some(address) } => {
                 (None, Role::NotLeader { leader_address: Some(address.clone()), retry_ms: RETRY_MS }, false)
             }
-            Standing::Following { leader: None } => (None, Role::Standby, false),
-            Standing::Unsure => (None, Role::Unsure, false),
-            Standing::Leading { epoch } => {
+            ElectionState::Following { leader: None } => (None, Role::Standby, false),
+            ElectionState::Unsure => (None, Role::Unsure, false),
+            ElectionState::Leading { epoch } => {
                 // The same epoch again after we were unsure: nobody else published meanwhile to whoever still takes it from us.
                 // A higher one in the same lead is different: we were told of an epoch that was not ours.
-                let in_office = self.proven == Some(*epoch);
+                let is_verified = self.verified == Some(*epoch);
                 // What was said before this point is about an older lead.
-                (Some(*epoch), if in_office { Role::Leading } else { Role::Standby }, !in_office)
+                (Some(*epoch), if is_verified { Role::Leading } else { Role::Standby }, !is_verified)
             }
         };
-        Duty { role, epoch, prove }
+        Transition { role, epoch, verify }
     }
 
     /// Everything that the source had when we were asked to prove our view in this epoch is published into our fleets.
-    pub fn proven(&mut self, epoch: u64) -> Role {
-        self.proven = Some(epoch);
+    pub fn verified(&mut self, epoch: u64) -> Role {
+        self.verified = Some(epoch);
         Role::Leading
     }
 }
 
 /// What the sessions know of our lead.
 #[derive(Debug)]
-pub struct Lead {
+pub struct Leadership {
     /// What we are.
     pub role: watch::Sender<Role>,
     /// Until when we are it, if we lead.
@@ -78,36 +78,36 @@ pub struct Lead {
 }
 
 /// Turns standings into roles until the election ends or the pipeline does.
-pub async fn follow(
-    mut standing: watch::Receiver<Standing>,
+pub async fn apply_election(
+    mut state: watch::Receiver<ElectionState>,
     role: watch::Sender<Role>,
     publisher: Publisher,
     worker: WorkerHandle,
 ) {
-    let mut office = Office::default();
+    let mut barrier = PromotionBarrier::default();
     loop {
-        let duty = office.stands(&standing.borrow_and_update().clone());
+        let transition = barrier.on_state_change(&state.borrow_and_update().clone());
         // The role first: with a higher epoch in office nobody is to be served before our view is proven again.
-        set(&publisher.report, &role, duty.role);
-        if let Some(epoch) = duty.epoch
+        set(&publisher.report, &role, transition.role);
+        if let Some(epoch) = transition.epoch
             && publisher.fleets.epoch() < epoch
         {
             publisher.raise_epoch(epoch);
         }
-        if let Some(epoch) = duty.epoch.filter(|_| duty.prove) {
+        if let Some(epoch) = transition.epoch.filter(|_| transition.verify) {
             tokio::select! {
                 caught_up = worker.rescan() => match caught_up {
                     Ok(_) => tracing::info!(epoch, "the view is as new as the source; serving"),
                     Err(Stopped) => return,
                 },
-                changed = standing.changed() => match changed {
+                changed = state.changed() => match changed {
                     Ok(()) => continue,
                     Err(_) => return,
                 },
             }
-            set(&publisher.report, &role, office.proven(epoch));
+            set(&publisher.report, &role, barrier.verified(epoch));
         }
-        if standing.changed().await.is_err() {
+        if state.changed().await.is_err() {
             return;
         }
     }
@@ -124,13 +124,13 @@ fn set(report: &SharedReport, role: &watch::Sender<Role>, new: Role) {
 
 /// Tells when a leader lost all its agents: others may reach them. At once when the last of them stopped answering, as behind a
 /// cut network; when it ended its stream itself, it has `patience` to come back, as after a restart. For ever.
-pub async fn watch_over_agents(
+pub async fn step_down_without_agents(
     mut role: watch::Receiver<Role>,
     report: Arc<SharedReport>,
-    patience: Duration,
+    grace: Duration,
     step_down: Arc<Notify>,
 ) {
-    let mut news = report.subscribe();
+    let mut changes = report.subscribe();
     let mut had_agents = false;
     // While there is none: until when one may come back.
     let mut until: Option<Instant> = None;
@@ -139,8 +139,8 @@ pub async fn watch_over_agents(
         let (connected, cut_off) = report.read(|report| (report.has_connected_agents(), report.is_partitioned()));
         // Agents of a fleet that ended are known no more, and nobody misses them.
         had_agents = leads && (connected || had_agents && report.read(Report::has_agents));
-        let patience = if cut_off { Duration::ZERO } else { patience };
-        until = (had_agents && !connected).then(|| until.unwrap_or_else(|| Instant::now() + patience));
+        let grace = if cut_off { Duration::ZERO } else { grace };
+        until = (had_agents && !connected).then(|| until.unwrap_or_else(|| Instant::now() + grace));
         tokio::select! {
             () = async { tokio::time::sleep_until(until.unwrap_or_else(Instant::now)).await }, if until.is_some() => {
                 had_agents = false;
@@ -149,7 +149,7 @@ pub async fn watch_over_agents(
             }
             // An error is a process that ends.
             changed = role.changed() => if changed.is_err() { return },
-            changed = news.changed() => if changed.is_err() { return },
+            changed = changes.changed() => if changed.is_err() { return },
         }
     }
 }
@@ -165,16 +165,16 @@ mod tests {
     const LIMIT: Duration = Duration::from_millis(500);
 
     #[tokio::test]
-    async fn a_leader_goes_when_its_agents_stay_away_and_not_when_their_fleet_ends() {
+    async fn a_leader_steps_down_when_agents_are_lost_but_not_when_their_fleet_is_deleted() {
         let names = ["one", "two"].map(|name| FleetName::new("proxies", name));
         let publisher = Publisher::new(names.clone(), 1, &mut Default::default());
         let step_down = Arc::new(Notify::new());
         let role = watch::Sender::new(Role::Leading);
-        let patience = Duration::from_millis(1);
-        let watching = tokio::spawn(watch_over_agents(
+        let grace = Duration::from_millis(1);
+        let watching = tokio::spawn(step_down_without_agents(
             role.subscribe(),
             Arc::clone(&publisher.report),
-            patience,
+            grace,
             Arc::clone(&step_down),
         ));
         let stepped_down = async || tokio::time::timeout(LIMIT, step_down.notified()).await.is_ok();

@@ -198,14 +198,14 @@ impl Worker {
     /// Starts a rescan of one part or of all, and returns its ticket.
     fn start_rescan(&mut self, part: Option<&str>) -> u64 {
         let started = Instant::now();
-        let (batch, ticket) = self.source.ask(started, part);
+        let (batch, ticket) = self.source.request_sync(started, part);
         self.process(batch, started);
         ticket
     }
 
     /// Replies to the callers whose rescan is complete.
     fn reply(&mut self) {
-        let seen = self.source.seen();
+        let seen = self.source.synced_ticket();
         for (_, waiting) in self.started.extract_if(.., |(ticket, _)| *ticket <= seen).collect::<Vec<_>>() {
             // The caller may have timed out.
             match waiting {
@@ -327,7 +327,7 @@ impl Worker {
             let gateways = state.our_gateways();
             self.publisher.report.update(|report| report.set_gateways(gateways));
         }
-        changed.retain(|object| Stored::is_kept_of(object.kind()));
+        changed.retain(|object| Stored::has_status(object.kind()));
         for part in changed.chunks(CHUNK) {
             self.publisher.report.update(|report| part.iter().for_each(|object| report.mark_published(object, state)));
         }

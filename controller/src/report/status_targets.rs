@@ -127,7 +127,7 @@ impl Report {
     /// Starts or stops tracking dirty objects. All objects start out dirty.
     pub(crate) fn track_dirty(&mut self, is_wanted: bool) {
         self.status_targets.dirty = is_wanted.then(DirtySet::default);
-        self.status_targets.mark_kinds_dirty(Stored::is_kept_of);
+        self.status_targets.mark_kinds_dirty(Stored::has_status);
     }
 
     /// Removes and returns a dirty object, which may have been deleted.

@@ -8,7 +8,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 
 /// How long a TCP and TLS handshake with the API server may take.
-const CONNECT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Which API server, and as whom.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -37,7 +37,7 @@ impl ApiServer {
     /// When there is no usable configuration. The API server itself is not asked.
     pub async fn connections(&self) -> Result<Connections> {
         let mut config = self.config().await?;
-        config.connect_timeout = Some(CONNECT);
+        config.connect_timeout = Some(CONNECT_TIMEOUT);
         config.read_timeout = None;
         config.write_timeout = None;
         // Whoever asks decides when to ask again.
@@ -88,7 +88,7 @@ impl Connections {
     }
 
     /// What follows goes on a new connection: where one fell silent, those that lie idle may be as dead.
-    pub fn leave(&mut self) {
+    pub fn reconnect(&mut self) {
         if let Ok(client) = Client::try_from(self.config.clone()) {
             self.client = client;
         }

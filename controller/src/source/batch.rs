@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_lies_beyond_the_second_of_a_write_is_delay() {
+    fn delay_is_measured_from_the_end_of_the_second_of_the_write() {
         let time = SystemTime::UNIX_EPOCH + Duration::from_millis(10_900);
         let delay_ms = |second| Seen::written(Instant::now(), time, second).after_write.map(|delay| delay.as_millis());
         assert_eq!([Some(7), Some(10), Some(99), None].map(delay_ms), [Some(2_900), Some(0), Some(0), None]);

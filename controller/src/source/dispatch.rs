@@ -5,7 +5,7 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::time::Instant;
 
-use super::Batch;
+use super::batch::Batch;
 use super::cluster::Cluster;
 use manifests::Directory;
 
@@ -83,21 +83,21 @@ impl Source {
     }
 
     /// Asks for everything that is there now: of one part, or of all. Gives what is known of it already, and the ticket.
-    pub fn ask(&mut self, now: Instant, part: Option<&str>) -> (Option<Batch>, u64) {
+    pub fn request_sync(&mut self, now: Instant, part: Option<&str>) -> (Option<Batch>, u64) {
         match self {
             Source::Directory(directory, ticket) => {
                 *ticket += 1;
                 (Some(directory.rescan(now).into()), *ticket)
             }
-            Source::Cluster(cluster) => (None, cluster.ask(part)),
+            Source::Cluster(cluster) => (None, cluster.request_sync(part)),
         }
     }
 
     /// Everything that was asked for of all parts with this ticket, or an earlier one, has come.
-    pub fn seen(&self) -> u64 {
+    pub fn synced_ticket(&self) -> u64 {
         match self {
             Source::Directory(_, ticket) => *ticket,
-            Source::Cluster(cluster) => cluster.seen(),
+            Source::Cluster(cluster) => cluster.synced_ticket(),
         }
     }
 

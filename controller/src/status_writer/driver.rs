@@ -40,7 +40,7 @@ pub(super) struct Driver<'a> {
 impl<'a> Driver<'a> {
     pub(super) fn new(writer: &'a Writer, limits: Limits) -> Driver<'a> {
         let mut connections = writer.connections.clone();
-        connections.leave();
+        connections.reconnect();
         let (queue, plan, requests) = (Queue::new(limits), Plan::default(), JoinSet::new());
         Driver { writer, connections, queue, plan, requests, depth: 0 }
     }
@@ -163,7 +163,7 @@ impl<'a> Driver<'a> {
                 self.queue.pause(now_us + u64::from(*retry_after_s).clamp(1, 60) * SECOND)
             }
             WriteError::NoResponse(_) => {
-                self.connections.leave();
+                self.connections.reconnect();
                 self.queue.pause(now_us + SECOND);
             }
         }

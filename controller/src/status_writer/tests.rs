@@ -13,7 +13,7 @@ use super::*;
 use crate::deletion_guard::SavedCounts;
 use crate::pipeline::{Publisher, Worker, WorkerHandle};
 use crate::report::AgentEvent;
-use crate::source::cluster::{Cluster, KindWatchSettings};
+use crate::source::cluster::{Cluster, WatchSettings};
 use crate::telemetry::metrics::Registry;
 
 const PROXY_FLEETS: &str = "proxyfleets.scalws.io";
@@ -58,7 +58,7 @@ impl Fixture {
         let connections = Connections::new(config).unwrap();
         let (publisher, directory) =
             (Publisher::new([fleet()], 1, &mut Registry::default()), tempfile::tempdir().unwrap());
-        let cluster = Cluster::start(&connections, &KindWatchSettings::default(), &Arc::default());
+        let cluster = Cluster::start(&connections, &WatchSettings::default(), &Arc::default());
         let (settings, saved_counts) = (Settings::local(80, 443), SavedCounts::new(directory.path(), directory.path()));
         let (worker, handle) = Worker::new(cluster.unwrap(), settings, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use controller::leader::election::{
-    Effect, Elector, Failed, Input, Moment, Observed, Record, Settings, SettingsError, Standing, WriteFailed,
+    Effect, ElectionState, Elector, Failed, Input, Moment, Observed, Record, Settings, SettingsError, WriteFailed,
 };
 use proptest::prelude::*;
 
@@ -61,7 +61,7 @@ impl Server {
         self.store(format!("uid-{}", self.uids), record);
     }
 
-    fn stranger(&mut self, record: Record) {
+    fn foreign_write(&mut self, record: Record) {
         let uid = self.lease.as_ref().map_or("uid-0".to_owned(), |lease| lease.uid.clone());
         self.store(uid, record);
     }
@@ -91,8 +91,8 @@ impl Candidate {
     }
 
     fn epoch(&self) -> Option<u64> {
-        match self.elector.standing() {
-            Standing::Leading { epoch } => Some(*epoch),
+        match self.elector.state() {
+            ElectionState::Leading { epoch } => Some(*epoch),
             _ => None,
         }
     }
@@ -100,7 +100,7 @@ impl Candidate {
 
 /// What may go wrong with one request.
 #[derive(Clone, Copy, Debug)]
-enum Fate {
+enum Delivery {
     Fine,
     /// It is lost before it is done.
     Lost,
@@ -109,7 +109,7 @@ enum Fate {
 }
 
 #[derive(Clone, Debug)]
-enum Trouble {
+enum Fault {
     Pause { who: usize, ms: u64 },
     Delete,
     Restore(usize),
@@ -122,7 +122,7 @@ enum Trouble {
     StepDown { who: usize },
 }
 
-struct World {
+struct Simulation {
     now: u64,
     server: Server,
     candidates: Vec<Candidate>,
@@ -136,14 +136,14 @@ struct World {
     led: BTreeMap<u64, String>,
 }
 
-impl World {
-    fn new(clocks: &[(u64, i64)]) -> World {
+impl Simulation {
+    fn new(clocks: &[(u64, i64)]) -> Simulation {
         let candidates = clocks
             .iter()
             .enumerate()
             .map(|(number, (rate, off))| Candidate::new(&format!("c{number}"), *rate, *off))
             .collect();
-        World {
+        Simulation {
             now: 1_000,
             server: Server::default(),
             candidates,
@@ -156,38 +156,38 @@ impl World {
         }
     }
 
-    fn trouble(&mut self, trouble: &Trouble) {
+    fn fault(&mut self, fault: &Fault) {
         let count = self.candidates.len();
-        match trouble {
-            Trouble::Pause { who, ms } => self.candidates[who % count].paused_until = self.now + ms,
+        match fault {
+            Fault::Pause { who, ms } => self.candidates[who % count].paused_until = self.now + ms,
             // A Lease that is made and deleted between two looks was never there for a candidate, whose lead could then have
             // the same number: only agents know better (ADR 0035).
-            Trouble::Delete if self.now > self.made_at + 2_000 => self.server.lease = None,
-            Trouble::Delete => {}
-            Trouble::Restore(which) => {
+            Fault::Delete if self.now > self.made_at + 2_000 => self.server.lease = None,
+            Fault::Delete => {}
+            Fault::Restore(which) => {
                 if !self.server.backups.is_empty() {
                     self.server.restore(*which);
                     self.restored = true;
                 }
             }
-            Trouble::Stranger { lease_s } => {
+            Fault::Stranger { lease_s } => {
                 let before = self.server.lease.as_ref().map(|lease| lease.record.clone()).unwrap_or_default();
                 let record = Record { holder: "stranger".to_owned(), lease_ms: lease_s * 1_000, ..before };
-                self.server.stranger(record);
+                self.server.foreign_write(record);
             }
-            Trouble::Annotate => {
+            Fault::Annotate => {
                 if let Some(lease) = self.server.lease.clone() {
                     self.server.store(lease.uid, lease.record);
                 }
             }
-            Trouble::Report { who, above } => {
+            Fault::Report { who, above } => {
                 let highest = self.led.keys().max().copied().unwrap_or(0);
                 self.step(who % count, Input::EpochReported(highest + above));
             }
-            Trouble::StepDown { who } => self.step(who % count, Input::StepDown),
-            Trouble::Cut { ms } => self.cut_until = self.now + ms,
-            Trouble::Slow { ms } => self.slow = (self.now + 5_000, *ms),
-            Trouble::Crash { who } => {
+            Fault::StepDown { who } => self.step(who % count, Input::StepDown),
+            Fault::Cut { ms } => self.cut_until = self.now + ms,
+            Fault::Slow { ms } => self.slow = (self.now + 5_000, *ms),
+            Fault::Crash { who } => {
                 let who = who % count;
                 let old = &self.candidates[who];
                 let fresh = Candidate::new(&format!("c{}", self.born), old.rate, old.wall_off_us);
@@ -206,21 +206,21 @@ impl World {
     }
 
     fn effect(&mut self, who: usize, effect: Effect) {
-        let fate = if self.now < self.cut_until {
-            if self.now.is_multiple_of(3) { Fate::Unanswered } else { Fate::Lost }
+        let delivery = if self.now < self.cut_until {
+            if self.now.is_multiple_of(3) { Delivery::Unanswered } else { Delivery::Lost }
         } else {
-            Fate::Fine
+            Delivery::Fine
         };
         let delay = if self.now < self.slow.0 { self.slow.1 } else { 3 };
-        let answer = match effect {
-            Effect::Read => match fate {
-                Fate::Fine => Input::Read(Ok(self.server.lease.clone())),
-                Fate::Lost | Fate::Unanswered => Input::Read(Err(Failed)),
+        let response = match effect {
+            Effect::Read => match delivery {
+                Delivery::Fine => Input::Read(Ok(self.server.lease.clone())),
+                Delivery::Lost | Delivery::Unanswered => Input::Read(Err(Failed)),
             },
             Effect::Write { record, over } => {
-                let written = match fate {
-                    Fate::Lost => Err(WriteFailed::Unknown),
-                    Fate::Fine | Fate::Unanswered => {
+                let written = match delivery {
+                    Delivery::Lost => Err(WriteFailed::Unknown),
+                    Delivery::Fine | Delivery::Unanswered => {
                         let missing = self.server.lease.is_none();
                         self.made_at = if missing { self.now } else { self.made_at };
                         self.server.write(record, over)
@@ -229,16 +229,16 @@ impl World {
                 if let Ok(observed) = &written {
                     self.server.backups.push(observed.record.clone());
                 }
-                Input::Written(if matches!(fate, Fate::Fine) { written } else { Err(WriteFailed::Unknown) })
+                Input::Written(if matches!(delivery, Delivery::Fine) { written } else { Err(WriteFailed::Unknown) })
             }
-            Effect::Become(Standing::Leading { epoch }) => {
+            Effect::Become(ElectionState::Leading { epoch }) => {
                 let name = self.candidates[who].elector_name();
                 let others = self.candidates.iter().enumerate().filter(|(other, _)| *other != who);
                 for (_, other) in others {
                     // One that is paused looks at its clock before it does anything.
                     let mut awake = other.elector.clone();
                     awake.step(other.moment(self.now), Input::Tick);
-                    let leads = *awake.standing() == Standing::Leading { epoch };
+                    let leads = *awake.state() == ElectionState::Leading { epoch };
                     assert!(!leads || self.restored, "{} and {name} lead in one epoch", other.elector_name());
                 }
                 self.led.insert(epoch, name);
@@ -250,7 +250,7 @@ impl World {
                 return;
             }
         };
-        self.candidates[who].answers.push((self.now + delay, answer));
+        self.candidates[who].answers.push((self.now + delay, response));
     }
 
     /// One millisecond-sized turn of everybody, in steps of `by`.
@@ -285,7 +285,7 @@ impl World {
         let end = self.now + limit_ms;
         while self.leaders().len() != 1 {
             if self.now > end {
-                let standings: Vec<_> = self.candidates.iter().map(|c| c.elector.standing().clone()).collect();
+                let standings: Vec<_> = self.candidates.iter().map(|c| c.elector.state().clone()).collect();
                 return Err(format!("nobody, or more than one, leads after {limit_ms} ms: {standings:?}"));
             }
             self.turn(20);
@@ -301,149 +301,149 @@ impl Candidate {
     }
 }
 
-fn troubles() -> impl Strategy<Value = Vec<(u64, Trouble)>> {
-    let trouble = prop_oneof![
-        (0usize..3, 100u64..40_000).prop_map(|(who, ms)| Trouble::Pause { who, ms }),
-        Just(Trouble::Delete),
-        (0usize..50).prop_map(Trouble::Restore),
-        (1u64..100_000).prop_map(|lease_s| Trouble::Stranger { lease_s }),
-        Just(Trouble::Annotate),
-        (0usize..3, 0u64..5).prop_map(|(who, above)| Trouble::Report { who, above }),
-        (100u64..60_000).prop_map(|ms| Trouble::Cut { ms }),
-        (100u64..12_000).prop_map(|ms| Trouble::Slow { ms }),
-        (0usize..3).prop_map(|who| Trouble::Crash { who }),
-        (0usize..3).prop_map(|who| Trouble::StepDown { who }),
+fn faults() -> impl Strategy<Value = Vec<(u64, Fault)>> {
+    let fault = prop_oneof![
+        (0usize..3, 100u64..40_000).prop_map(|(who, ms)| Fault::Pause { who, ms }),
+        Just(Fault::Delete),
+        (0usize..50).prop_map(Fault::Restore),
+        (1u64..100_000).prop_map(|lease_s| Fault::Stranger { lease_s }),
+        Just(Fault::Annotate),
+        (0usize..3, 0u64..5).prop_map(|(who, above)| Fault::Report { who, above }),
+        (100u64..60_000).prop_map(|ms| Fault::Cut { ms }),
+        (100u64..12_000).prop_map(|ms| Fault::Slow { ms }),
+        (0usize..3).prop_map(|who| Fault::Crash { who }),
+        (0usize..3).prop_map(|who| Fault::StepDown { who }),
     ];
-    prop::collection::vec((100u64..20_000, trouble), 0..12)
+    prop::collection::vec((100u64..20_000, fault), 0..12)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn no_two_lead_in_one_epoch_and_somebody_leads_when_the_trouble_is_over(
+    fn each_epoch_has_one_leader_and_a_leader_emerges_after_faults(
         // Clocks may differ in rate as the lease and the renew deadline do; beyond that the agents' fence is what holds.
         clocks in prop::collection::vec((100u64..150, -3_600_000_000i64..3_600_000_000), 1..=3),
-        troubles in troubles(),
+        faults in faults(),
     ) {
-        let mut world = World::new(&clocks);
-        for (wait, trouble) in &troubles {
-            let end = world.now + wait;
-            while world.now < end {
-                world.turn(20);
+        let mut simulation = Simulation::new(&clocks);
+        for (wait, fault) in &faults {
+            let end = simulation.now + wait;
+            while simulation.now < end {
+                simulation.turn(20);
             }
-            world.trouble(trouble);
+            simulation.fault(fault);
         }
-        world.cut_until = 0;
-        world.candidates.iter_mut().for_each(|candidate| candidate.paused_until = 0);
+        simulation.cut_until = 0;
+        simulation.candidates.iter_mut().for_each(|candidate| candidate.paused_until = 0);
         // A stranger's hour counts as ten of our leases at most.
         let limit = 10 * LEASE + 3 * LEASE;
-        run(&mut world, 2 * LEASE);
-        world.until_one_leads(limit).map_err(TestCaseError::fail)?;
-        let highest = world.led.keys().max().copied().unwrap();
-        let leader = world.leaders()[0];
-        if world.candidates[leader].epoch() < Some(highest) {
+        run(&mut simulation, 2 * LEASE);
+        simulation.until_one_leads(limit).map_err(TestCaseError::fail)?;
+        let highest = simulation.led.keys().max().copied().unwrap();
+        let leader = simulation.leaders()[0];
+        if simulation.candidates[leader].epoch() < Some(highest) {
             // The Lease was restored to what it wrote itself. Agents tell what they have seen since.
-            world.step(leader, Input::EpochReported(highest));
-            run(&mut world, LEASE);
-            world.until_one_leads(limit).map_err(TestCaseError::fail)?;
+            simulation.step(leader, Input::EpochReported(highest));
+            run(&mut simulation, LEASE);
+            simulation.until_one_leads(limit).map_err(TestCaseError::fail)?;
         }
-        let epoch = world.candidates[world.leaders()[0]].epoch().unwrap();
-        let highest = world.led.keys().max().copied().unwrap();
+        let epoch = simulation.candidates[simulation.leaders()[0]].epoch().unwrap();
+        let highest = simulation.led.keys().max().copied().unwrap();
         prop_assert_eq!(epoch, highest, "the last leader has the highest epoch");
     }
 }
 
 /// Candidates with good clocks.
-fn world(count: usize) -> World {
-    let mut world = World::new(&vec![(100, 0); count]);
-    world.until_one_leads(LEASE + 5_000).unwrap();
-    world
+fn simulation(count: usize) -> Simulation {
+    let mut simulation = Simulation::new(&vec![(100, 0); count]);
+    simulation.until_one_leads(LEASE + 5_000).unwrap();
+    simulation
 }
 
-fn run(world: &mut World, ms: u64) {
-    let end = world.now + ms;
-    while world.now < end {
-        world.turn(20);
+fn run(simulation: &mut Simulation, ms: u64) {
+    let end = simulation.now + ms;
+    while simulation.now < end {
+        simulation.turn(20);
     }
 }
 
 #[test]
-fn a_leader_renews_under_one_epoch_and_nobody_else_ever_leads() {
-    let mut world = world(3);
-    run(&mut world, 10 * LEASE);
-    assert_eq!(world.led.len(), 1, "{:?}", world.led);
-    assert_eq!(world.leaders().len(), 1);
+fn a_renewing_leader_keeps_the_lease_and_its_epoch() {
+    let mut simulation = simulation(3);
+    run(&mut simulation, 10 * LEASE);
+    assert_eq!(simulation.led.len(), 1, "{:?}", simulation.led);
+    assert_eq!(simulation.leaders().len(), 1);
 }
 
 #[test]
-fn a_follower_names_the_leader_while_it_renews_and_nobody_once_it_does_not() {
-    let mut world = world(2);
-    run(&mut world, 3_000);
-    let leader = world.leaders()[0];
+fn a_follower_reports_the_leader_only_while_it_renews() {
+    let mut simulation = simulation(2);
+    run(&mut simulation, 3_000);
+    let leader = simulation.leaders()[0];
     let follower = 1 - leader;
     let address = format!("c{leader}.example");
-    assert_eq!(*world.candidates[follower].elector.standing(), Standing::Following { leader: Some(address) });
-    world.candidates[leader].paused_until = u64::MAX;
-    run(&mut world, DEADLINE + RETRY);
-    assert_eq!(*world.candidates[follower].elector.standing(), Standing::Following { leader: None });
+    assert_eq!(*simulation.candidates[follower].elector.state(), ElectionState::Following { leader: Some(address) });
+    simulation.candidates[leader].paused_until = u64::MAX;
+    run(&mut simulation, DEADLINE + RETRY);
+    assert_eq!(*simulation.candidates[follower].elector.state(), ElectionState::Following { leader: None });
 }
 
 #[test]
-fn a_leader_without_the_api_server_is_unsure_at_its_deadline_and_goes_on_in_the_same_epoch_when_nobody_took_it() {
-    let mut world = world(1);
-    let epoch = world.candidates[0].epoch().unwrap();
-    world.cut_until = world.now + 60_000;
-    run(&mut world, DEADLINE + RETRY + 100);
-    assert_eq!(*world.candidates[0].elector.standing(), Standing::Unsure);
-    run(&mut world, 60_000);
-    assert_eq!(world.candidates[0].epoch(), Some(epoch), "nobody else wrote, so nothing changed");
+fn a_partitioned_leader_becomes_unsure_and_resumes_its_epoch_if_not_replaced() {
+    let mut simulation = simulation(1);
+    let epoch = simulation.candidates[0].epoch().unwrap();
+    simulation.cut_until = simulation.now + 60_000;
+    run(&mut simulation, DEADLINE + RETRY + 100);
+    assert_eq!(*simulation.candidates[0].elector.state(), ElectionState::Unsure);
+    run(&mut simulation, 60_000);
+    assert_eq!(simulation.candidates[0].epoch(), Some(epoch), "nobody else wrote, so nothing changed");
 }
 
 #[test]
 fn a_leader_that_stopped_for_long_does_not_lead_when_it_wakes() {
-    let mut world = world(2);
-    let old = world.leaders()[0];
-    world.candidates[old].paused_until = world.now + 3 * LEASE;
-    run(&mut world, 3 * LEASE + 100);
-    assert_eq!(world.leaders(), [1 - old], "the other leads, and the first knows");
-    assert_eq!(world.led.len(), 2);
+    let mut simulation = simulation(2);
+    let old = simulation.leaders()[0];
+    simulation.candidates[old].paused_until = simulation.now + 3 * LEASE;
+    run(&mut simulation, 3 * LEASE + 100);
+    assert_eq!(simulation.leaders(), [1 - old], "the other leads, and the first knows");
+    assert_eq!(simulation.led.len(), 2);
 }
 
 #[test]
-fn a_released_lease_is_taken_within_a_look_and_not_a_lease() {
-    let mut world = world(2);
-    run(&mut world, 3_000);
-    let old = world.leaders()[0];
-    world.step(old, Input::Release);
-    assert!(world.candidates[old].epoch().is_none(), "it stops before it gives the Lease back");
-    run(&mut world, 1_000);
-    assert!(world.candidates[old].released);
-    assert_eq!(world.leaders(), [1 - old]);
+fn a_released_lease_is_acquired_at_the_next_poll() {
+    let mut simulation = simulation(2);
+    run(&mut simulation, 3_000);
+    let old = simulation.leaders()[0];
+    simulation.step(old, Input::Release);
+    assert!(simulation.candidates[old].epoch().is_none(), "it stops before it gives the Lease back");
+    run(&mut simulation, 1_000);
+    assert!(simulation.candidates[old].released);
+    assert_eq!(simulation.leaders(), [1 - old]);
 }
 
 #[test]
 fn a_leader_that_steps_down_is_followed_by_another_and_leads_again_only_when_there_is_none() {
-    let mut world = world(2);
-    run(&mut world, 3_000);
-    let old = world.leaders()[0];
-    world.step(old, Input::StepDown);
-    assert!(world.leaders().is_empty(), "it stops before the Lease is free");
-    run(&mut world, 1_000);
-    assert_eq!(world.leaders(), [1 - old]);
-    run(&mut world, 2 * LEASE);
-    assert_eq!(world.leaders(), [1 - old], "it does not take it back");
-    world.candidates[old].paused_until = u64::MAX;
+    let mut simulation = simulation(2);
+    run(&mut simulation, 3_000);
+    let old = simulation.leaders()[0];
+    simulation.step(old, Input::StepDown);
+    assert!(simulation.leaders().is_empty(), "it stops before the Lease is free");
+    run(&mut simulation, 1_000);
+    assert_eq!(simulation.leaders(), [1 - old]);
+    run(&mut simulation, 2 * LEASE);
+    assert_eq!(simulation.leaders(), [1 - old], "it does not take it back");
+    simulation.candidates[old].paused_until = u64::MAX;
     let left = 1 - old;
-    world.step(left, Input::StepDown);
-    run(&mut world, LEASE + 2_000);
-    assert_eq!(world.leaders(), [left], "nobody else took it");
+    simulation.step(left, Input::StepDown);
+    run(&mut simulation, LEASE + 2_000);
+    assert_eq!(simulation.leaders(), [left], "nobody else took it");
 }
 
 #[test]
-fn a_release_ends_whatever_became_of_the_request_before_it() {
+fn a_release_completes_regardless_of_the_previous_request() {
     let free = Observed { uid: "uid".to_owned(), version: "1".to_owned(), record: Record::default() };
-    for answer in [
+    for response in [
         Input::Written(Err(WriteFailed::Conflict)),
         Input::Written(Err(WriteFailed::Unknown)),
         Input::Read(Err(Failed)),
@@ -451,93 +451,98 @@ fn a_release_ends_whatever_became_of_the_request_before_it() {
         let mut elector = Elector::new(settings("a"));
         let moment = |ms| Moment { ms, wall_us: 0 };
         assert_eq!(elector.step(moment(0), Input::Tick), [Effect::Read]);
-        if !matches!(answer, Input::Read(_)) {
+        if !matches!(response, Input::Read(_)) {
             let effects = elector.step(moment(1), Input::Read(Ok(Some(free.clone()))));
             assert!(matches!(effects[..], [Effect::Write { .. }]), "{effects:?}");
         }
         assert!(elector.step(moment(2), Input::Release).is_empty(), "the request under way tells more");
-        assert_eq!(elector.step(moment(3), answer.clone()), [Effect::Released], "after {answer:?}");
+        assert_eq!(elector.step(moment(3), response.clone()), [Effect::Released], "after {response:?}");
     }
 }
 
 #[test]
 fn an_agent_that_saw_a_later_epoch_makes_the_leader_write_a_higher_one() {
-    let mut world = world(1);
-    world.step(0, Input::EpochReported(41));
-    run(&mut world, 200);
-    assert_eq!(world.candidates[0].epoch(), Some(42));
-    assert_eq!(world.server.lease.as_ref().unwrap().record.epoch, 42, "on the Lease first");
+    let mut simulation = simulation(1);
+    simulation.step(0, Input::EpochReported(41));
+    run(&mut simulation, 200);
+    assert_eq!(simulation.candidates[0].epoch(), Some(42));
+    assert_eq!(simulation.server.lease.as_ref().unwrap().record.epoch, 42, "on the Lease first");
 }
 
 #[test]
-fn an_epoch_that_somebody_wrote_by_hand_is_not_counted_up_to_and_ends_no_lead_twice() {
+fn an_implausible_epoch_is_ignored_and_interrupts_leadership_at_most_once() {
     let most = 1 << 40;
     for written in [3_000_000, most - 1, most, most + 1, (1 << 53) - 1, 1 << 53, (1 << 53) + 1, u64::MAX - 1, u64::MAX]
     {
         // While somebody leads, and while nobody knows of any epoch.
         for known in [true, false] {
-            let mut world = if known { world(2) } else { World::new(&[(100, 0), (100, 0)]) };
-            let before = world.led.len();
-            let record = world.server.lease.clone().map(|lease| lease.record).unwrap_or_default();
-            world.server.stranger(Record { epoch: written, ..record });
-            run(&mut world, 2 * LEASE);
-            assert_eq!(world.led.len(), before + 1, "epoch {written} written, known {known}: {:?}", world.led);
-            let epoch = *world.led.keys().max().unwrap();
+            let mut simulation = if known { simulation(2) } else { Simulation::new(&[(100, 0), (100, 0)]) };
+            let before = simulation.led.len();
+            let record = simulation.server.lease.clone().map(|lease| lease.record).unwrap_or_default();
+            simulation.server.foreign_write(Record { epoch: written, ..record });
+            run(&mut simulation, 2 * LEASE);
+            assert_eq!(
+                simulation.led.len(),
+                before + 1,
+                "epoch {written} written, known {known}: {:?}",
+                simulation.led
+            );
+            let epoch = *simulation.led.keys().max().unwrap();
             let believed = !known && written <= most;
             assert_eq!(
                 epoch,
                 if believed { written + 1 } else { before as u64 + 1 },
                 "{written} written, known {known}"
             );
-            run(&mut world, 5 * LEASE);
-            assert_eq!(world.led.len(), before + 1, "epoch {written} goes on to be written: {:?}", world.led);
-            assert_eq!(world.leaders().len(), 1);
+            run(&mut simulation, 5 * LEASE);
+            assert_eq!(simulation.led.len(), before + 1, "epoch {written} goes on to be written: {:?}", simulation.led);
+            assert_eq!(simulation.leaders().len(), 1);
         }
     }
 }
 
 #[test]
 fn a_deleted_lease_comes_back_above_what_was_seen() {
-    let mut world = world(2);
-    run(&mut world, 3_000);
-    let before = *world.led.keys().max().unwrap();
-    world.server.lease = None;
-    run(&mut world, RETRY + 1_000);
-    assert_eq!(world.leaders().len(), 1);
-    assert!(world.server.lease.as_ref().unwrap().record.epoch > before, "{:?}", world.server.lease);
+    let mut simulation = simulation(2);
+    run(&mut simulation, 3_000);
+    let before = *simulation.led.keys().max().unwrap();
+    simulation.server.lease = None;
+    run(&mut simulation, RETRY + 1_000);
+    assert_eq!(simulation.leaders().len(), 1);
+    assert!(simulation.server.lease.as_ref().unwrap().record.epoch > before, "{:?}", simulation.server.lease);
 }
 
 #[test]
 fn a_candidate_that_finds_no_lease_waits_as_long_as_a_leader_could_still_act() {
-    let mut world = World::new(&[(100, 0)]);
-    run(&mut world, LEASE - 1_000);
-    assert!(world.leaders().is_empty());
-    run(&mut world, 2_000);
-    assert_eq!(world.candidates[0].epoch(), Some(1));
+    let mut simulation = Simulation::new(&[(100, 0)]);
+    run(&mut simulation, LEASE - 1_000);
+    assert!(simulation.leaders().is_empty());
+    run(&mut simulation, 2_000);
+    assert_eq!(simulation.candidates[0].epoch(), Some(1));
     // Also when it looks as often as it would renew.
-    let mut world = World::new(&[(100, 0)]);
+    let mut simulation = Simulation::new(&[(100, 0)]);
     let quick = Settings { lease_ms: 2_000, renew_deadline_ms: 1_300, retry_ms: 300, ..settings("c0") };
-    world.candidates[0].elector = Elector::new(quick);
-    run(&mut world, 3_000);
-    assert_eq!(world.candidates[0].epoch(), Some(1));
+    simulation.candidates[0].elector = Elector::new(quick);
+    run(&mut simulation, 3_000);
+    assert_eq!(simulation.candidates[0].epoch(), Some(1));
     // One that was made for it, as the chart does, is free at once.
-    let mut world = World::new(&[(100, 0)]);
-    world.server.store("uid".to_owned(), Record::default());
-    run(&mut world, 100);
-    assert_eq!(world.candidates[0].epoch(), Some(1));
+    let mut simulation = Simulation::new(&[(100, 0)]);
+    simulation.server.store("uid".to_owned(), Record::default());
+    run(&mut simulation, 100);
+    assert_eq!(simulation.candidates[0].epoch(), Some(1));
 }
 
 #[test]
-fn who_annotates_the_lease_keeps_nobody_in_office() {
-    let mut world = world(2);
-    run(&mut world, 3_000);
-    let old = world.leaders()[0];
-    world.candidates[old].paused_until = u64::MAX;
+fn annotating_the_lease_does_not_renew_it() {
+    let mut simulation = simulation(2);
+    run(&mut simulation, 3_000);
+    let old = simulation.leaders()[0];
+    simulation.candidates[old].paused_until = u64::MAX;
     for _ in 0..20 {
-        run(&mut world, 1_000);
-        world.trouble(&Trouble::Annotate);
+        run(&mut simulation, 1_000);
+        simulation.fault(&Fault::Annotate);
     }
-    assert_eq!(world.candidates[1 - old].epoch(), Some(2), "the holder did not renew for a whole lease");
+    assert_eq!(simulation.candidates[1 - old].epoch(), Some(2), "the holder did not renew for a whole lease");
 }
 
 #[test]

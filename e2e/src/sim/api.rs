@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::ObjectRef;
-use controller::source::cluster::{Event, Item, Trace, Uid, Version};
+use controller::source::cluster::{Event, Item, ObjectVersion, Uid, Version};
 use translate::Object;
 
 use super::manifests::Objects;
@@ -45,7 +45,7 @@ impl Api {
             self.revision += 1;
             if let Some(Stored { object, uid, .. }) = self.held.remove(&reference) {
                 let trace = trace(&object, uid, self.revision);
-                self.happens(&reference.kind, Event::Gone(trace));
+                self.happens(&reference.kind, Event::Deleted(trace));
             }
         }
         for (reference, object) in objects {
@@ -85,7 +85,7 @@ impl Api {
         }
     }
 
-    pub(crate) fn traces(&self, kind: &str) -> Vec<Trace> {
+    pub(crate) fn versions(&self, kind: &str) -> Vec<ObjectVersion> {
         self.of(kind).map(|stored| trace(&stored.object, stored.uid, stored.version)).collect()
     }
 
@@ -96,10 +96,10 @@ impl Api {
 }
 
 fn item(stored: &Stored) -> Item {
-    let Trace { key, uid, version } = trace(&stored.object, stored.uid, stored.version);
+    let ObjectVersion { key, uid, version } = trace(&stored.object, stored.uid, stored.version);
     Item { key, uid, version, written: None, stored: None, object: Ok(Arc::clone(&stored.object)) }
 }
 
-fn trace(object: &Object, uid: u64, version: u64) -> Trace {
-    Trace { key: object.key().clone(), uid: Uid::Usual(uid.into()), version: Version::Number(version) }
+fn trace(object: &Object, uid: u64, version: u64) -> ObjectVersion {
+    ObjectVersion { key: object.key().clone(), uid: Uid::Uuid(uid.into()), version: Version::Number(version) }
 }

@@ -1,7 +1,7 @@
 //! A candidate is one controller process, built from the production election and pipeline code.
 
-use controller::leader::election::{Effect, Elector, Input, Moment, Settings, Standing};
-use controller::leader::leadership::Office;
+use controller::leader::election::{Effect, ElectionState, Elector, Input, Moment, Settings};
+use controller::leader::leadership::PromotionBarrier;
 use controller::report::AgentEvent;
 use push::server_session::{Event, Role};
 use testkit::Rng;
@@ -43,7 +43,7 @@ pub(crate) struct Candidate {
     /// Unique for each process start.
     pub(crate) number: u64,
     elector: Elector,
-    office: Office,
+    barrier: PromotionBarrier,
     call: Option<Call>,
     /// The role announced to sessions.
     pub(crate) role: Role,
@@ -72,7 +72,7 @@ impl Candidate {
         Candidate {
             number,
             elector: Elector::new(settings),
-            office: Office::default(),
+            barrier: PromotionBarrier::default(),
             call: None,
             role: Role::Standby,
             pipeline: Pipeline::new(memory),
@@ -92,9 +92,9 @@ impl Candidate {
     }
 
     /// Returns the epoch if the elector considers itself the leader.
-    pub(crate) fn stands(&self) -> Option<u64> {
-        match self.elector.standing() {
-            Standing::Leading { epoch } => Some(*epoch),
+    pub(crate) fn on_state_change(&self) -> Option<u64> {
+        match self.elector.state() {
+            ElectionState::Leading { epoch } => Some(*epoch),
             _ => None,
         }
     }
@@ -128,7 +128,7 @@ impl Candidate {
             busy = true;
             // While updates are paused, the leader's state can be arbitrarily old.
             context.ledger.blind |= self.pipeline.is_held();
-            let role = self.office.proven(epoch);
+            let role = self.barrier.verified(epoch);
             self.set(role);
         }
         busy
@@ -164,11 +164,11 @@ impl Candidate {
 
     fn step(&mut self, context: &mut Context, input: Input) {
         let effects = self.elector.step(context.moment, input);
-        let mut standing = None;
+        let mut state = None;
         for effect in effects {
             let request = match effect {
                 Effect::Become(new) => {
-                    standing = Some(new);
+                    state = Some(new);
                     continue;
                 }
                 Effect::Released => {
@@ -182,23 +182,23 @@ impl Candidate {
             let number = context.lease.send(context.now, request, context.reachable, context.rng, context.faults);
             self.call = Some(Call { number, is_read, until_ms: context.moment.ms + TIMES.1 / 2 });
         }
-        if let Some(standing) = standing {
-            self.follow(context, &standing);
+        if let Some(state) = state {
+            self.follow(context, &state);
         }
     }
 
     /// Handles an election state change as the production task does.
-    fn follow(&mut self, context: &mut Context, standing: &Standing) {
-        context.ledger.unsure += u64::from(*standing == Standing::Unsure);
-        let duty = self.office.stands(standing);
-        self.set(duty.role);
-        if let Some(epoch) = duty.epoch
+    fn follow(&mut self, context: &mut Context, state: &ElectionState) {
+        context.ledger.unsure += u64::from(*state == ElectionState::Unsure);
+        let transition = self.barrier.on_state_change(state);
+        self.set(transition.role);
+        if let Some(epoch) = transition.epoch
             && self.pipeline.publisher.fleets.epoch() < epoch
         {
             self.pipeline.publisher.raise_epoch(epoch);
         }
         self.proving = None;
-        if let Some(epoch) = duty.epoch.filter(|_| duty.prove) {
+        if let Some(epoch) = transition.epoch.filter(|_| transition.verify) {
             context.ledger.held_back += u64::from(self.watches.is_behind(context.api));
             let ticket = self.watches.ask(context.moment.ms, None, context.rng);
             self.proving = Some((epoch, ticket));

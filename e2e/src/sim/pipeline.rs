@@ -7,7 +7,7 @@ use controller::deletion_guard::{Baseline, DeletionGuard};
 use controller::fleets::convert;
 use controller::pipeline::{Publisher, Translator};
 use controller::source::Listing;
-use controller::source::cluster::Out;
+use controller::source::cluster::Output;
 use proxy_api::Key;
 use proxy_api::digest::leaf;
 use push::fleet::Fleet;
@@ -42,16 +42,16 @@ impl Pipeline {
     }
 
     /// Processes a batch of watch output, and returns the counts to persist, if any.
-    pub(crate) fn take(&mut self, own_ms: u64, outs: Vec<(&'static str, Out)>) -> Option<SavedCounts> {
+    pub(crate) fn take(&mut self, own_ms: u64, outs: Vec<(&'static str, Output)>) -> Option<SavedCounts> {
         let mut passed = Vec::new();
         for (part, out) in outs {
             match out {
-                Out::Observed(changes) => passed.extend(self.gates.observed(part, changes)),
-                Out::Listed { changes, objects, missing } => {
+                Output::Observed(changes) => passed.extend(self.gates.observed(part, changes)),
+                Output::Listed { changes, objects, missing } => {
                     passed.extend(self.gates.listed(own_ms, part, Listing { changes, objects, missing }));
                 }
-                Out::Findings(findings) => panic!("every object of the simulation can be read: {findings:?}"),
-                Out::Stored(_) | Out::Agreed(_) => {}
+                Output::Findings(findings) => panic!("every object of the simulation can be read: {findings:?}"),
+                Output::Stored(_) | Output::Synced(_) => {}
             }
         }
         self.publish(passed)

@@ -1,7 +1,7 @@
 //! This module connects the production watch state machines to the simulated API server over an unreliable network.
 
 use controller::source::cluster::{
-    Class, Event, Failure, KINDS, KindWatch, Moment, Out, Pace, Request, RequestId, Version,
+    Event, Failure, FailureKind, KINDS, KindWatch, Moment, Output, Request, RequestId, Timing, Version,
 };
 use testkit::Rng;
 
@@ -41,14 +41,14 @@ pub(crate) struct Watches {
 }
 
 fn moment(now_ms: u64, rng: &mut Rng) -> Moment {
-    Moment { now_ms, chance: u16::try_from(rng.below(1 << 16)).unwrap_or_default() }
+    Moment { now_ms, jitter: u16::try_from(rng.below(1 << 16)).unwrap_or_default() }
 }
 
 impl Watches {
     pub(crate) fn new(own_ms: u64, late: bool, rng: &mut Rng) -> Watches {
         let watched = api::KINDS.map(|kind| {
             let known = KINDS.iter().find(|known| known.name == kind).expect("a kind that is followed");
-            let watch = KindWatch::new(known, Pace::default(), moment(own_ms, rng));
+            let watch = KindWatch::new(known, Timing::default(), moment(own_ms, rng));
             Watched { kind, watch, stream: None, look: None, agreed: 0, next: List::Whole }
         });
         Watches { watched: watched.into(), last_ticket: 0, late, silent: false }
@@ -62,7 +62,7 @@ impl Watches {
     pub(crate) fn ask(&mut self, own_ms: u64, part: Option<&str>, rng: &mut Rng) -> u64 {
         self.last_ticket += 1;
         for watched in self.watched.iter_mut().filter(|watched| part.is_none_or(|part| part == watched.kind)) {
-            watched.watch.compare(moment(own_ms, rng), self.last_ticket);
+            watched.watch.verify(moment(own_ms, rng), self.last_ticket);
         }
         self.last_ticket
     }
@@ -90,9 +90,9 @@ impl Watches {
                     "Service" if rng.one_in(2) => List::Part(rng.index(64)),
                     _ => List::Empty,
                 };
-                watched.watch.failed(moment(own_ms, rng), Failure::new(Class::Expired, "too old"));
+                watched.watch.failed(moment(own_ms, rng), Failure::new(FailureKind::Expired, "too old"));
             } else if rng.one_in(faults.watch) {
-                let class = *rng.pick(&[Class::Expired, Class::Broken, Class::Unreachable]);
+                let class = *rng.pick(&[FailureKind::Expired, FailureKind::Broken, FailureKind::Unreachable]);
                 watched.watch.failed(moment(own_ms, rng), Failure::new(class, "broken"));
             }
         }
@@ -101,12 +101,18 @@ impl Watches {
     /// Aborts every request in progress.
     pub(crate) fn break_off(&mut self, own_ms: u64, rng: &mut Rng) {
         for watched in &mut self.watched {
-            watched.watch.failed(moment(own_ms, rng), Failure::new(Class::Broken, "broken"));
+            watched.watch.failed(moment(own_ms, rng), Failure::new(FailureKind::Broken, "broken"));
         }
     }
 
     /// Runs one turn, and returns whether anything happened along with the watches' output.
-    pub(crate) fn turn(&mut self, now: u64, own_ms: u64, api: &Api, rng: &mut Rng) -> (bool, Vec<(&'static str, Out)>) {
+    pub(crate) fn turn(
+        &mut self,
+        now: u64,
+        own_ms: u64,
+        api: &Api,
+        rng: &mut Rng,
+    ) -> (bool, Vec<(&'static str, Output)>) {
         let (mut busy, mut outs) = (false, Vec::new());
         let wait = if self.late { 1_500 } else { 40 };
         for watched in &mut self.watched {
@@ -122,7 +128,7 @@ impl Watches {
             }
             for out in watched.watch.take() {
                 match out {
-                    Out::Agreed(ticket) => watched.agreed = ticket,
+                    Output::Synced(ticket) => watched.agreed = ticket,
                     out => outs.push((watched.kind, out)),
                 }
             }
@@ -147,7 +153,7 @@ impl Watched {
         if self.stream.as_ref().map(|stream| stream.id) != id {
             self.stream = id.map(|id| Stream { id, at: now + rng.below(wait), delivered: None });
         }
-        let look = self.watch.look().map(|(id, _)| id);
+        let look = self.watch.verification_request().map(|(id, _)| id);
         if self.look.map(|(id, _)| id) != look {
             self.look = look.map(|id| (id, now + rng.below(20)));
         }
@@ -156,7 +162,12 @@ impl Watched {
     fn look(&mut self, now: u64, own_ms: u64, api: &Api, rng: &mut Rng) -> bool {
         let due = self.look.take_if(|(_, at)| *at <= now).is_some();
         if due {
-            self.watch.looked(moment(own_ms, rng), api.traces(self.kind), Version::Number(api.revision), None);
+            self.watch.verification_page(
+                moment(own_ms, rng),
+                api.versions(self.kind),
+                Version::Number(api.revision),
+                None,
+            );
         }
         due
     }
@@ -168,12 +179,12 @@ impl Watched {
             let Some((_, request)) = self.watch.request().filter(|_| stream.at <= now) else { return false };
             let revision = Version::Number(api.revision);
             match request {
-                Request::Follow { from: Some(version), .. } => {
+                Request::Watch { from: Some(version), .. } => {
                     let newer = |entry: &&(u64, Event)| Version::Number(entry.0).is_newer_than(version);
                     stream.delivered = Some(log.len() - log.iter().rev().take_while(newer).count());
                     self.watch.opened();
                 }
-                Request::Follow { from: None, .. } => {
+                Request::Watch { from: None, .. } => {
                     stream.delivered = Some(log.len());
                     let list = std::mem::replace(&mut self.next, List::Whole);
                     let mut events: Vec<Event> = api.list(self.kind, list).into_iter().map(Event::Put).collect();

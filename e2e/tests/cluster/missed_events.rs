@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use controller::source::api_server::{ApiServer, Connections};
-use controller::source::cluster::{Cluster, KindWatchSettings, Pace, WatchStates};
+use controller::source::cluster::{Cluster, Timing, WatchSettings, WatchStates};
 use e2e::cluster::{API_RELAY, API_SERVER, ControlPlane, Settings};
 use e2e::replicas::relay::{Relay, RelayMode};
 use fake_apiserver::changes::{self, Act, Change, SAMPLES, Sample};
@@ -37,8 +37,9 @@ impl Watcher {
     fn start(runtime: &Runtime, connections: &Connections) -> Result<Watcher> {
         let _within = runtime.enter();
         // Reconnect immediately, and keep periodic resyncs from hiding a missed event.
-        let pace = Pace { first_wait_ms: 2, longest_wait_ms: 200, compare_ms: 3_600_000, ..Pace::default() };
-        let settings = KindWatchSettings { pace, ..KindWatchSettings::default() };
+        let timing =
+            Timing { initial_backoff_ms: 2, max_backoff_ms: 200, verify_interval_ms: 3_600_000, ..Timing::default() };
+        let settings = WatchSettings { timing, ..WatchSettings::default() };
         let states = Arc::default();
         Ok(Watcher { cluster: Cluster::start(connections, &settings, &states)?, states, cached: Objects::new() })
     }
@@ -63,13 +64,13 @@ impl Watcher {
             self.step()?;
             Ok(holds(self))
         });
-        waited.with_context(|| self.states.troubles())
+        waited.with_context(|| self.states.errors())
     }
 
     /// Waits until the watches have caught up with the API server.
     fn catch_up(&mut self) -> Result<()> {
-        let ticket = self.cluster.ask(None);
-        self.until("everything that the API server has has come", |watcher| watcher.cluster.seen() >= ticket)
+        let ticket = self.cluster.request_sync(None);
+        self.until("everything that the API server has has come", |watcher| watcher.cluster.synced_ticket() >= ticket)
     }
 
     /// Returns the number of watch restarts, optionally for one reason.

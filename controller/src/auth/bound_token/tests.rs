@@ -50,7 +50,7 @@ fn pod(change: impl FnOnce(&mut Value)) -> Pod {
 }
 
 #[test]
-fn what_a_token_claims_is_read_or_nothing() {
+fn unverified_claims_are_parsed_if_present() {
     let token = |claims: &str| format!("e30.{}.c2ln", BASE64_URL_SAFE_NO_PAD.encode(claims));
     let good = r#"{"aud":["x"],"kubernetes.io":{"namespace":"proxies","pod":{"name":"edge-7f-x","uid":"u-1"}}}"#;
     assert_eq!(claimed(&token(good)), Some(("proxies".to_owned(), "u-1".to_owned())));
@@ -71,22 +71,22 @@ fn a_token_of_a_pod_for_our_audience_is_bound_to_it() {
 }
 
 #[test]
-fn every_doubt_about_a_token_is_a_refusal() {
-    let refused = |status: TokenReviewStatus| bound(&status).unwrap_err();
+fn an_incomplete_token_review_is_rejected() {
+    let rejected = |status: TokenReviewStatus| bound(&status).unwrap_err();
     let of = |change: fn(&mut TokenReviewStatus)| {
         let mut status = status();
         change(&mut status);
-        refused(status)
+        rejected(status)
     };
-    assert_eq!(refused(TokenReviewStatus::default()), Refusal::NotAuthenticated);
-    assert_eq!(of(|s| s.authenticated = None), Refusal::NotAuthenticated);
-    assert_eq!(of(|s| s.authenticated = Some(false)), Refusal::NotAuthenticated);
-    assert_eq!(of(|s| s.error = Some("expired".to_owned())), Refusal::NotAuthenticated);
+    assert_eq!(rejected(TokenReviewStatus::default()), Rejection::NotAuthenticated);
+    assert_eq!(of(|s| s.authenticated = None), Rejection::NotAuthenticated);
+    assert_eq!(of(|s| s.authenticated = Some(false)), Rejection::NotAuthenticated);
+    assert_eq!(of(|s| s.error = Some("expired".to_owned())), Rejection::NotAuthenticated);
     // An authenticator that knows nothing of audiences.
-    assert_eq!(of(|s| s.audiences = None), Refusal::Audience);
-    assert_eq!(of(|s| s.audiences = Some(Vec::new())), Refusal::Audience);
-    assert_eq!(of(|s| s.audiences = Some(vec!["https://kubernetes.default.svc".to_owned()])), Refusal::Audience);
-    assert_eq!(of(|s| s.user = None), Refusal::NotServiceAccount);
+    assert_eq!(of(|s| s.audiences = None), Rejection::Audience);
+    assert_eq!(of(|s| s.audiences = Some(Vec::new())), Rejection::Audience);
+    assert_eq!(of(|s| s.audiences = Some(vec!["https://kubernetes.default.svc".to_owned()])), Rejection::Audience);
+    assert_eq!(of(|s| s.user = None), Rejection::NotServiceAccount);
     for name in [
         "",
         "admin",
@@ -95,45 +95,55 @@ fn every_doubt_about_a_token_is_a_refusal() {
         "system:serviceaccount::b",
         "system:serviceaccount:a/b:c",
     ] {
-        assert_eq!(refused(user(|user| user.username = Some(name.to_owned()))), Refusal::NotServiceAccount, "{name}");
+        assert_eq!(
+            rejected(user(|user| user.username = Some(name.to_owned()))),
+            Rejection::NotServiceAccount,
+            "{name}"
+        );
     }
-    assert_eq!(refused(user(|user| user.extra = None)), Refusal::NotPodBound);
+    assert_eq!(rejected(user(|user| user.extra = None)), Rejection::NotPodBound);
     for key in [POD_NAME, POD_UID] {
         let without = user(|user| drop(user.extra.as_mut().unwrap().remove(key)));
-        assert_eq!(refused(without), Refusal::NotPodBound, "without {key}");
+        assert_eq!(rejected(without), Rejection::NotPodBound, "without {key}");
         for values in [&[][..], &[""], &["a", "b"], &["../secrets"], &["a/b"], &["A"]] {
-            assert_eq!(refused(extra(key, values)), Refusal::NotPodBound, "{key}: {values:?}");
+            assert_eq!(rejected(extra(key, values)), Rejection::NotPodBound, "{key}: {values:?}");
         }
     }
 }
 
 #[test]
-fn a_pod_has_to_be_the_very_one_and_alive() {
+fn the_pod_must_match_the_token_and_be_running() {
     let bound = bound(&status()).unwrap();
-    let refused = |change: fn(&mut Value)| controller_of(&bound, Some(&pod(change))).unwrap_err();
-    assert_eq!(controller_of(&bound, None).unwrap_err(), Refusal::NoPod);
-    assert_eq!(refused(|pod| pod["metadata"]["uid"] = json!("u-2")), Refusal::NoPod, "another one of its name");
-    assert_eq!(refused(|pod| pod["metadata"]["deletionTimestamp"] = json!("2026-12-01T00:00:00Z")), Refusal::PodEnded);
-    assert_eq!(refused(|pod| pod["status"]["phase"] = json!("Succeeded")), Refusal::PodEnded);
-    assert_eq!(refused(|pod| pod["status"]["phase"] = json!("Failed")), Refusal::PodEnded);
-    assert_eq!(refused(|pod| pod["spec"]["serviceAccountName"] = json!("other")), Refusal::OtherServiceAccount);
-    assert_eq!(refused(|pod| pod["spec"]["nodeName"] = json!("node-2")), Refusal::OtherNode);
-    // Labels and names prove nothing: who is not controlled by a workload is no proxy.
-    assert_eq!(refused(|pod| pod["metadata"]["ownerReferences"] = json!([])), Refusal::NoWorkload);
-    assert_eq!(refused(|pod| pod["metadata"]["ownerReferences"][0]["controller"] = json!(false)), Refusal::NoWorkload);
+    let rejected = |change: fn(&mut Value)| controller_of(&bound, Some(&pod(change))).unwrap_err();
+    assert_eq!(controller_of(&bound, None).unwrap_err(), Rejection::NoPod);
+    assert_eq!(rejected(|pod| pod["metadata"]["uid"] = json!("u-2")), Rejection::NoPod, "another one of its name");
     assert_eq!(
-        refused(|pod| pod["metadata"]["ownerReferences"][0]["apiVersion"] = json!("evil.io/v1")),
-        Refusal::NoWorkload
+        rejected(|pod| pod["metadata"]["deletionTimestamp"] = json!("2026-12-01T00:00:00Z")),
+        Rejection::PodEnded
     );
-    assert_eq!(refused(|pod| pod["metadata"]["ownerReferences"][0]["name"] = json!("a/../b")), Refusal::NoWorkload);
+    assert_eq!(rejected(|pod| pod["status"]["phase"] = json!("Succeeded")), Rejection::PodEnded);
+    assert_eq!(rejected(|pod| pod["status"]["phase"] = json!("Failed")), Rejection::PodEnded);
+    assert_eq!(rejected(|pod| pod["spec"]["serviceAccountName"] = json!("other")), Rejection::OtherServiceAccount);
+    assert_eq!(rejected(|pod| pod["spec"]["nodeName"] = json!("node-2")), Rejection::OtherNode);
+    // Labels and names prove nothing: who is not controlled by a workload is no proxy.
+    assert_eq!(rejected(|pod| pod["metadata"]["ownerReferences"] = json!([])), Rejection::NoWorkload);
+    assert_eq!(
+        rejected(|pod| pod["metadata"]["ownerReferences"][0]["controller"] = json!(false)),
+        Rejection::NoWorkload
+    );
+    assert_eq!(
+        rejected(|pod| pod["metadata"]["ownerReferences"][0]["apiVersion"] = json!("evil.io/v1")),
+        Rejection::NoWorkload
+    );
+    assert_eq!(rejected(|pod| pod["metadata"]["ownerReferences"][0]["name"] = json!("a/../b")), Rejection::NoWorkload);
     // A pod that is starting has no phase yet, and one of an old API server no node in its token.
     assert!(controller_of(&bound, Some(&pod(|pod| pod["status"] = json!({})))).is_ok());
-    let older = Bound { node: None, ..bound };
+    let older = BoundToken { node: None, ..bound };
     assert!(controller_of(&older, Some(&pod(|_| {}))).is_ok());
 }
 
 #[test]
-fn a_workload_is_of_the_one_fleet_in_its_namespace_that_declares_it_and_that_a_class_names() {
+fn a_workload_needs_exactly_one_fleet_that_a_class_references() {
     let workload = |name: &str| Some(Workload { kind: WorkloadKind::Deployment, name: name.to_owned() });
     let fleets = [
         (FleetName::new("proxies", "edge"), workload("edge")),
@@ -148,14 +158,14 @@ fn a_workload_is_of_the_one_fleet_in_its_namespace_that_declares_it_and_that_a_c
     let of = |namespace: &str, kind, name: &str| fleet(&declared, namespace, kind, name);
     let deployment = WorkloadKind::Deployment;
     assert_eq!(of("proxies", deployment, "edge"), Ok(FleetName::new("proxies", "edge")));
-    assert_eq!(of("proxies", WorkloadKind::DaemonSet, "edge"), Err(Refusal::NotDeclared), "of another kind");
-    assert_eq!(of("proxies", deployment, "other"), Err(Refusal::NotDeclared));
-    assert_eq!(of("elsewhere", deployment, "edge"), Err(Refusal::NotDeclared), "in another namespace");
+    assert_eq!(of("proxies", WorkloadKind::DaemonSet, "edge"), Err(Rejection::NotDeclared), "of another kind");
+    assert_eq!(of("proxies", deployment, "other"), Err(Rejection::NotDeclared));
+    assert_eq!(of("elsewhere", deployment, "edge"), Err(Rejection::NotDeclared), "in another namespace");
     assert_eq!(
         of("tenant", deployment, "edge"),
-        Err(Refusal::NoConsent),
+        Err(Rejection::NoConsent),
         "whoever may make a ProxyFleet gets nothing by it"
     );
-    assert_eq!(of("proxies", deployment, "inner"), Err(Refusal::NoConsent));
-    assert_eq!(of("proxies", deployment, "twin"), Err(Refusal::Ambiguous));
+    assert_eq!(of("proxies", deployment, "inner"), Err(Rejection::NoConsent));
+    assert_eq!(of("proxies", deployment, "twin"), Err(Rejection::Ambiguous));
 }

@@ -45,7 +45,7 @@ pub struct Lease {
     last: Option<LeaseObject>,
     failing: bool,
     /// What stands there instead of an epoch, and was said.
-    no_epoch: Option<String>,
+    invalid_epoch: Option<String>,
 }
 
 impl std::fmt::Debug for Lease {
@@ -59,19 +59,19 @@ impl Lease {
     pub fn new(client: Client, namespace: &str, name: &str, timeout: Duration) -> Lease {
         let api = Api::namespaced_with(client, namespace, &resource());
         let (namespace, name) = (namespace.to_owned(), name.to_owned());
-        Lease { api, namespace, name, timeout, last: None, failing: false, no_epoch: None }
+        Lease { api, namespace, name, timeout, last: None, failing: false, invalid_epoch: None }
     }
 
     /// Reads it, with a quorum.
     pub(super) async fn read(&mut self) -> Result<Option<Observed>, Failed> {
-        let answer = timeout(self.timeout, self.api.get(&self.name)).await;
-        let found = match self.check(answer) {
+        let response = timeout(self.timeout, self.api.get(&self.name)).await;
+        let found = match self.check(response) {
             Ok(value) => Some(value),
             Err(Some(404)) => None,
             Err(_) => return Err(Failed),
         };
         self.last = found.clone();
-        self.tell_of_no_epoch();
+        self.log_invalid_epoch();
         found.map(|value| observed(&value).ok_or(Failed)).transpose()
     }
 
@@ -88,11 +88,11 @@ impl Lease {
             .unwrap_or_else(|| Object::new(&self.name, &resource(), Spec::default()).within(&self.namespace));
         fill(&mut lease, &record, over.as_ref());
         let params = PostParams::default();
-        let answer = match over {
+        let response = match over {
             Some(_) => timeout(self.timeout, self.api.replace(&self.name, &params, &lease)).await,
             None => timeout(self.timeout, self.api.create(&params, &lease)).await,
         };
-        match self.check(answer) {
+        match self.check(response) {
             Ok(value) => {
                 let written = observed(&value);
                 self.last = Some(value);
@@ -105,18 +105,18 @@ impl Lease {
     }
 
     /// Says once, not at each look, that the annotation is no number.
-    fn tell_of_no_epoch(&mut self) {
+    fn log_invalid_epoch(&mut self) {
         let text = self.last.as_ref().and_then(|lease| lease.annotations().get(EPOCH));
         let text = text.filter(|text| text.parse::<u64>().is_err()).cloned();
-        if text.is_some() && text != self.no_epoch {
+        if text.is_some() && text != self.invalid_epoch {
             tracing::error!(lease = ?self, epoch = text, annotation = EPOCH, repeats = true, "the epoch on the Lease is no number; it counts as none");
         }
-        self.no_epoch = text;
+        self.invalid_epoch = text;
     }
 
     /// Logs the start and end of an outage. The error is the status code for 404 and 409, otherwise `None`.
-    fn check(&mut self, answer: Result<kube::Result<LeaseObject>, Elapsed>) -> Result<LeaseObject, Option<u16>> {
-        let why = match answer {
+    fn check(&mut self, response: Result<kube::Result<LeaseObject>, Elapsed>) -> Result<LeaseObject, Option<u16>> {
+        let why = match response {
             Ok(Ok(value)) => {
                 if std::mem::take(&mut self.failing) {
                     tracing::info!(lease = ?self, "the Lease can be reached again");
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again_and_what_others_put_there_stays() {
+    fn a_record_round_trips_and_other_fields_are_preserved() {
         let lease = json!({
             "metadata": { "annotations": { "them": "x" }, "labels": { "l": "1" }, "uid": "u", "resourceVersion": "4" },
             "spec": { "preferredHolder": "z", "future": 1, "holderIdentity": "old" },
@@ -189,8 +189,8 @@ mod tests {
         let mut lease = from_value(lease).unwrap();
         fill(&mut lease, &record(), Some(&("u".to_owned(), "9".to_owned())));
         let lease = json!(lease);
-        let seen = observed(&from_value(lease.clone()).unwrap()).unwrap();
-        assert_eq!((seen.uid.as_str(), seen.version.as_str(), seen.record), ("u", "9", record()));
+        let last_read = observed(&from_value(lease.clone()).unwrap()).unwrap();
+        assert_eq!((last_read.uid.as_str(), last_read.version.as_str(), last_read.record), ("u", "9", record()));
         assert_eq!(lease["metadata"]["annotations"]["them"], "x");
         assert_eq!(lease["metadata"]["labels"]["l"], "1");
         assert_eq!(lease["spec"]["preferredHolder"], "z");
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_somebody_mangled_is_read_as_one_that_says_little() {
+    fn invalid_lease_fields_are_read_as_defaults() {
         let annotations = json!({ EPOCH: "18446744073709551616" });
         let lease = json!({
             "metadata": { "uid": "u", "resourceVersion": "1", "annotations": annotations },

@@ -9,10 +9,10 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::api::Lease;
-use super::elector::{Effect, Elector, Input, Moment, Standing};
+use super::elector::{Effect, ElectionState, Elector, Input, Moment};
 use super::term::Term;
 
-type Answer = Pin<Box<dyn Future<Output = (Lease, Input)> + Send>>;
+type Pending = Pin<Box<dyn Future<Output = (Lease, Input)> + Send>>;
 
 /// Takes part in the election until `release` is cancelled and the Lease is given back. `reported` is the highest epoch that
 /// an agent has seen; whoever notifies `step_down` knows that we are of no use as a leader.
@@ -20,7 +20,7 @@ pub async fn run(
     mut elector: Elector,
     lease: Lease,
     term: Arc<Term>,
-    standing: watch::Sender<Standing>,
+    state: watch::Sender<ElectionState>,
     mut reported: watch::Receiver<u64>,
     step_down: Arc<Notify>,
     release: CancellationToken,
@@ -33,7 +33,7 @@ pub async fn run(
             .and_then(|since| i64::try_from(since.as_micros()).ok())
             .unwrap_or_default(),
     };
-    let (mut at_rest, mut under_way): (Option<Lease>, Option<Answer>) = (Some(lease), None);
+    let (mut idle, mut in_flight): (Option<Lease>, Option<Pending>) = (Some(lease), None);
     let mut releasing = false;
     let mut input = Input::Tick;
     loop {
@@ -45,24 +45,24 @@ pub async fn run(
                 Effect::Become(new) => {
                     // Who ends knows of no leader, and it means nothing.
                     if !releasing {
-                        tell(&new, elector.holder());
+                        log_state(&new, elector.holder());
                     }
-                    standing.send_replace(new);
+                    state.send_replace(new);
                 }
                 Effect::Released => return,
                 Effect::Read => {
-                    under_way = at_rest.take().map(|mut lease| -> Answer {
+                    in_flight = idle.take().map(|mut lease| -> Pending {
                         Box::pin(async move {
-                            let answer = lease.read().await;
-                            (lease, Input::Read(answer))
+                            let response = lease.read().await;
+                            (lease, Input::Read(response))
                         })
                     });
                 }
                 Effect::Write { record, over } => {
-                    under_way = at_rest.take().map(|mut lease| -> Answer {
+                    in_flight = idle.take().map(|mut lease| -> Pending {
                         Box::pin(async move {
-                            let answer = lease.write(record, over).await;
-                            (lease, Input::Written(answer))
+                            let response = lease.write(record, over).await;
+                            (lease, Input::Written(response))
                         })
                     });
                 }
@@ -78,9 +78,9 @@ pub async fn run(
                 releasing = true;
                 Input::Release
             }
-            (lease, input) = answered(&mut under_way) => {
-                at_rest = Some(lease);
-                under_way = None;
+            (lease, input) = completion(&mut in_flight) => {
+                idle = Some(lease);
+                in_flight = None;
                 input
             }
             () = step_down.notified() => Input::StepDown,
@@ -90,20 +90,20 @@ pub async fn run(
 }
 
 /// The answer to the request under way; waits for ever without one.
-async fn answered(under_way: &mut Option<Answer>) -> (Lease, Input) {
-    match under_way {
-        Some(answer) => answer.await,
+async fn completion(in_flight: &mut Option<Pending>) -> (Lease, Input) {
+    match in_flight {
+        Some(response) => response.await,
         None => std::future::pending().await,
     }
 }
 
-fn tell(standing: &Standing, holder: Option<&str>) {
-    match standing {
-        Standing::Leading { epoch } => tracing::info!(epoch, "leading"),
-        Standing::Unsure => tracing::warn!(
+fn log_state(state: &ElectionState, holder: Option<&str>) {
+    match state {
+        ElectionState::Leading { epoch } => tracing::info!(epoch, "leading"),
+        ElectionState::Unsure => tracing::warn!(
             "the Lease could not be renewed in time; nothing is published until it is, and agents keep what they run"
         ),
-        Standing::Following { leader: Some(leader) } => tracing::info!(leader, holder, "following"),
-        Standing::Following { leader: None } => tracing::info!(holder, "following; no leader is known"),
+        ElectionState::Following { leader: Some(leader) } => tracing::info!(leader, holder, "following"),
+        ElectionState::Following { leader: None } => tracing::info!(holder, "following; no leader is known"),
     }
 }

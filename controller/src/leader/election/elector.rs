@@ -13,17 +13,17 @@ use super::lease::{Observed, Record};
 use super::settings::Settings;
 
 /// A foreign Lease is waited for at most so many of our own lease durations, whatever duration it claims.
-const MOST_LEASES: u64 = 10;
+const MAX_LEASE_FACTOR: u64 = 10;
 /// The longest time between two looks at a Lease of somebody else, in milliseconds: a release is seen that soon.
-const LOOK_MS: u64 = 500;
+const MAX_POLL_MS: u64 = 500;
 /// So many looks within a lease duration at least: a renewal that is seen late is waited for that much longer.
-const LOOKS: u64 = 12;
+const MIN_POLLS: u64 = 12;
 
 /// An epoch on the Lease that is further than this above every one that we know was written by hand, and is not counted up to: agents
 /// go along with at most half of it ([`limits::EPOCH_JUMP`]), which a leader may be ahead of us by.
 const EPOCH_JUMP: u64 = 2 * limits::EPOCH_JUMP;
 /// Who knows of no epoch counts up to one as high as this: an election each millisecond for 30 years.
-const FIRST_EPOCH: u64 = 1 << 40;
+const MAX_FIRST_EPOCH: u64 = 1 << 40;
 
 /// When something happens.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -77,14 +77,14 @@ pub enum Effect {
         over: Option<(String, String)>,
     },
     /// We are this from now on.
-    Become(Standing),
+    Become(ElectionState),
     /// The end: the Lease is free, or was never ours.
     Released,
 }
 
 /// What we are.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Standing {
+pub enum ElectionState {
     /// We follow.
     Following {
         /// Where the leader is; none while we know of none that renews.
@@ -116,11 +116,11 @@ enum Request {
 
 /// The last look at the Lease, and when what its holder writes was last seen to change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Seen {
+struct LastRead {
     lease: Option<Observed>,
     changed_ms: u64,
     /// When that look was asked for.
-    asked_ms: u64,
+    requested_ms: u64,
 }
 
 /// Our lead: what we wrote last, and how long it is good for.
@@ -134,16 +134,16 @@ struct Term {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Elector {
     settings: Settings,
-    seen: Option<Seen>,
+    last_read: Option<LastRead>,
     request: Option<Request>,
     /// Somebody wrote the Lease since we looked.
-    overtaken: bool,
+    conflicted: bool,
     /// The Lease vanished while we led, and nobody else can have led since.
-    deleted_in_office: bool,
+    deleted_while_leading: bool,
     /// A write that may have happened.
     unknown: Option<(u64, Record)>,
     term: Option<Term>,
-    standing: Standing,
+    state: ElectionState,
     next_ms: u64,
     /// The highest epoch that we saw on any Lease or wrote.
     highest: u64,
@@ -158,13 +158,13 @@ impl Elector {
     pub fn new(settings: Settings) -> Elector {
         Elector {
             settings,
-            seen: None,
+            last_read: None,
             request: None,
-            overtaken: false,
-            deleted_in_office: false,
+            conflicted: false,
+            deleted_while_leading: false,
             unknown: None,
             term: None,
-            standing: Standing::Following { leader: None },
+            state: ElectionState::Following { leader: None },
             next_ms: 0,
             highest: 0,
             reported: 0,
@@ -174,13 +174,13 @@ impl Elector {
     }
 
     /// What we are.
-    pub fn standing(&self) -> &Standing {
-        &self.standing
+    pub fn state(&self) -> &ElectionState {
+        &self.state
     }
 
     /// Who holds the Lease, as far as we saw.
     pub fn holder(&self) -> Option<&str> {
-        self.seen.as_ref()?.lease.as_ref().map(|lease| lease.record.holder.as_str())
+        self.last_read.as_ref()?.lease.as_ref().map(|lease| lease.record.holder.as_str())
     }
 
     /// While we lead: until when, in milliseconds, without another renewal.
@@ -192,8 +192,9 @@ impl Elector {
     pub fn deadline(&self) -> Option<u64> {
         let act = (self.request.is_none() && !self.releasing).then_some(self.next_ms);
         let stop = self.leads_until();
-        let doubt = matches!(self.standing, Standing::Following { leader: Some(_) }).then(|| self.doubt_ms());
-        [act, stop, doubt].into_iter().flatten().min()
+        let expiry =
+            matches!(self.state, ElectionState::Following { leader: Some(_) }).then(|| self.leader_expiry_ms());
+        [act, stop, expiry].into_iter().flatten().min()
     }
 
     /// One step.
@@ -201,8 +202,8 @@ impl Elector {
         let mut effects = Vec::new();
         match input {
             Input::Tick => {}
-            Input::Read(answer) => self.read(now, answer, &mut effects),
-            Input::Written(answer) => self.written(now, answer, &mut effects),
+            Input::Read(response) => self.read(now, response, &mut effects),
+            Input::Written(response) => self.written(now, response, &mut effects),
             Input::EpochReported(epoch) => {
                 self.reported = self.reported.max(epoch);
                 if self.behind_agents() {
@@ -215,7 +216,7 @@ impl Elector {
             }
             Input::Release => self.release(&mut effects),
         }
-        self.judge(now, &mut effects);
+        self.expire(now, &mut effects);
         if self.request.is_none() && now.ms >= self.next_ms && !self.releasing {
             self.act(now, &mut effects);
         }
@@ -223,73 +224,75 @@ impl Elector {
     }
 
     fn leads(&self) -> bool {
-        matches!(self.standing, Standing::Leading { .. })
+        matches!(self.state, ElectionState::Leading { .. })
     }
 
-    fn become_(&mut self, standing: Standing, effects: &mut Vec<Effect>) {
-        if self.standing != standing {
-            self.standing = standing.clone();
-            effects.push(Effect::Become(standing));
+    fn set_state(&mut self, state: ElectionState, effects: &mut Vec<Effect>) {
+        if self.state != state {
+            self.state = state.clone();
+            effects.push(Effect::Become(state));
         }
     }
 
     /// Whether agents have seen more than our epoch.
     fn behind_agents(&self) -> bool {
-        matches!(self.standing, Standing::Leading { epoch } if self.reported >= epoch)
+        matches!(self.state, ElectionState::Leading { epoch } if self.reported >= epoch)
     }
 
     /// From here on a leader that was seen to renew is doubted: by its own clock it leads no more, if its deadline is ours.
-    fn doubt_ms(&self) -> u64 {
-        self.seen.as_ref().map_or(0, |seen| seen.changed_ms.saturating_add(self.settings.renew_deadline_ms))
+    fn leader_expiry_ms(&self) -> u64 {
+        self.last_read
+            .as_ref()
+            .map_or(0, |last_read| last_read.changed_ms.saturating_add(self.settings.renew_deadline_ms))
     }
 
     /// What time alone changes.
-    fn judge(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+    fn expire(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         if self.leads_until().is_some_and(|until| now.ms >= until) {
-            self.become_(Standing::Unsure, effects);
+            self.set_state(ElectionState::Unsure, effects);
         }
-        if matches!(self.standing, Standing::Following { leader: Some(_) }) && now.ms >= self.doubt_ms() {
-            self.become_(Standing::Following { leader: None }, effects);
+        if matches!(self.state, ElectionState::Following { leader: Some(_) }) && now.ms >= self.leader_expiry_ms() {
+            self.set_state(ElectionState::Following { leader: None }, effects);
         }
     }
 
-    fn read(&mut self, now: Moment, answer: Result<Option<Observed>, Failed>, effects: &mut Vec<Effect>) {
+    fn read(&mut self, now: Moment, response: Result<Option<Observed>, Failed>, effects: &mut Vec<Effect>) {
         let Some(Request::Read { sent_ms }) = self.request.take_if(|request| matches!(request, Request::Read { .. }))
         else {
             return;
         };
-        match answer {
+        match response {
             Ok(lease) => {
                 self.observe(now, sent_ms, lease, effects);
                 self.decide(now, sent_ms, effects);
             }
             // Whether there is something to give back is not known: it is left to be taken.
             Err(Failed) if self.releasing => effects.push(Effect::Released),
-            Err(Failed) => self.next_ms = now.ms.saturating_add(self.look_ms()),
+            Err(Failed) => self.next_ms = now.ms.saturating_add(self.poll_ms()),
         }
     }
 
-    fn written(&mut self, now: Moment, answer: Result<Observed, WriteFailed>, effects: &mut Vec<Effect>) {
+    fn written(&mut self, now: Moment, response: Result<Observed, WriteFailed>, effects: &mut Vec<Effect>) {
         match self.request.take_if(|request| !matches!(request, Request::Read { .. })) {
             Some(Request::Release) => effects.push(Effect::Released),
             Some(Request::StepDown) if self.releasing => effects.push(Effect::Released),
             // Whatever came of it: others have this long to take it.
             Some(Request::StepDown) => self.next_ms = now.ms.saturating_add(self.settings.lease_ms),
-            Some(Request::Write { sent_ms, record }) => match answer {
+            Some(Request::Write { sent_ms, record }) => match response {
                 Ok(lease) => {
-                    self.seen = Some(Seen { lease: Some(lease), changed_ms: now.ms, asked_ms: sent_ms });
+                    self.last_read = Some(LastRead { lease: Some(lease), changed_ms: now.ms, requested_ms: sent_ms });
                     self.unknown = None;
                     self.won(now, sent_ms, record, effects);
                 }
                 Err(_) if self.releasing => effects.push(Effect::Released),
                 Err(WriteFailed::Conflict) => {
                     self.unknown = None;
-                    self.overtaken = true;
+                    self.conflicted = true;
                     self.next_ms = now.ms;
                 }
                 Err(WriteFailed::Unknown) => {
                     self.unknown = Some((sent_ms, record));
-                    self.next_ms = now.ms.saturating_add(self.look_ms());
+                    self.next_ms = now.ms.saturating_add(self.poll_ms());
                 }
             },
             Some(Request::Read { .. }) | None => {}
@@ -302,35 +305,35 @@ impl Elector {
         let epoch = record.epoch;
         self.highest = self.highest.max(epoch);
         self.term = Some(Term { record, until_ms });
-        self.deleted_in_office = false;
+        self.deleted_while_leading = false;
         self.next_ms = sent_ms.saturating_add(self.settings.retry_ms).max(now.ms);
         if self.releasing {
-            return self.give_back(effects);
+            return self.release_lease(effects);
         }
         // An answer that came too late proves nothing about now.
         if now.ms < until_ms {
-            self.become_(Standing::Leading { epoch }, effects);
+            self.set_state(ElectionState::Leading { epoch }, effects);
         }
         if self.behind_agents() {
             self.next_ms = now.ms;
         }
     }
 
-    fn observe(&mut self, now: Moment, asked_ms: u64, lease: Option<Observed>, effects: &mut Vec<Effect>) {
+    fn observe(&mut self, now: Moment, requested_ms: u64, lease: Option<Observed>, effects: &mut Vec<Effect>) {
         if let Some(lease) = &lease {
-            self.count_up_to(lease.record.epoch);
+            self.note_epoch(lease.record.epoch);
         }
-        self.overtaken = false;
+        self.conflicted = false;
         let record = lease.as_ref().map(|lease| lease.record.clone());
         // A Lease that came and went between two looks leaves no trace; one that is there does.
         let Settings { retry_ms, renew_deadline_ms, .. } = self.settings;
-        let blind_ms = if lease.is_none() { retry_ms.max(2 * self.look_ms()) } else { renew_deadline_ms };
-        let same = self.seen.as_ref().is_some_and(|seen| {
-            let watched = now.ms.saturating_sub(seen.asked_ms) <= blind_ms;
-            watched && is_unrenewed(seen.lease.as_ref(), lease.as_ref())
+        let max_gap_ms = if lease.is_none() { retry_ms.max(2 * self.poll_ms()) } else { renew_deadline_ms };
+        let same = self.last_read.as_ref().is_some_and(|last_read| {
+            let watched = now.ms.saturating_sub(last_read.requested_ms) <= max_gap_ms;
+            watched && is_unrenewed(last_read.lease.as_ref(), lease.as_ref())
         });
-        let changed_ms = self.seen.as_ref().filter(|_| same).map_or(now.ms, |seen| seen.changed_ms);
-        self.seen = Some(Seen { lease, changed_ms, asked_ms });
+        let changed_ms = self.last_read.as_ref().filter(|_| same).map_or(now.ms, |last_read| last_read.changed_ms);
+        self.last_read = Some(LastRead { lease, changed_ms, requested_ms });
         // Until a later write is answered, it may still come to be.
         if let Some((sent_ms, written)) = self.unknown.take_if(|(_, written)| record.as_ref() == Some(written)) {
             return self.won(now, sent_ms, written, effects);
@@ -338,14 +341,14 @@ impl Elector {
         // The Lease says something else than we wrote: taken over, deleted, or restored from a copy.
         if let Some(term) = self.term.take_if(|term| record.as_ref() != Some(&term.record)) {
             // Who was in office until it was deleted is the one who knows the highest epoch.
-            self.deleted_in_office = record.is_none() && self.leads() && now.ms < term.until_ms;
+            self.deleted_while_leading = record.is_none() && self.leads() && now.ms < term.until_ms;
         }
     }
 
     /// Takes note of an epoch on the Lease, unless nobody can have come to it by counting.
-    fn count_up_to(&mut self, epoch: u64) {
+    fn note_epoch(&mut self, epoch: u64) {
         let most = match self.highest.max(self.reported) {
-            0 => FIRST_EPOCH,
+            0 => MAX_FIRST_EPOCH,
             known => known.saturating_add(EPOCH_JUMP),
         };
         if epoch <= most {
@@ -355,50 +358,51 @@ impl Elector {
 
     /// After a look: take the Lease, renew it, or wait.
     /// What was seen may be as old as the question.
-    fn decide(&mut self, now: Moment, asked_ms: u64, effects: &mut Vec<Effect>) {
+    fn decide(&mut self, now: Moment, requested_ms: u64, effects: &mut Vec<Effect>) {
         if self.releasing {
-            return if self.term.is_some() { self.give_back(effects) } else { effects.push(Effect::Released) };
+            return if self.term.is_some() { self.release_lease(effects) } else { effects.push(Effect::Released) };
         }
         if self.term.is_some() {
             // What we wrote stands: nobody wrote in between, so the epoch is still ours.
             return self.write(now, false, effects);
         }
         let free_at = self.free_at();
-        if asked_ms >= free_at {
-            self.become_(Standing::Following { leader: None }, effects);
+        if requested_ms >= free_at {
+            self.set_state(ElectionState::Following { leader: None }, effects);
             return self.write(now, true, effects);
         }
-        let leader = self.seen.as_ref().and_then(|seen| seen.lease.as_ref()).map(|lease| &lease.record.address);
-        let leader = leader.filter(|address| !address.is_empty() && now.ms < self.doubt_ms()).cloned();
-        self.become_(Standing::Following { leader }, effects);
-        self.next_ms = free_at.min(now.ms.saturating_add(self.look_ms())).max(now.ms);
+        let leader =
+            self.last_read.as_ref().and_then(|last_read| last_read.lease.as_ref()).map(|lease| &lease.record.address);
+        let leader = leader.filter(|address| !address.is_empty() && now.ms < self.leader_expiry_ms()).cloned();
+        self.set_state(ElectionState::Following { leader }, effects);
+        self.next_ms = free_at.min(now.ms.saturating_add(self.poll_ms())).max(now.ms);
     }
 
     /// When the Lease may be taken, by our clock.
     fn free_at(&self) -> u64 {
-        let Some(Seen { lease, changed_ms, .. }) = &self.seen else { return u64::MAX };
+        let Some(LastRead { lease, changed_ms, .. }) = &self.last_read else { return u64::MAX };
         let lease_ms = match lease {
-            None if self.deleted_in_office => return 0,
+            None if self.deleted_while_leading => return 0,
             Some(Observed { record, .. }) if record.holder.is_empty() => return 0,
             None => self.settings.lease_ms,
             Some(Observed { record, .. }) => {
-                record.lease_ms.max(self.settings.lease_ms).min(self.settings.lease_ms * MOST_LEASES)
+                record.lease_ms.max(self.settings.lease_ms).min(self.settings.lease_ms * MAX_LEASE_FACTOR)
             }
         };
         changed_ms.saturating_add(lease_ms)
     }
 
-    fn look_ms(&self) -> u64 {
-        self.settings.retry_ms.min(LOOK_MS).min((self.settings.lease_ms / LOOKS).max(1))
+    fn poll_ms(&self) -> u64 {
+        self.settings.retry_ms.min(MAX_POLL_MS).min((self.settings.lease_ms / MIN_POLLS).max(1))
     }
 
     /// What is due.
     fn act(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        if std::mem::take(&mut self.stepping_down) && self.leads() && !self.overtaken && self.still_as_written() {
-            self.become_(Standing::Following { leader: None }, effects);
+        if std::mem::take(&mut self.stepping_down) && self.leads() && !self.conflicted && self.still_as_written() {
+            self.set_state(ElectionState::Following { leader: None }, effects);
             return self.free(Request::StepDown, effects);
         }
-        let known = !self.overtaken && self.unknown.is_none() && self.still_as_written();
+        let known = !self.conflicted && self.unknown.is_none() && self.still_as_written();
         if self.leads() && known {
             return self.write(now, false, effects);
         }
@@ -408,32 +412,36 @@ impl Elector {
 
     /// Whether the last thing that we know of the Lease is our own write.
     fn still_as_written(&self) -> bool {
-        let lease = self.seen.as_ref().and_then(|seen| seen.lease.as_ref());
+        let lease = self.last_read.as_ref().and_then(|last_read| last_read.lease.as_ref());
         lease.zip(self.term.as_ref()).is_some_and(|(lease, term)| lease.record == term.record)
     }
 
     /// Writes the Lease as ours: anew in a higher epoch, or renewed.
-    fn write(&mut self, now: Moment, anew: bool, effects: &mut Vec<Effect>) {
-        let lease = self.seen.as_ref().and_then(|seen| seen.lease.as_ref());
+    fn write(&mut self, now: Moment, acquire: bool, effects: &mut Vec<Effect>) {
+        let lease = self.last_read.as_ref().and_then(|last_read| last_read.lease.as_ref());
         let before = self.term.as_ref().map(|term| &term.record).or(lease.map(|lease| &lease.record));
-        let held = before.cloned().unwrap_or_default();
-        let raise = anew || self.reported >= held.epoch;
-        let epoch = if raise { crate::leader::epoch::next(self.highest, self.reported) } else { Some(held.epoch) };
+        let previous = before.cloned().unwrap_or_default();
+        let raise = acquire || self.reported >= previous.epoch;
+        let epoch = if raise { crate::leader::epoch::next(self.highest, self.reported) } else { Some(previous.epoch) };
         let Some(epoch) = epoch else {
             // Nobody can go above it, so nobody leads until the annotation is mended. Counting does not come to such numbers.
             self.next_ms = now.ms.saturating_add(self.settings.lease_ms);
             return;
         };
-        let same_holder = held.holder == self.settings.identity;
+        let same_holder = previous.holder == self.settings.identity;
         let record = Record {
             holder: self.settings.identity.clone(),
             address: self.settings.address.clone(),
             lease_ms: self.settings.lease_ms,
-            transitions: if same_holder { held.transitions } else { held.transitions.saturating_add(1) },
+            transitions: if same_holder { previous.transitions } else { previous.transitions.saturating_add(1) },
             epoch,
-            acquired_us: if same_holder && !anew { held.acquired_us } else { now.wall_us },
+            acquired_us: if same_holder && !acquire { previous.acquired_us } else { now.wall_us },
             // Another one each time, whatever the clock of the day does: that is how others see a renewal.
-            renewed_us: if now.wall_us == held.renewed_us { held.renewed_us.wrapping_add(1) } else { now.wall_us },
+            renewed_us: if now.wall_us == previous.renewed_us {
+                previous.renewed_us.wrapping_add(1)
+            } else {
+                now.wall_us
+            },
         };
         let over = lease.map(|lease| (lease.uid.clone(), lease.version.clone()));
         self.request = Some(Request::Write { sent_ms: now.ms, record: record.clone() });
@@ -442,16 +450,16 @@ impl Elector {
 
     fn release(&mut self, effects: &mut Vec<Effect>) {
         self.releasing = true;
-        self.become_(Standing::Following { leader: None }, effects);
+        self.set_state(ElectionState::Following { leader: None }, effects);
         match &self.request {
             // Its answer tells whether there is something to give back.
             Some(_) => {}
-            None if self.still_as_written() => self.give_back(effects),
+            None if self.still_as_written() => self.release_lease(effects),
             None => effects.push(Effect::Released),
         }
     }
 
-    fn give_back(&mut self, effects: &mut Vec<Effect>) {
+    fn release_lease(&mut self, effects: &mut Vec<Effect>) {
         self.free(Request::Release, effects);
         if self.request.is_none() {
             effects.push(Effect::Released);
@@ -460,7 +468,7 @@ impl Elector {
 
     /// Frees the Lease for whoever looks next. The epoch stays on it.
     fn free(&mut self, request: Request, effects: &mut Vec<Effect>) {
-        let lease = self.seen.as_ref().and_then(|seen| seen.lease.as_ref());
+        let lease = self.last_read.as_ref().and_then(|last_read| last_read.lease.as_ref());
         let Some((term, lease)) = self.term.take().zip(lease) else { return };
         let record = Record { holder: String::new(), address: String::new(), ..term.record };
         self.request = Some(request);

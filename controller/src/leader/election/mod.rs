@@ -9,7 +9,7 @@ mod term;
 
 pub use api::Lease;
 pub use driver::run;
-pub use elector::{Effect, Elector, Failed, Input, Moment, Standing, WriteFailed};
+pub use elector::{Effect, ElectionState, Elector, Failed, Input, Moment, WriteFailed};
 pub use lease::{Observed, Record};
 pub use settings::{Settings, SettingsError};
 pub use term::Term;

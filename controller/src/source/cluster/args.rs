@@ -6,7 +6,7 @@ use clap::ArgAction;
 
 use super::kinds::{Family, KINDS, Kind};
 use super::selector::Selector;
-use super::source::KindWatchSettings;
+use super::source::WatchSettings;
 
 /// What of the cluster is read, and how fast it is written to.
 #[derive(Clone, Debug, clap::Args)]
@@ -44,7 +44,7 @@ fn namespace(text: &str) -> Result<String, String> {
 
 impl ClusterArgs {
     /// What of it the source needs.
-    pub fn settings(&self) -> KindWatchSettings {
+    pub fn settings(&self) -> WatchSettings {
         let mut namespaces = self.namespace.clone();
         namespaces.sort();
         namespaces.dedup();
@@ -53,12 +53,12 @@ impl ClusterArgs {
             Family::Ingress => self.ingress,
             Family::Gateway => self.gateway_api,
         };
-        KindWatchSettings {
+        WatchSettings {
             kinds: KINDS.iter().filter(reads).collect(),
             namespaces,
             secrets: self.secret_selector.as_ref().and_then(Selector::text),
             config_maps: self.config_map_selector.as_ref().and_then(Selector::text),
-            ..KindWatchSettings::default()
+            ..WatchSettings::default()
         }
     }
 }
@@ -74,7 +74,7 @@ mod tests {
         cluster: ClusterArgs,
     }
 
-    fn parse(arguments: &[&str]) -> Result<KindWatchSettings, String> {
+    fn parse(arguments: &[&str]) -> Result<WatchSettings, String> {
         let line = Line::try_parse_from(["x"].iter().chain(arguments));
         line.map(|line| line.cluster.settings()).map_err(|error| error.to_string())
     }

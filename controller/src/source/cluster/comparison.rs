@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use translate::NamespacedName;
 
-use super::held::{Store, Trace, Watched};
+use super::cache::{Cache, ObjectVersion, Watched};
 use super::version::Version;
 
 /// A comparison. The server's list is of one moment; what is held may be of any later one, for each object by itself.
@@ -12,9 +12,9 @@ use super::version::Version;
 pub struct Comparison {
     /// The version of the list.
     version: Version,
-    listed: BTreeMap<NamespacedName, Trace>,
+    listed: BTreeMap<NamespacedName, ObjectVersion>,
     /// What the list has and is not held so.
-    lacking: BTreeMap<NamespacedName, Trace>,
+    missing: BTreeMap<NamespacedName, ObjectVersion>,
     /// What is held and should not be.
     extra: BTreeSet<NamespacedName>,
     complete: bool,
@@ -22,27 +22,28 @@ pub struct Comparison {
 
 impl Comparison {
     /// Takes in a page of the list.
-    pub fn page(&mut self, traces: Vec<Trace>, version: Version) {
+    pub fn page(&mut self, versions: Vec<ObjectVersion>, version: Version) {
         self.version = version;
-        self.listed.extend(traces.into_iter().map(|trace| (trace.key.clone(), trace)));
+        self.listed.extend(versions.into_iter().map(|object_version| (object_version.key.clone(), object_version)));
     }
 
     /// The list is complete.
-    pub fn complete(&mut self, store: &Store<impl Watched>) {
+    pub fn complete(&mut self, cache: &Cache<impl Watched>) {
         let listed = std::mem::take(&mut self.listed);
         self.extra =
-            store.keys().filter(|key| !listed.contains_key(key) && self.is_extra(key, store)).cloned().collect();
-        self.lacking = listed.into_iter().filter(|(_, trace)| !self.is_held(trace, store)).collect();
+            cache.keys().filter(|key| !listed.contains_key(key) && self.is_extra(key, cache)).cloned().collect();
+        self.missing =
+            listed.into_iter().filter(|(_, object_version)| !self.is_cached(object_version, cache)).collect();
         self.complete = true;
     }
 
     /// An object changed in the store.
-    pub fn touched(&mut self, key: &NamespacedName, store: &Store<impl Watched>) {
-        if self.extra.contains(key) && !self.is_extra(key, store) {
+    pub fn touched(&mut self, key: &NamespacedName, cache: &Cache<impl Watched>) {
+        if self.extra.contains(key) && !self.is_extra(key, cache) {
             self.extra.remove(key);
         }
-        if self.lacking.get(key).is_some_and(|trace| self.is_held(trace, store)) {
-            self.lacking.remove(key);
+        if self.missing.get(key).is_some_and(|object_version| self.is_cached(object_version, cache)) {
+            self.missing.remove(key);
         }
     }
 
@@ -63,21 +64,21 @@ impl Comparison {
 
     /// How many objects differ.
     pub fn differences(&self) -> usize {
-        self.lacking.len() + self.extra.len()
+        self.missing.len() + self.extra.len()
     }
 
     /// Whether what is held of an object is what was listed, or of a time after the list.
-    fn is_held(&self, listed: &Trace, store: &Store<impl Watched>) -> bool {
-        match store.get(&listed.key) {
+    fn is_cached(&self, listed: &ObjectVersion, cache: &Cache<impl Watched>) -> bool {
+        match cache.get(&listed.key) {
             Some((uid, version)) => {
                 (*version == listed.version && *uid == listed.uid) || version.is_newer_than(&self.version)
             }
-            None => store.ended(&listed.key).is_some_and(|ended| ended.is_newer_than(&self.version)),
+            None => cache.deleted_at(&listed.key).is_some_and(|ended| ended.is_newer_than(&self.version)),
         }
     }
 
     /// Whether an object that was not listed is held although it was not made after the list.
-    fn is_extra(&self, key: &NamespacedName, store: &Store<impl Watched>) -> bool {
-        store.get(key).is_some_and(|(_, version)| !version.is_newer_than(&self.version))
+    fn is_extra(&self, key: &NamespacedName, cache: &Cache<impl Watched>) -> bool {
+        cache.get(key).is_some_and(|(_, version)| !version.is_newer_than(&self.version))
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// A class of failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Class {
+pub enum FailureKind {
     /// 410: the version or the token is too old.
     Expired,
     /// 403: the service account may not.
@@ -20,21 +20,21 @@ pub enum Class {
     /// The answer broke off or makes no sense.
     Broken,
     /// A stream, or an answer, on which nothing came for too long.
-    Silent,
+    TimedOut,
 }
 
-impl Class {
+impl FailureKind {
     /// As a word, for metrics.
     pub fn as_str(self) -> &'static str {
         match self {
-            Class::Expired => "expired",
-            Class::Forbidden => "forbidden",
-            Class::NotServed => "not_served",
-            Class::Busy => "busy",
-            Class::Refused(_) => "refused",
-            Class::Unreachable => "unreachable",
-            Class::Broken => "broken",
-            Class::Silent => "silent",
+            FailureKind::Expired => "expired",
+            FailureKind::Forbidden => "forbidden",
+            FailureKind::NotServed => "not_served",
+            FailureKind::Busy => "busy",
+            FailureKind::Refused(_) => "refused",
+            FailureKind::Unreachable => "unreachable",
+            FailureKind::Broken => "broken",
+            FailureKind::TimedOut => "silent",
         }
     }
 }
@@ -43,7 +43,7 @@ impl Class {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// Its class.
-    pub class: Class,
+    pub class: FailureKind,
     /// For how long the server wants not to be asked, in milliseconds.
     pub retry_after_ms: u64,
     /// What happened, for people.
@@ -52,19 +52,19 @@ pub struct Failure {
 
 impl Failure {
     /// Of a class.
-    pub fn new(class: Class, message: impl Into<String>) -> Failure {
+    pub fn new(class: FailureKind, message: impl Into<String>) -> Failure {
         Failure { class, retry_after_ms: 0, message: message.into() }
     }
 
     /// Of an answer with this status code. `retry_after_s` is what it says of when to come again, in seconds.
-    pub fn of_status(code: u16, retry_after_s: Option<u64>, message: &str) -> Failure {
+    pub fn from_status(code: u16, retry_after_s: Option<u64>, message: &str) -> Failure {
         let class = match code {
-            410 => Class::Expired,
-            403 => Class::Forbidden,
-            404 => Class::NotServed,
-            429 => Class::Busy,
-            _ if retry_after_s.is_some() => Class::Busy,
-            code => Class::Refused(code),
+            410 => FailureKind::Expired,
+            403 => FailureKind::Forbidden,
+            404 => FailureKind::NotServed,
+            429 => FailureKind::Busy,
+            _ if retry_after_s.is_some() => FailureKind::Busy,
+            code => FailureKind::Refused(code),
         };
         // A wait of more than some minutes is nobody's intention.
         let retry_after_ms = retry_after_s.unwrap_or(0).min(300) * 1000;

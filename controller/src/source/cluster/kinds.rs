@@ -89,7 +89,7 @@ mod tests {
     use translate::{DecodeError, Object};
 
     #[test]
-    fn every_kind_and_version_that_is_followed_is_one_that_translation_reads() {
+    fn translation_reads_every_watched_kind_and_version() {
         for kind in &KINDS {
             for version in kind.versions {
                 let value = json!({

@@ -9,8 +9,8 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 
-use super::state::{WatchState, WatchStates};
-use super::talk::Standing;
+use super::state::{WatchStates, WatchStatus};
+use super::types::State;
 use crate::telemetry::metrics::Registry;
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
@@ -44,24 +44,24 @@ pub struct WatchMetrics {
 /// What the watches of one kind come to.
 #[derive(Default)]
 struct Sum {
-    standings: BTreeMap<Standing, i64>,
+    states: BTreeMap<State, i64>,
     objects: usize,
     lists: u64,
-    agreements: u64,
+    verifications: u64,
     restarts: BTreeMap<&'static str, u64>,
     silence: f64,
 }
 
 impl Sum {
-    fn add(&mut self, state: &WatchState, now: Instant) {
-        *self.standings.entry(state.standing).or_default() += 1;
+    fn add(&mut self, state: &WatchStatus, now: Instant) {
+        *self.states.entry(state.state).or_default() += 1;
         self.objects += state.objects;
         self.lists += state.counts.lists;
-        self.agreements += state.counts.agreements;
+        self.verifications += state.counts.verifications;
         for (reason, count) in &state.counts.restarts {
             *self.restarts.entry(reason).or_default() += count;
         }
-        self.silence = self.silence.max(now.saturating_duration_since(state.heard).as_secs_f64());
+        self.silence = self.silence.max(now.saturating_duration_since(state.last_activity).as_secs_f64());
     }
 }
 
@@ -94,14 +94,14 @@ impl WatchMetrics {
             kinds.entry(kind).or_default().add(state, now);
         }
         for (kind, sum) in kinds {
-            for standing in Standing::ALL {
-                let count = sum.standings.get(&standing).copied().unwrap_or(0);
-                self.watches.get_or_create(&StateLabels { kind, state: standing.as_str() }).set(count);
+            for state in State::ALL {
+                let count = sum.states.get(&state).copied().unwrap_or(0);
+                self.watches.get_or_create(&StateLabels { kind, state: state.as_str() }).set(count);
             }
             let labels = KindLabels { kind };
             self.objects.get_or_create(&labels).set(i64::try_from(sum.objects).unwrap_or(i64::MAX));
             raise(&self.lists.get_or_create(&labels), sum.lists);
-            raise(&self.comparisons.get_or_create(&labels), sum.agreements);
+            raise(&self.comparisons.get_or_create(&labels), sum.verifications);
             self.silence.get_or_create(&labels).set(sum.silence);
             for (reason, count) in sum.restarts {
                 raise(&self.restarts.get_or_create(&ReasonLabels { kind, reason }), count);

@@ -3,11 +3,10 @@
 //! [`KindWatch`] decides what is asked and what an answer means, without I/O. [`Cluster`] asks, and feeds the pipeline.
 
 mod args;
+mod cache;
 mod comparison;
 mod failure;
-mod follow;
-mod held;
-mod kind;
+mod kind_watch;
 mod kinds;
 mod metrics;
 mod parse;
@@ -17,21 +16,22 @@ mod source;
 mod state;
 mod stored;
 mod stream;
-mod talk;
+mod types;
 mod version;
+mod watcher;
 
 pub use args::ClusterArgs;
+pub use cache::{Cache, Item, ObjectVersion, Watched};
 pub use comparison::Comparison;
-pub use failure::{Class, Failure};
-pub use held::{Item, Store, Trace, Watched};
-pub use kind::KindWatch;
+pub use failure::{Failure, FailureKind};
+pub use kind_watch::KindWatch;
 pub use kinds::{Family, KINDS, Kind};
 pub use metrics::WatchMetrics;
-pub use selector::{NoSelector, Selector};
-pub use source::{Cluster, KindWatchSettings, UNREADABLE};
-pub use state::{Place, WatchState, WatchStates};
+pub use selector::{InvalidSelector, Selector};
+pub use source::{Cluster, UNREADABLE, WatchSettings};
+pub use state::{WatchKey, WatchStates, WatchStatus};
 pub use stored::{FIELD_MANAGER, Stored};
-pub use talk::{Counts, Event, Moment, Out, Pace, Request, RequestId, Standing};
+pub use types::{Counts, Event, Moment, Output, Request, RequestId, State, Timing};
 pub use version::{Uid, Version};
 
-pub(crate) use {follow::Watcher, kinds::POD, parse::Decode, requests::Scope};
+pub(crate) use {kinds::POD, parse::Decode, requests::Scope, watcher::Watcher};

@@ -12,10 +12,10 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use translate::{NamespacedName, Object};
 
-use super::failure::{Class, Failure};
-use super::held::{Item, Trace, Watched};
+use super::cache::{Item, ObjectVersion, Watched};
+use super::failure::{Failure, FailureKind};
 use super::stored::Stored;
-use super::talk::Event;
+use super::types::Event;
 use super::version::{Uid, Version};
 
 /// Written by `kubectl apply`: the whole object once more, of a Secret too.
@@ -33,9 +33,9 @@ struct Metadata<'a> {
     #[serde(borrow, default, rename = "resourceVersion")]
     version: Cow<'a, str>,
     #[serde(borrow, default, rename = "continue")]
-    continues: Option<Cow<'a, str>>,
+    continue_token: Option<Cow<'a, str>>,
     #[serde(borrow, default)]
-    annotations: Option<Marks<'a>>,
+    annotations: Option<Annotations<'a>>,
     #[serde(borrow, default, rename = "managedFields")]
     writers: Option<Vec<Writer<'a>>>,
 }
@@ -49,7 +49,7 @@ struct Writer<'a> {
 
 /// The one annotation that matters here.
 #[derive(Deserialize)]
-struct Marks<'a> {
+struct Annotations<'a> {
     #[serde(borrow, default, rename = "k8s.io/initial-events-end")]
     initial_end: Option<Cow<'a, str>>,
 }
@@ -100,12 +100,12 @@ struct Details {
 pub(super) struct Page<T> {
     pub(super) objects: Vec<T>,
     pub(super) version: Version,
-    pub(super) continues: Option<String>,
+    pub(super) continue_token: Option<String>,
 }
 
 /// The kind of objects that are read, as it is asked for.
 #[derive(Clone, Debug)]
-pub(super) struct Form {
+pub(super) struct TypeMeta {
     pub(super) kind: &'static str,
     pub(super) api_version: String,
 }
@@ -113,40 +113,40 @@ pub(super) struct Form {
 fn broken(what: &str, error: &serde_json::Error) -> Failure {
     // The place of the fault and not the text around it, which may be a Secret's.
     let place = format!("line {} column {}", error.line(), error.column());
-    Failure::new(Class::Broken, format!("{what} cannot be read: {:?} at {place}", error.classify()))
+    Failure::new(FailureKind::Broken, format!("{what} cannot be read: {:?} at {place}", error.classify()))
 }
 
 fn page<T>(body: &[u8], one: impl Fn(&RawValue) -> Result<T, Failure>) -> Result<Page<T>, Failure> {
     let list: List<'_> = serde_json::from_slice(body).map_err(|error| broken("the list", &error))?;
     let objects = list.items.unwrap_or_default().into_iter().map(one).collect::<Result<_, _>>()?;
-    let continues = list.metadata.continues.filter(|token| !token.is_empty()).map(Cow::into_owned);
-    Ok(Page { objects, version: Version::from(&*list.metadata.version), continues })
+    let continue_token = list.metadata.continue_token.filter(|token| !token.is_empty()).map(Cow::into_owned);
+    Ok(Page { objects, version: Version::from(&*list.metadata.version), continue_token })
 }
 
 /// A page of objects.
-pub(super) fn items<T: Decode>(form: &Form, body: &[u8]) -> Result<Page<Item<T>>, Failure> {
-    page(body, |raw| item(form, raw.get()))
+pub(super) fn items<T: Decode>(type_meta: &TypeMeta, body: &[u8]) -> Result<Page<Item<T>>, Failure> {
+    page(body, |raw| item(type_meta, raw.get()))
 }
 
 /// A page of uids and versions.
-pub(super) fn traces(body: &[u8]) -> Result<Page<Trace>, Failure> {
-    page(body, |raw| trace(metadata(raw.get())?))
+pub(super) fn versions(body: &[u8]) -> Result<Page<ObjectVersion>, Failure> {
+    page(body, |raw| object_version(metadata(raw.get())?))
 }
 
 /// A line of a watch.
-pub(super) fn event<T: Decode>(form: &Form, line: &[u8]) -> Result<Event<T>, Failure> {
+pub(super) fn event<T: Decode>(type_meta: &TypeMeta, line: &[u8]) -> Result<Event<T>, Failure> {
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| broken("an event", &error))?;
     let object = line.object.get();
     match &*line.event {
-        "ADDED" | "MODIFIED" => item(form, object).map(Event::Put),
-        "DELETED" => trace(metadata(object)?).map(Event::Gone),
+        "ADDED" | "MODIFIED" => item(type_meta, object).map(Event::Put),
+        "DELETED" => object_version(metadata(object)?).map(Event::Deleted),
         "BOOKMARK" => {
             let head: Head<'_> = serde_json::from_str(object).map_err(|error| broken("a bookmark", &error))?;
             let initial_end = head.metadata.annotations.and_then(|marks| marks.initial_end).as_deref() == Some("true");
             Ok(Event::Bookmark { version: Version::from(&*head.metadata.version), initial_end })
         }
         "ERROR" => Err(failure(0, None, object.as_bytes())),
-        _ => Err(Failure::new(Class::Broken, "unknown watch event type")),
+        _ => Err(Failure::new(FailureKind::Broken, "unknown watch event type")),
     }
 }
 
@@ -155,34 +155,35 @@ pub(super) fn failure(code: u16, retry_after_s: Option<u64>, body: &[u8]) -> Fai
     let status: Status = serde_json::from_slice(body).unwrap_or_default();
     let code = if code == 0 { status.code } else { code };
     let details = status.details.and_then(|details| details.retry_after_seconds).filter(|seconds| *seconds > 0);
-    let said = status.message.or(status.reason).unwrap_or_else(|| "no reason was given".to_owned());
+    let message = status.message.or(status.reason).unwrap_or_else(|| "no reason was given".to_owned());
     // It names what was asked for, never contents; long ones are of proxies.
-    let said: String = said.chars().map(|c| if c.is_control() { ' ' } else { c }).take(400).collect();
-    Failure::of_status(code, retry_after_s.or(details), &said)
+    let message: String = message.chars().map(|c| if c.is_control() { ' ' } else { c }).take(400).collect();
+    Failure::from_status(code, retry_after_s.or(details), &message)
 }
 
 fn metadata(json: &str) -> Result<Metadata<'_>, Failure> {
     serde_json::from_str(json).map(|Head { metadata }| metadata).map_err(|error| broken("an object", &error))
 }
 
-fn trace(Metadata { name, namespace, uid, version, .. }: Metadata<'_>) -> Result<Trace, Failure> {
+fn object_version(Metadata { name, namespace, uid, version, .. }: Metadata<'_>) -> Result<ObjectVersion, Failure> {
     if name.is_empty() {
-        return Err(Failure::new(Class::Broken, "an object without a name"));
+        return Err(Failure::new(FailureKind::Broken, "an object without a name"));
     }
-    Ok(Trace {
+    Ok(ObjectVersion {
         key: NamespacedName::new(namespace.unwrap_or_default(), name),
         uid: Uid::from(&*uid),
         version: Version::from(&*version),
     })
 }
 
-fn item<T: Decode>(form: &Form, json: &str) -> Result<Item<T>, Failure> {
+fn item<T: Decode>(type_meta: &TypeMeta, json: &str) -> Result<Item<T>, Failure> {
     let metadata = metadata(json)?;
     let times = metadata.writers.iter().flatten().filter_map(|writer| writer.time.as_ref()?.parse::<Timestamp>().ok());
     let written = times.max().and_then(|time| u32::try_from(time.as_second()).ok());
-    let Trace { key, uid, version } = trace(metadata)?;
-    let object = T::decode(form.kind, &form.api_version, json)?;
-    let stored = Stored::is_kept_of(form.kind).then(|| Stored::read(&form.api_version, json)).flatten().map(Arc::new);
+    let ObjectVersion { key, uid, version } = object_version(metadata)?;
+    let object = T::decode(type_meta.kind, &type_meta.api_version, json)?;
+    let stored =
+        Stored::has_status(type_meta.kind).then(|| Stored::read(&type_meta.api_version, json)).flatten().map(Arc::new);
     Ok(Item { key, uid, version, written, object, stored })
 }
 
@@ -198,7 +199,7 @@ impl Decode for Object {
         let Value::Object(mut fields) =
             Trimmed::Object.deserialize(&mut json).map_err(|error| broken("an object", &error))?
         else {
-            return Err(Failure::new(Class::Broken, "an object that is none"));
+            return Err(Failure::new(FailureKind::Broken, "an object that is none"));
         };
         // Lists of built-in kinds do not say it of each object.
         fields.insert("kind".to_owned(), kind.into());
@@ -261,33 +262,33 @@ impl<'de> Visitor<'de> for Trimmed {
 mod tests {
     use super::*;
 
-    fn form(kind: &'static str) -> Form {
-        Form { kind, api_version: "v1".to_owned() }
+    fn type_meta(kind: &'static str) -> TypeMeta {
+        TypeMeta { kind, api_version: "v1".to_owned() }
     }
 
     #[test]
     fn a_change_was_written_at_the_newest_managed_time_unless_that_did_not_move() {
-        let mut store = super::super::held::Store::new("ConfigMap");
-        let told = [(1, "10"), (2, "10"), (3, "42"), (4, "no time")].map(|(version, second)| {
+        let mut cache = super::super::cache::Cache::new("ConfigMap");
+        let reported = [(1, "10"), (2, "10"), (3, "42"), (4, "no time")].map(|(version, second)| {
             let times = ["05", second].map(|second| serde_json::json!({"time": format!("1970-01-01T00:00:{second}Z")}));
             let version = format!("{version}");
             let metadata =
                 serde_json::json!({"name": "a", "namespace": "n", "resourceVersion": version, "managedFields": times});
             let object = serde_json::json!({"metadata": metadata, "data": {"ca.crt": version}});
-            store.put(item::<Object>(&form("ConfigMap"), &object.to_string()).unwrap());
-            store.take_written()
+            cache.put(item::<Object>(&type_meta("ConfigMap"), &object.to_string()).unwrap());
+            cache.take_written()
         });
-        assert_eq!(told, [Some(10), None, Some(42), None]);
+        assert_eq!(reported, [Some(10), None, Some(42), None]);
     }
 
     #[test]
-    fn what_is_never_read_is_dropped_and_the_rest_stays() {
+    fn unused_fields_are_dropped() {
         let body =
             br#"{"kind":"ConfigMapList","apiVersion":"v1","metadata":{"resourceVersion":"12","continue":"t"},"items":[
             {"metadata":{"name":"a","namespace":"n","uid":"u","resourceVersion":"7","managedFields":[{"manager":"m"}],
              "annotations":{"kubectl.kubernetes.io/last-applied-configuration":"secret","x":"y"}},"data":{"ca.crt":"v","k":"v"}}]}"#;
-        let page = items::<Object>(&form("ConfigMap"), body).unwrap();
-        assert_eq!((page.version, page.continues.as_deref()), (Version::Number(12), Some("t")));
+        let page = items::<Object>(&type_meta("ConfigMap"), body).unwrap();
+        assert_eq!((page.version, page.continue_token.as_deref()), (Version::Number(12), Some("t")));
         let object = page.objects[0].object.as_ref().unwrap();
         let annotations: Vec<_> = object.metadata().annotations.iter().collect();
         assert_eq!(annotations, [("x", "y")]);
@@ -300,15 +301,15 @@ mod tests {
     fn an_object_that_cannot_be_read_is_named_and_stops_no_other() {
         let body = br#"{"metadata":{"resourceVersion":"1"},"items":[{"metadata":{"name":"a","namespace":"n"},"data":7},
             {"metadata":{"name":"b","namespace":"n"}}]}"#;
-        let page = items::<Object>(&form("ConfigMap"), body).unwrap();
+        let page = items::<Object>(&type_meta("ConfigMap"), body).unwrap();
         let why = page.objects[0].object.as_ref().unwrap_err();
         assert!(why.contains("ConfigMap/n/a") && why.contains("data"), "{why}");
         assert!(page.objects[1].object.is_ok());
     }
 
     #[test]
-    fn events_and_failures_are_told_apart() {
-        let read = |line: &str| event::<Object>(&form("ConfigMap"), line.as_bytes());
+    fn events_and_errors_are_classified() {
+        let read = |line: &str| event::<Object>(&type_meta("ConfigMap"), line.as_bytes());
         let bookmark = |marks: &str| {
             read(&format!(r#"{{"type":"BOOKMARK","object":{{"metadata":{{"resourceVersion":"9"{marks}}}}}}}"#)).unwrap()
         };
@@ -317,19 +318,19 @@ mod tests {
         assert!(matches!(bookmark(marks), Event::Bookmark { initial_end: true, .. }));
         let gone =
             read(r#"{"type":"DELETED","object":{"metadata":{"name":"a","uid":"u","resourceVersion":"3"},"data":7}}"#);
-        assert!(matches!(gone.unwrap(), Event::Gone(end) if end.key.name.as_ref() == "a"));
+        assert!(matches!(gone.unwrap(), Event::Deleted(end) if end.key.name.as_ref() == "a"));
         let error = read(r#"{"type":"ERROR","object":{"kind":"Status","code":410,"message":"too old"}}"#).unwrap_err();
-        assert_eq!((error.class, error.message.as_str()), (Class::Expired, "HTTP 410: too old"));
-        assert_eq!(read(r#"{"type":"ADDED","object":{"meta"#).unwrap_err().class, Class::Broken);
+        assert_eq!((error.class, error.message.as_str()), (FailureKind::Expired, "HTTP 410: too old"));
+        assert_eq!(read(r#"{"type":"ADDED","object":{"meta"#).unwrap_err().class, FailureKind::Broken);
         let busy = failure(503, None, br#"{"message":"later","details":{"retryAfterSeconds":2}}"#);
-        assert_eq!((busy.class, busy.retry_after_ms), (Class::Busy, 2000));
+        assert_eq!((busy.class, busy.retry_after_ms), (FailureKind::Busy, 2000));
     }
 
     #[test]
     fn no_failure_repeats_a_value_of_a_secret() {
         let secret = r#"{"type":"ADDED","object":{"metadata":{"name":"a"},"data":{"k":"aGlkZGVu"}"#;
         for cut in 0..secret.len() {
-            let error = event::<Object>(&form("Secret"), &secret.as_bytes()[..cut]).unwrap_err();
+            let error = event::<Object>(&type_meta("Secret"), &secret.as_bytes()[..cut]).unwrap_err();
             assert!(!error.message.contains("aGlk"), "{error}");
         }
     }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::kinds::Kind;
-use super::talk::Request;
+use super::types::Request;
 
 /// The form of answers: whole objects.
-pub(super) const WHOLE: &str = "application/json";
+pub(super) const FULL_OBJECTS: &str = "application/json";
 /// The form of answers: metadata only.
 pub(super) const METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
@@ -40,8 +40,8 @@ impl Scope {
     /// The path and query of a list or a watch. Lists are of this moment: what a cache of the server has may be older.
     pub(super) fn request(&self, api_version: &str, request: &Request) -> String {
         match request {
-            Request::Page { limit, continues } => self.page(api_version, *limit, continues.as_deref()),
-            Request::Follow { from, seconds } => {
+            Request::Page { limit, continue_token } => self.page(api_version, *limit, continue_token.as_deref()),
+            Request::Watch { from, seconds } => {
                 let (from, seconds) = (from.as_ref().map(ToString::to_string), seconds.to_string());
                 let mut query = vec![("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", &*seconds)];
                 match &from {
@@ -54,10 +54,10 @@ impl Scope {
     }
 
     /// The path and query of a page of a list.
-    pub(super) fn page(&self, api_version: &str, limit: u32, continues: Option<&str>) -> String {
+    pub(super) fn page(&self, api_version: &str, limit: u32, continue_token: Option<&str>) -> String {
         let limit = limit.to_string();
         let mut query = vec![("limit", &*limit)];
-        query.extend(continues.map(|token| ("continue", token)));
+        query.extend(continue_token.map(|token| ("continue", token)));
         self.target(api_version, &query)
     }
 }
@@ -79,7 +79,7 @@ mod tests {
         let page = scope("Secret", Some("shop"), Some("a in (b,c)")).page("v1", 250, Some("t=="));
         assert_eq!(page, "/api/v1/namespaces/shop/secrets?limit=250&continue=t%3D%3D&labelSelector=a+in+%28b%2Cc%29");
         let ingresses = scope("Ingress", None, None);
-        let follow = |from| ingresses.request("networking.k8s.io/v1", &Request::Follow { from, seconds: 9 });
+        let follow = |from| ingresses.request("networking.k8s.io/v1", &Request::Watch { from, seconds: 9 });
         assert_eq!(
             follow(Some(Version::Number(7))),
             "/apis/networking.k8s.io/v1/ingresses?watch=true&allowWatchBookmarks=true&timeoutSeconds=9&resourceVersion=7"

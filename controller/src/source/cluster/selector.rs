@@ -11,7 +11,7 @@ pub struct Selector(Arc<str>);
 /// Why a text is no label selector.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{part:?}: {why}")]
-pub struct NoSelector {
+pub struct InvalidSelector {
     part: String,
     why: &'static str,
 }
@@ -24,9 +24,9 @@ impl Selector {
 }
 
 impl std::str::FromStr for Selector {
-    type Err = NoSelector;
+    type Err = InvalidSelector;
 
-    fn from_str(text: &str) -> Result<Selector, NoSelector> {
+    fn from_str(text: &str) -> Result<Selector, InvalidSelector> {
         let text = text.trim();
         if !text.is_empty() {
             requirements(text).into_iter().try_for_each(requirement)?;
@@ -49,8 +49,8 @@ fn requirements(text: &str) -> Vec<&str> {
     text.split(comma).map(str::trim).collect()
 }
 
-fn requirement(part: &str) -> Result<(), NoSelector> {
-    let fail = |why| NoSelector { part: part.to_owned(), why };
+fn requirement(part: &str) -> Result<(), InvalidSelector> {
+    let fail = |why| InvalidSelector { part: part.to_owned(), why };
     if let Some(key) = part.strip_prefix('!') {
         return check_key(key.trim()).map_err(fail);
     }
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn selectors_that_the_api_server_takes_are_taken() {
+    fn valid_selectors_are_accepted() {
         for text in [
             "",
             "a",
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_refused_with_the_part_that_is_wrong() {
+    fn invalid_selectors_are_rejected_with_the_bad_requirement() {
         for text in [
             "a=b,",
             "=b",

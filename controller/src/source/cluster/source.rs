@@ -12,25 +12,25 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use translate::{NamespacedName, ObjectId};
 
-use super::follow::Watcher;
-use super::held::reference;
+use super::cache::reference;
 use super::kinds::{KINDS, Kind};
 use super::requests::Scope;
-use super::state::{News, WatchStates};
-use super::talk::{Out, Pace};
+use super::state::{Update, WatchStates};
+use super::types::{Output, Timing};
+use super::watcher::Watcher;
 use crate::fleets::declared::Declared;
 use crate::source::Seen;
 use crate::source::api_server::Connections;
 use crate::source::{Batch, Listing};
 
 /// So much news may wait for the pipeline; the watches wait then.
-const NEWS: usize = 64;
+const QUEUE_CAPACITY: usize = 64;
 /// The reason of findings about objects that cannot be read.
 pub const UNREADABLE: &str = "ObjectUnreadable";
 
 /// What of a cluster is followed, and how.
 #[derive(Clone, Debug)]
-pub struct KindWatchSettings {
+pub struct WatchSettings {
     /// The kinds.
     pub kinds: Vec<&'static Kind>,
     /// The namespaces; empty for all.
@@ -40,22 +40,22 @@ pub struct KindWatchSettings {
     /// The label selector of ConfigMaps; none for all.
     pub config_maps: Option<Arc<str>>,
     /// The times.
-    pub pace: Pace,
+    pub timing: Timing,
 }
 
-impl Default for KindWatchSettings {
-    fn default() -> KindWatchSettings {
-        KindWatchSettings {
+impl Default for WatchSettings {
+    fn default() -> WatchSettings {
+        WatchSettings {
             kinds: KINDS.iter().collect(),
             namespaces: Vec::new(),
             secrets: None,
             config_maps: None,
-            pace: Pace::default(),
+            timing: Timing::default(),
         }
     }
 }
 
-impl KindWatchSettings {
+impl WatchSettings {
     fn scopes(&self) -> Vec<Scope> {
         let mut scopes = Vec::new();
         for kind in &self.kinds {
@@ -77,11 +77,11 @@ impl KindWatchSettings {
 
 /// What the source knows of one watch.
 #[derive(Debug)]
-struct Followed {
+struct WatchHandle {
     kind: &'static str,
-    asked: watch::Sender<u64>,
+    requested_ticket: watch::Sender<u64>,
     /// Everything up to this ticket has come.
-    agreed: u64,
+    synced_ticket: u64,
     /// How many objects it has; none before its first list.
     objects: Option<usize>,
 }
@@ -89,8 +89,8 @@ struct Followed {
 /// All watches. Dropping it ends them.
 #[derive(Debug)]
 pub struct Cluster {
-    followed: Vec<Followed>,
-    news: mpsc::Receiver<News>,
+    watches: Vec<WatchHandle>,
+    updates: mpsc::Receiver<Update>,
     wake: Arc<OwnedFd>,
     last_ticket: u64,
     tasks: JoinSet<()>,
@@ -103,39 +103,39 @@ impl Cluster {
     /// When the kernel gives no descriptor.
     pub fn start(
         connections: &Connections,
-        settings: &KindWatchSettings,
+        settings: &WatchSettings,
         states: &Arc<WatchStates>,
     ) -> io::Result<Cluster> {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
-        let (sender, news) = mpsc::channel(NEWS);
+        let (sender, updates) = mpsc::channel(QUEUE_CAPACITY);
         states.set_queue(&sender);
         let mut tasks = JoinSet::new();
-        let mut followed = Vec::new();
+        let mut watches = Vec::new();
         for (number, scope) in settings.scopes().into_iter().enumerate() {
-            let (asked, mut tickets) = watch::channel(0);
-            followed.push(Followed { kind: scope.kind.name, asked, agreed: 0, objects: None });
-            let longest = if Declared::depends_on(scope.kind.name) { Pace::SHORT_WATCH_S } else { u32::MAX };
-            let pace = Pace { watch_s: settings.pace.watch_s.min(longest), ..settings.pace };
+            let (requested_ticket, mut tickets) = watch::channel(0);
+            watches.push(WatchHandle { kind: scope.kind.name, requested_ticket, synced_ticket: 0, objects: None });
+            let longest = if Declared::depends_on(scope.kind.name) { Timing::SHORT_WATCH_S } else { u32::MAX };
+            let timing = Timing { watch_s: settings.timing.watch_s.min(longest), ..settings.timing };
             let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
-            let mut watcher = Watcher::new(connections.clone(), scope, pace);
+            let mut watcher = Watcher::new(connections.clone(), scope, timing);
             let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
             states.set(&place, &watcher.kind, watcher.last_activity);
             tasks.spawn(async move { loop {
                     tokio::select! {
                         () = watcher.step() => {}
-                        Ok(()) = tickets.changed() => watcher.kind.compare(watcher.moment(), *tickets.borrow_and_update()),
+                        Ok(()) = tickets.changed() => watcher.kind.verify(watcher.moment(), *tickets.borrow_and_update()),
                     }
-let (outs, at) = (watcher.kind.take(), watcher.events_at.take().unwrap_or_else(Instant::now));
-if !outs.is_empty() {
-let seen = Seen::written(at, SystemTime::now() - at.elapsed(), watcher.kind.store.take_written());
-if sender.send(News { scope: number, outs, seen }).await.is_err() { return; }
+let (outputs, at) = (watcher.kind.take(), watcher.events_at.take().unwrap_or_else(Instant::now));
+if !outputs.is_empty() {
+let seen = Seen::written(at, SystemTime::now() - at.elapsed(), watcher.kind.cache.take_written());
+if sender.send(Update { scope: number, outputs, seen }).await.is_err() { return; }
 // Fails only after the pipeline has exited.
 let _ = rustix::io::write(&wake, &1u64.to_ne_bytes());
 }
 states.set(&place, &watcher.kind, watcher.last_activity);
 }});
         }
-        Ok(Cluster { followed, news, wake, last_ticket: 0, tasks })
+        Ok(Cluster { watches, updates, wake, last_ticket: 0, tasks })
     }
 
     /// The descriptor that is readable when [`Cluster::step`] has something to do.
@@ -145,7 +145,7 @@ states.set(&place, &watcher.kind, watcher.last_activity);
 
     /// The kinds that are followed: each is guarded by itself.
     pub fn parts(&self) -> Vec<&'static str> {
-        let mut parts: Vec<_> = self.followed.iter().map(|followed| followed.kind).collect();
+        let mut parts: Vec<_> = self.watches.iter().map(|watch| watch.kind).collect();
         parts.dedup();
         parts
     }
@@ -159,8 +159,8 @@ states.set(&place, &watcher.kind, watcher.last_activity);
         // Nothing to read is no error: somebody else woke the pipeline.
         let _ = rustix::io::read(&self.wake, &mut count);
         let mut batches = Vec::new();
-        while let Ok(News { scope, outs, seen }) = self.news.try_recv() {
-            for out in outs {
+        while let Ok(Update { scope, outputs, seen }) = self.updates.try_recv() {
+            for out in outputs {
                 batches.extend(self.batch(scope, out).map(|batch| Batch { seen: Some(seen), ..batch }));
             }
         }
@@ -170,28 +170,28 @@ states.set(&place, &watcher.kind, watcher.last_activity);
         }
     }
 
-    fn batch(&mut self, scope: usize, out: Out) -> Option<Batch> {
-        let followed = self.followed.get_mut(scope)?;
-        let part = followed.kind;
+    fn batch(&mut self, scope: usize, out: Output) -> Option<Batch> {
+        let watch = self.watches.get_mut(scope)?;
+        let part = watch.kind;
         match out {
-            Out::Observed(observed) => Some(Batch { part, observed, ..Batch::default() }),
-            Out::Findings(findings) => {
+            Output::Observed(observed) => Some(Batch { part, observed, ..Batch::default() }),
+            Output::Findings(findings) => {
                 let findings = findings.into_iter().map(|(key, why)| finding(part, &key, why)).collect();
                 Some(Batch { part, findings, ..Batch::default() })
             }
-            Out::Stored(stored) => {
+            Output::Stored(stored) => {
                 let stored = stored.into_iter().map(|(key, stored)| (ObjectId::new(part, key), stored)).collect();
                 Some(Batch { part, stored, ..Batch::default() })
             }
-            Out::Agreed(ticket) => {
-                followed.agreed = ticket;
+            Output::Synced(ticket) => {
+                watch.synced_ticket = ticket;
                 None
             }
-            Out::Listed { changes, objects, missing } => {
-                followed.objects = Some(objects);
+            Output::Listed { changes, objects, missing } => {
+                watch.objects = Some(objects);
                 // The kind is listed when it is in all namespaces.
-                let of_kind = self.followed.iter().filter(|followed| followed.kind == part);
-                match of_kind.map(|followed| followed.objects).sum::<Option<usize>>() {
+                let of_kind = self.watches.iter().filter(|watch| watch.kind == part);
+                match of_kind.map(|watch| watch.objects).sum::<Option<usize>>() {
                     Some(objects) => {
                         Some(Batch { part, listed: Some(Listing { changes, objects, missing }), ..Batch::default() })
                     }
@@ -202,18 +202,18 @@ states.set(&place, &watcher.kind, watcher.last_activity);
     }
 
     /// Asks for proof that everything that the API server has now has come: of one kind, or of all. Gives the ticket.
-    pub fn ask(&mut self, part: Option<&str>) -> u64 {
+    pub fn request_sync(&mut self, part: Option<&str>) -> u64 {
         self.last_ticket += 1;
-        for followed in self.followed.iter().filter(|followed| part.is_none_or(|part| part == followed.kind)) {
+        for watch in self.watches.iter().filter(|watch| part.is_none_or(|part| part == watch.kind)) {
             // The task may have ended, which the next step says.
-            followed.asked.send_replace(self.last_ticket);
+            watch.requested_ticket.send_replace(self.last_ticket);
         }
         self.last_ticket
     }
 
     /// Everything that was asked for with this ticket of all kinds, or an earlier one, has come out of [`Cluster::step`].
-    pub fn seen(&self) -> u64 {
-        self.followed.iter().map(|followed| followed.agreed).min().unwrap_or(u64::MAX)
+    pub fn synced_ticket(&self) -> u64 {
+        self.watches.iter().map(|watch| watch.synced_ticket).min().unwrap_or(u64::MAX)
     }
 }
 

@@ -65,7 +65,7 @@ struct Managed<'a> {
 
 impl Stored {
     /// Whether objects of this kind are told their status.
-    pub fn is_kept_of(kind: &str) -> bool {
+    pub fn has_status(kind: &str) -> bool {
         matches!(kind, "Ingress" | "ProxyFleet" | "Gateway") || kind.ends_with("Route")
     }
 

@@ -54,7 +54,7 @@ impl std::fmt::Display for Version {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Uid {
     /// In the usual form, as a number.
-    Usual(u128),
+    Uuid(u128),
     /// In any other.
     Text(Box<str>),
 }
@@ -70,7 +70,7 @@ impl From<&str> for Uid {
                 });
             formed.then(|| u128::from_str_radix(&text.replace('-', ""), 16).ok()).flatten()
         };
-        usual(text).map_or_else(|| Uid::Text(text.into()), Uid::Usual)
+        usual(text).map_or_else(|| Uid::Text(text.into()), Uid::Uuid)
     }
 }
 
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn uids_are_equal_only_when_they_are_the_same_text() {
         let usual = "fa4e0000-0000-4000-8000-0123456789ab";
-        assert!(matches!(Uid::from(usual), Uid::Usual(_)));
+        assert!(matches!(Uid::from(usual), Uid::Uuid(_)));
         for other in [
             "FA4E0000-0000-4000-8000-0123456789ab",
             "fa4e00000000400080000123456789ab",

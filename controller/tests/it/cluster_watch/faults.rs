@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::source::cluster::{KindWatchSettings, Standing};
+use controller::source::cluster::{State, WatchSettings};
 use fake_apiserver::{Fault, Server, Verb, What};
 
 use super::fixture::{Controller, config_map, gateway, gateway_kinds, ingress, route, settings, shop};
@@ -10,10 +10,10 @@ use super::fixture::{Controller, config_map, gateway, gateway_kinds, ingress, ro
 const INGRESSES: &str = "ingresses.networking.k8s.io";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_is_listed_once_and_then_only_followed() {
+async fn every_kind_is_listed_once_and_then_watched() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
-    let world = controller.world().await;
+    let objects_json = controller.objects_json().await;
     for name in [
         "Ingress/shop/i0",
         "Service/shop/s2",
@@ -22,7 +22,7 @@ async fn everything_is_listed_once_and_then_only_followed() {
         "HTTPRoute/shop/r0",
         "Namespace//shop",
     ] {
-        assert!(world.contains(name), "{name} is missing in {world:?}");
+        assert!(objects_json.contains(name), "{name} is missing in {objects_json:?}");
     }
     controller.apply(ingress("new"));
     controller.until_has("Ingress/shop/new").await;
@@ -30,15 +30,15 @@ async fn everything_is_listed_once_and_then_only_followed() {
     controller.until("i0 is gone", async |c| !c.has("Ingress/shop/i0").await).await;
     let counts = controller.api.with(|server| server.counts.clone());
     assert_eq!((counts.of(Verb::Watch, INGRESSES), counts.of(Verb::List, INGRESSES)), (1, 0), "one streaming list");
-    assert_eq!(controller.watch("TCPRoute").standing, Standing::Absent);
-    assert_eq!(controller.watch("TLSRoute").standing, Standing::Watching, "it is served in an old version only");
+    assert_eq!(controller.watch("TCPRoute").state, State::Absent);
+    assert_eq!(controller.watch("TLSRoute").state, State::Watching, "it is served in an old version only");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_without_streaming_lists_gives_pages() {
     let server = shop();
     let mut settings = settings();
-    settings.pace.page = 2;
+    settings.timing.page = 2;
     // The real one refuses it like this.
     let api = fake_apiserver::http::Running::start(server).await.unwrap();
     api.with(|server| {
@@ -64,23 +64,23 @@ async fn nothing_is_published_before_every_kind_has_listed() {
     let controller = Controller::over(api, tempfile::tempdir().unwrap(), &settings());
     controller
         .until("Secrets wait and Ingresses are there", async |c| {
-            c.watch("Secret").standing == Standing::Waiting && c.watch("Ingress").standing == Standing::Watching
+            c.watch("Secret").state == State::Waiting && c.watch("Ingress").state == State::Watching
         })
         .await;
     assert!(!controller.publisher.fleets.is_published());
-    let troubles = controller.watches.troubles();
+    let troubles = controller.watches.errors();
     assert!(troubles.contains("Secret has not been listed: HTTP 403"), "{troubles}");
     controller.api.with(|server| server.faults.remove(fault));
     controller.ready().await;
     assert!(controller.has("Ingress/shop/i0").await);
-    assert_eq!(controller.watches.troubles(), "");
+    assert_eq!(controller.watches.errors(), "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kind_whose_definition_comes_later_is_seen_and_one_that_goes_is_followed() {
+async fn installing_and_deleting_a_crd_is_detected() {
     let controller = Controller::start(Server::default(), &settings()).await;
     controller.ready().await;
-    assert_eq!(controller.watch("HTTPRoute").standing, Standing::Absent);
+    assert_eq!(controller.watch("HTTPRoute").state, State::Absent);
     controller.api.with(|server| gateway_kinds().into_iter().for_each(|kind| server.define(kind)));
     controller.apply(gateway("late"));
     controller.apply(route("late"));
@@ -88,13 +88,13 @@ async fn a_kind_whose_definition_comes_later_is_seen_and_one_that_goes_is_follow
     controller.until_has("HTTPRoute/shop/late").await;
     controller.api.with(|server| server.undefine("httproutes.gateway.networking.k8s.io"));
     controller.until("the route is gone with its kind", async |c| !c.has("HTTPRoute/shop/late").await).await;
-    controller.until("its absence is told", async |c| c.watch("HTTPRoute").standing == Standing::Absent).await;
+    controller.until("its absence is told", async |c| c.watch("HTTPRoute").state == State::Absent).await;
     assert!(controller.has("Gateway/shop/late").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_what_was_asked_for_is_read() {
-    let some = KindWatchSettings {
+async fn only_selected_objects_are_read() {
+    let some = WatchSettings {
         namespaces: vec!["other".to_owned(), "shop".to_owned()],
         config_maps: Some("app=web".into()),
         ..settings()
@@ -108,14 +108,20 @@ async fn only_what_was_asked_for_is_read() {
     server.apply(0, elsewhere).unwrap();
     let controller = Controller::start(server, &some).await;
     controller.ready().await;
-    let world = controller.world().await;
-    assert!(world.contains("ConfigMap/shop/labelled") && world.contains("Ingress/shop/i0"), "{world:?}");
-    assert!(!world.contains("ConfigMap/shop/m0") && !world.contains("Ingress/third/elsewhere"), "{world:?}");
-    assert!(world.contains("Namespace//third"), "kinds without namespaces are read as a whole");
+    let objects_json = controller.objects_json().await;
+    assert!(
+        objects_json.contains("ConfigMap/shop/labelled") && objects_json.contains("Ingress/shop/i0"),
+        "{objects_json:?}"
+    );
+    assert!(
+        !objects_json.contains("ConfigMap/shop/m0") && !objects_json.contains("Ingress/third/elsewhere"),
+        "{objects_json:?}"
+    );
+    assert!(objects_json.contains("Namespace//third"), "kinds without namespaces are read as a whole");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_expired_version_is_answered_with_a_list_that_shows_what_was_missed() {
+async fn an_expired_version_causes_a_relist() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
     let fault = controller.api.with(|server| {
@@ -123,7 +129,7 @@ async fn an_expired_version_is_answered_with_a_list_that_shows_what_was_missed()
         server.cut_watches(Some("configmaps"));
         fault
     });
-    controller.until("the cut is noticed", async |c| c.watch("ConfigMap").standing == Standing::Waiting).await;
+    controller.until("the cut is noticed", async |c| c.watch("ConfigMap").state == State::Waiting).await;
     controller.remove("configmaps", "m0");
     controller.apply(config_map("m1", "2"));
     controller.apply(ingress("meanwhile"));
@@ -134,11 +140,11 @@ async fn an_expired_version_is_answered_with_a_list_that_shows_what_was_missed()
         server.faults.remove(fault);
     });
     controller.until("the removal was found", async |c| !c.has("ConfigMap/shop/m0").await).await;
-    assert_eq!(controller.watch("ConfigMap").standing, Standing::Watching);
+    assert_eq!(controller.watch("ConfigMap").state, State::Watching);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_that_is_cut_in_the_middle_of_an_event_loses_nothing() {
+async fn a_stream_aborted_within_an_event_loses_nothing() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
     for round in 0..5 {
@@ -152,15 +158,15 @@ async fn a_stream_that_is_cut_in_the_middle_of_an_event_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_api_server_that_is_away_takes_nothing_with_it() {
+async fn an_outage_keeps_the_cached_state() {
     let mut controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
-    let before = controller.world().await;
+    let before = controller.objects_json().await;
     controller.api.stop().await;
-    controller.until("it is noticed", async |c| c.watch("Ingress").standing == Standing::Waiting).await;
-    assert_eq!(controller.world().await, before);
+    controller.until("it is noticed", async |c| c.watch("Ingress").state == State::Waiting).await;
+    assert_eq!(controller.objects_json().await, before);
     assert!(controller.publisher.fleets.is_published());
-    assert!(controller.watches.troubles().contains("Ingress is not followed"));
+    assert!(controller.watches.errors().contains("Ingress is not followed"));
     controller.apply(ingress("meanwhile"));
     controller.remove(INGRESSES, "i1");
     controller.api.start_again().await.unwrap();
@@ -170,10 +176,10 @@ async fn an_api_server_that_is_away_takes_nothing_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_answer_after_an_outage_empties_nothing() {
+async fn an_empty_list_after_an_outage_deletes_nothing() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
-    let before = controller.world().await;
+    let before = controller.objects_json().await;
     let fault = controller.api.with(|server| {
         // Lists come in pages then, and are empty.
         server.faults.add(Fault::of(INGRESSES, What::Refuse(422, None)).verb(Verb::Watch));
@@ -183,7 +189,7 @@ async fn an_empty_answer_after_an_outage_empties_nothing() {
     controller
         .until("an empty list was taken for what it is", async |c| c.publisher.report.read(|r| r.paused().is_some()))
         .await;
-    assert_eq!(controller.world().await, before);
+    assert_eq!(controller.objects_json().await, before);
     let held = controller.publisher.report.read(|report| report.paused().unwrap().to_owned());
     assert!(held.contains("the API server has no Ingress objects left"), "{held}");
     controller.api.with(|server| {
@@ -191,7 +197,7 @@ async fn an_empty_answer_after_an_outage_empties_nothing() {
         server.faults.clear();
     });
     assert_eq!(controller.held().await, None, "the answer was wrong, and is forgotten");
-    assert_eq!(controller.world().await, before);
+    assert_eq!(controller.objects_json().await, before);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -205,7 +211,7 @@ async fn a_kind_that_is_forbidden_later_keeps_what_it_had() {
     });
     controller.until("it is told", async |c| c.restarts("Ingress", "forbidden") > 1).await;
     assert!(controller.has("Ingress/shop/i0").await);
-    let troubles = controller.watches.troubles();
+    let troubles = controller.watches.errors();
     assert!(troubles.starts_with("Ingress is not followed; what was known stays in force: HTTP 403"), "{troubles}");
     controller.apply(ingress("late"));
     controller.apply(config_map("other", "1"));
@@ -215,10 +221,10 @@ async fn a_kind_that_is_forbidden_later_keeps_what_it_had() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_nobody_knows_us_any_more_everything_stays_and_is_followed_again_afterwards() {
+async fn a_401_keeps_the_cached_state_and_watches_recover() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
-    let before = controller.world().await;
+    let before = controller.objects_json().await;
     // As with a token that ended before its file was read again.
     controller.api.with(|server| {
         server.faults.add(Fault::of_all(What::Refuse(401, None)));
@@ -226,17 +232,17 @@ async fn while_nobody_knows_us_any_more_everything_stays_and_is_followed_again_a
     });
     controller.until("it is told", async |c| c.restarts("Ingress", "refused") > 4).await;
     controller.apply(ingress("late"));
-    assert_eq!(controller.world().await, before);
-    let troubles = controller.watches.troubles();
+    assert_eq!(controller.objects_json().await, before);
+    let troubles = controller.watches.errors();
     assert!(troubles.contains("Secret is not followed; what was known stays in force: HTTP 401"), "{troubles}");
     controller.api.with(|server| server.faults.clear());
     controller.until_has("Ingress/shop/late").await;
     controller.caught_up().await;
-    assert_eq!(controller.watches.troubles(), "");
+    assert_eq!(controller.watches.errors(), "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_is_busy_is_asked_when_it_said() {
+async fn retry_after_is_honored() {
     let api = fake_apiserver::http::Running::start(shop()).await.unwrap();
     api.with(|server| server.faults.add(Fault { times: Some(1), ..Fault::of(INGRESSES, What::Refuse(429, Some(1))) }));
     let begun = tokio::time::Instant::now();
@@ -256,8 +262,8 @@ async fn bookmarks_spare_a_list_after_a_quiet_time() {
     });
     controller.apply(ingress("after"));
     controller.until_has("Ingress/shop/after").await;
-    let heard = controller.watch("ConfigMap").heard;
-    controller.until("bookmarks came", async |c| c.watch("ConfigMap").heard >= heard).await;
+    let last_activity = controller.watch("ConfigMap").last_activity;
+    controller.until("bookmarks came", async |c| c.watch("ConfigMap").last_activity >= last_activity).await;
     controller.api.with(|server| {
         server.send_bookmarks();
         server.end_watches(None);
@@ -292,7 +298,7 @@ async fn an_object_that_cannot_be_read_keeps_its_last_good_version_and_is_named(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_restart_a_world_that_shrank_too_much_waits_for_somebody() {
+async fn a_mass_deletion_across_a_restart_waits_for_confirmation() {
     let mut server = shop();
     (0..20).for_each(|number| server.apply(0, config_map(&format!("n{number}"), "1")).unwrap());
     let controller = Controller::start(server, &settings()).await;

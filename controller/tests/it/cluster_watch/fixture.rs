@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use controller::deletion_guard::SavedCounts;
 use controller::pipeline::{DebugView, Publisher, Scan, Worker, WorkerHandle};
 use controller::source::api_server::Connections;
-use controller::source::cluster::{Cluster, KindWatchSettings, Pace, WatchState, WatchStates};
+use controller::source::cluster::{Cluster, Timing, WatchSettings, WatchStates, WatchStatus};
 use fake_apiserver::http::Running;
 use fake_apiserver::{Kind, Server};
 use serde_json::{Value, json};
@@ -17,19 +17,19 @@ use translate::Settings;
 pub(crate) const LIMIT: Duration = Duration::from_secs(20);
 
 /// Times that let a test see in moments what takes minutes otherwise. Nothing is compared by itself.
-pub(crate) fn pace() -> Pace {
-    Pace {
-        first_wait_ms: 20,
-        longest_wait_ms: 200,
-        absent_ms: 100,
-        compare_ms: 3_600_000,
-        differ_ms: 200,
-        ..Pace::default()
+pub(crate) fn timing() -> Timing {
+    Timing {
+        initial_backoff_ms: 20,
+        max_backoff_ms: 200,
+        absent_retry_ms: 100,
+        verify_interval_ms: 3_600_000,
+        mismatch_grace_ms: 200,
+        ..Timing::default()
     }
 }
 
-pub(crate) fn settings() -> KindWatchSettings {
-    KindWatchSettings { pace: pace(), ..KindWatchSettings::default() }
+pub(crate) fn settings() -> WatchSettings {
+    WatchSettings { timing: timing(), ..WatchSettings::default() }
 }
 
 /// The time for an API server, in milliseconds since 1970.
@@ -61,28 +61,28 @@ pub(crate) struct Controller {
 }
 
 impl Controller {
-    pub(crate) async fn start(server: Server, settings: &KindWatchSettings) -> Controller {
+    pub(crate) async fn start(server: Server, settings: &WatchSettings) -> Controller {
         let api = Running::start(server).await.unwrap();
         Controller::over(api, tempfile::tempdir().unwrap(), settings)
     }
 
     /// A controller over a state directory that may have been used.
-    pub(crate) fn over(api: Running, outer: tempfile::TempDir, settings: &KindWatchSettings) -> Controller {
+    pub(crate) fn over(api: Running, outer: tempfile::TempDir, settings: &WatchSettings) -> Controller {
         let mut config = kube::Config::new(api.url().parse().unwrap());
         config.default_retry = false;
         let connections = Connections::new(config).unwrap();
-        let world = Settings::local(80, 443);
-        let publisher = Publisher::new(world.fleets.keys().cloned(), 1, &mut Default::default());
+        let objects_json = Settings::local(80, 443);
+        let publisher = Publisher::new(objects_json.fleets.keys().cloned(), 1, &mut Default::default());
         let watches = Arc::default();
         let cluster = Cluster::start(&connections, settings, &watches).unwrap();
         let saved_counts = SavedCounts::new(outer.path(), outer.path());
-        let (worker, handle) = Worker::new(cluster, world, saved_counts, false, publisher.clone()).unwrap();
+        let (worker, handle) = Worker::new(cluster, objects_json, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
         Controller { outer, api, publisher, watches, worker: handle }
     }
 
     /// The same state directory and API server with another controller; the first one ends.
-    pub(crate) fn again(self, settings: &KindWatchSettings) -> Controller {
+    pub(crate) fn again(self, settings: &WatchSettings) -> Controller {
         let Controller { outer, api, .. } = self;
         Controller::over(api, outer, settings)
     }
@@ -92,7 +92,7 @@ impl Controller {
         let deadline = tokio::time::Instant::now() + LIMIT;
         while !holds(self).await {
             if tokio::time::Instant::now() >= deadline {
-                panic!("never: {what}; world {:?}, watches {:?}", self.world().await, self.watches.all());
+                panic!("never: {what}; world {:?}, watches {:?}", self.objects_json().await, self.watches.all());
             }
             // sleep: the world is asked for, and tells nobody when it changes.
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -100,13 +100,18 @@ impl Controller {
     }
 
     /// The names of all objects that are in force.
-    pub(crate) async fn world(&self) -> BTreeSet<String> {
-        let world = self.worker.debug(DebugView::Objects).await.unwrap();
-        world["objects"].as_array().unwrap().iter().map(|object| object["ref"].as_str().unwrap().to_owned()).collect()
+    pub(crate) async fn objects_json(&self) -> BTreeSet<String> {
+        let objects_json = self.worker.debug(DebugView::Objects).await.unwrap();
+        objects_json["objects"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|object| object["ref"].as_str().unwrap().to_owned())
+            .collect()
     }
 
     pub(crate) async fn has(&self, name: &str) -> bool {
-        self.world().await.contains(name)
+        self.objects_json().await.contains(name)
     }
 
     /// Waits until an object is in force.
@@ -135,7 +140,7 @@ impl Controller {
     }
 
     /// How it stands with a kind.
-    pub(crate) fn watch(&self, kind: &'static str) -> WatchState {
+    pub(crate) fn watch(&self, kind: &'static str) -> WatchStatus {
         self.watches.all().remove(&(kind, String::new())).unwrap()
     }
 

@@ -4,4 +4,4 @@
 
 mod faults;
 mod fixture;
-mod lost;
+mod missed_events;

@@ -110,8 +110,8 @@ impl Supervisor {
     }
 
     async fn enroll_with(&self, running: &Running, token: &str) -> Result<Credentials, ClientError> {
-        let trust = self.ca.bundle().to_vec();
-        client::enroll(&running.enroll, &trust, Zeroizing::new(token.to_owned())).await
+        let bundle = self.ca.bundle().to_vec();
+        client::enroll(&running.enroll, &bundle, Zeroizing::new(token.to_owned())).await
     }
 
     async fn call(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
@@ -120,16 +120,16 @@ impl Supervisor {
         tokio::spawn(connection);
         let body = Full::new(Bytes::from(if body.is_null() { String::new() } else { body.to_string() }));
         let request = Request::builder().method(method).uri(path).header("host", "local").body(body).unwrap();
-        let answer = sender.send_request(request).await.unwrap();
-        let status = answer.status().as_u16();
-        let bytes = answer.into_body().collect().await.unwrap().to_bytes();
+        let response = sender.send_request(request).await.unwrap();
+        let status = response.status().as_u16();
+        let bytes = response.into_body().collect().await.unwrap().to_bytes();
         (status, serde_json::from_slice(&bytes).unwrap_or_default())
     }
 
     async fn live(&self, agents: &[&str]) {
         let body = json!({ "replicas": agents.len(), "agents": agents, "timeout_ms": 15_000 });
-        let (code, answer) = self.call("POST", "/v1/wait", body).await;
-        assert_eq!(code, 200, "{answer}");
+        let (code, response) = self.call("POST", "/v1/wait", body).await;
+        assert_eq!(code, 200, "{response}");
     }
 }
 
@@ -187,7 +187,7 @@ fn has(volume: &Mutex<Volume>, part: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_in_the_folder_is_at_every_agent_when_a_wait_ends() {
+async fn every_agent_has_the_manifests_when_wait_returns() {
     let supervisor = Supervisor::new(&files());
     let running = supervisor.start();
     let mut agents = Vec::new();
@@ -265,8 +265,8 @@ async fn invalid_tokens_and_certificates_of_another_ca_are_rejected() {
     }
     let other = unrelated.start();
     let credentials = unrelated.enroll(&other, "replica-0").await.unwrap();
-    let trust = supervisor.ca.bundle().to_vec();
-    let credentials = Credentials { trust_bundle: trust, ..credentials };
+    let bundle = supervisor.ca.bundle().to_vec();
+    let credentials = Credentials { trust_bundle: bundle, ..credentials };
     assert!(client::connect(&running.push, &credentials).await.is_err());
     for running in [running, other] {
         running.signal(rustix::process::Signal::TERM);
@@ -275,7 +275,7 @@ async fn invalid_tokens_and_certificates_of_another_ca_are_rejected() {
 }
 
 #[test]
-fn what_cannot_work_is_said_at_the_start() {
+fn invalid_setups_fail_at_startup() {
     let supervisor = Supervisor::new(&[]);
     let refuses = |command: Command, part: &str| {
         let (status, stderr) = supervisor.fails(command);
@@ -295,9 +295,9 @@ fn what_cannot_work_is_said_at_the_start() {
 }
 
 /// Every file below a folder, as text.
-fn everything_in(folder: &Path) -> String {
+fn everything_in(directory: &Path) -> String {
     let mut text = String::new();
-    for entry in fs::read_dir(folder).unwrap() {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             text.push_str(&everything_in(&path));
@@ -309,7 +309,7 @@ fn everything_in(folder: &Path) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_are_on_no_disk_in_no_log_and_in_no_answer() {
+async fn keys_do_not_leak_into_state_logs_or_responses() {
     let (secret, key) = secret("a.example");
     let broken = secret.replace("name: cert", "name: broken").replace("stringData:", "data:");
     let supervisor = Supervisor::new(&[

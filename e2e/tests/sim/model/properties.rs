@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use controller::leader::election::Standing;
+use controller::leader::election::ElectionState;
 use stateright::{Model, Property};
 
 use super::settle::settles;
@@ -66,7 +66,7 @@ impl Model for Leaders {
             sometimes("a failover", |_, state| has_followed(state)),
             sometimes("one is overtaken and does not know", |_, state| state.controllers.iter().all(is_leading)),
             sometimes("one is unsure", |_, state| {
-                state.controllers.iter().any(|one| *one.elector.standing() == Standing::Unsure)
+                state.controllers.iter().any(|one| *one.elector.state() == ElectionState::Unsure)
             }),
             sometimes("a write lost the race", |_, state| {
                 state.controllers.iter().any(|one| one.request == Some(Request::Conflict))
@@ -99,7 +99,7 @@ impl Model for Leaders {
 }
 
 fn is_leading(one: &Controller) -> bool {
-    matches!(one.elector.standing(), Standing::Leading { .. })
+    matches!(one.elector.state(), ElectionState::Leading { .. })
 }
 
 /// Whether a second controller serves after a first one did.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use controller::leader::election::{Elector, Input, Moment, Observed, Record, Settings, Standing};
+use controller::leader::election::{ElectionState, Elector, Input, Moment, Observed, Record, Settings};
 
 use super::sessions::{Agent, OBJECTS, Push, Versions};
 
@@ -223,13 +223,13 @@ impl Controller {
         if self.is_due(now) {
             Arc::make_mut(&mut elector).step(Controller::moment(now), Input::Tick);
         }
-        matches!(elector.standing(), Standing::Leading { .. })
+        matches!(elector.state(), ElectionState::Leading { .. })
     }
 
     /// What it would push.
     pub fn newest(&self) -> Option<Push> {
         let Term { epoch, generation, needs } = self.term?;
-        let leads = matches!(self.elector.standing(), Standing::Leading { .. });
+        let leads = matches!(self.elector.state(), ElectionState::Leading { .. });
         (leads && needs.is_none()).then_some(Push { epoch, generation, content: self.view })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use controller::leader::election::{Effect, Failed, Input, Observed, Standing, WriteFailed};
+use controller::leader::election::{Effect, ElectionState, Failed, Input, Observed, WriteFailed};
 
 use super::sessions::{OBJECTS, Push, Taken};
 use super::state::{Action, Controller, Mutation, Request, State, Term, Violation, Where, Write, controller};
@@ -227,9 +227,9 @@ impl State {
                     let record = Arc::new(record);
                     self.controllers[who].request = Some(Request::Write(Write { record, over }));
                 }
-                Effect::Become(Standing::Leading { epoch }) => self.lead(who, epoch, mutation),
-                Effect::Become(Standing::Unsure) => {}
-                Effect::Become(Standing::Following { .. }) => {
+                Effect::Become(ElectionState::Leading { epoch }) => self.lead(who, epoch, mutation),
+                Effect::Become(ElectionState::Unsure) => {}
+                Effect::Become(ElectionState::Following { .. }) => {
                     // A follower's cache is irrelevant until it leads, and may then be arbitrarily stale.
                     (self.controllers[who].term, self.controllers[who].view) = (None, [0; OBJECTS]);
                 }

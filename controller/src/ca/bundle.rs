@@ -10,7 +10,7 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use pki::ca_dir::CERTIFICATE;
 
-use super::{RequestFailed, within};
+use super::{RequestFailed, with_timeout};
 use crate::fleets::declared::Declared;
 use crate::leader::election::Term;
 use crate::report::CaBundleStatus;
@@ -21,48 +21,48 @@ const MANAGER: &str = "scalws-controller";
 /// Says in a ConfigMap that it is ours.
 const LABEL: &str = "app.kubernetes.io/managed-by";
 /// In so many namespaces at a time: one in which writes hang holds up no other.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// Who keeps them.
-pub(super) struct Trust {
+pub(super) struct BundlePublisher {
     client: Client,
     named: Named,
-    told: CaBundleStatus,
+    published: CaBundleStatus,
 }
 
-impl Trust {
-    pub(super) fn new(client: Client, named: Named) -> Trust {
-        Trust { client, named, told: CaBundleStatus::new() }
+impl BundlePublisher {
+    pub(super) fn new(client: Client, named: Named) -> BundlePublisher {
+        BundlePublisher { client, named, published: CaBundleStatus::new() }
     }
 
     /// Looks at each of them, and writes those that hold something else. What is wrong is said once.
-    pub(super) async fn tell(&mut self, declared: &Declared, certificates: &str, term: &Term) -> CaBundleStatus {
+    pub(super) async fn publish(&mut self, declared: &Declared, certificates: &str, term: &Term) -> CaBundleStatus {
         let fleets = declared.fleets.iter().filter(|(_, declaration)| declaration.workload.is_some());
         let mut namespaces: BTreeSet<String> = fleets.map(|(name, _)| name.namespace.to_string()).collect();
         namespaces.insert(self.named.namespace.clone());
-        let all = stream::iter(namespaces).map(|namespace| self.tell_one(namespace, certificates, term));
-        let told: CaBundleStatus = all.buffer_unordered(AT_ONCE).collect().await;
-        for (namespace, told) in &told {
-            if let Err(error) = told
-                && self.told.get(namespace) != Some(&Err(error.clone()))
+        let all = stream::iter(namespaces).map(|namespace| self.publish_one(namespace, certificates, term));
+        let published: CaBundleStatus = all.buffer_unordered(CONCURRENCY).collect().await;
+        for (namespace, published) in &published {
+            if let Err(error) = published
+                && self.published.get(namespace) != Some(&Err(error.clone()))
             {
                 let name = &self.named.name;
                 tracing::error!(config_map = %format_args!("{namespace}/{name}"), error, "new proxies there do not trust the controllers");
             }
         }
-        self.told = told;
-        self.told.clone()
+        self.published = published;
+        self.published.clone()
     }
 
-    async fn tell_one(&self, namespace: String, certificates: &str, term: &Term) -> (String, Result<(), String>) {
-        let told = self.write(&namespace, certificates, term).await;
-        (namespace, told)
+    async fn publish_one(&self, namespace: String, certificates: &str, term: &Term) -> (String, Result<(), String>) {
+        let published = self.write(&namespace, certificates, term).await;
+        (namespace, published)
     }
 
     async fn write(&self, namespace: &str, certificates: &str, term: &Term) -> Result<(), String> {
         let Named { namespace: own, name } = &self.named;
         let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
-        if let Some(map) = within(api.get_opt(name)).await.map_err(with_way_out)? {
+        if let Some(map) = with_timeout(api.get_opt(name)).await.map_err(with_hint)? {
             let is_ours = map.metadata.labels.is_some_and(|labels| labels.get(LABEL).is_some_and(|by| by == MANAGER));
             // Whoever named the ConfigMap gave it to us. Elsewhere one of its name may be somebody's own.
             if !is_ours && namespace != own {
@@ -86,13 +86,13 @@ impl Trust {
         let data = Some(BTreeMap::from([(CERTIFICATE.to_owned(), certificates.to_owned())]));
         let map = ConfigMap { metadata, data, ..ConfigMap::default() };
         let by = PatchParams::apply(MANAGER).force();
-        within(api.patch(name, &by, &Patch::Apply(&map))).await.map_err(with_way_out)?;
+        with_timeout(api.patch(name, &by, &Patch::Apply(&map))).await.map_err(with_hint)?;
         tracing::info!(config_map = %format_args!("{namespace}/{name}"), "the trust bundle was written");
         Ok(())
     }
 }
 
-fn with_way_out(error: RequestFailed) -> String {
+fn with_hint(error: RequestFailed) -> String {
     match error {
         RequestFailed::Api(kube::Error::Api(status)) if status.code == 403 => format!(
             "{}; a Role there has to let the controllers get, create and patch it, as the chart has it with controller.enabled=false",

@@ -5,47 +5,47 @@ use std::sync::Arc;
 
 use translate::{Change, NamespacedName, Object};
 
-use super::held::{Item, Trace};
+use super::cache::{Item, ObjectVersion};
 use super::stored::Stored;
 use super::version::Version;
 
 /// The times of a watch, in milliseconds unless said otherwise. Each is spread, so that kinds and replicas do not come at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
+pub struct Timing {
     /// How many objects a page of a list may have.
     pub page: u32,
     /// The first wait after a failure; each further one is twice as long, ...
-    pub first_wait_ms: u64,
+    pub initial_backoff_ms: u64,
     /// ... up to this, ...
-    pub longest_wait_ms: u64,
+    pub max_backoff_ms: u64,
     /// ... and up to this while no server answers at all: asking costs nobody anything then, and everything waits for its return.
-    pub longest_away_ms: u64,
+    pub max_unreachable_backoff_ms: u64,
     /// How often a kind is looked for that is not served.
-    pub absent_ms: u64,
+    pub absent_retry_ms: u64,
     /// How often what is held is compared with the server.
-    pub compare_ms: u64,
+    pub verify_interval_ms: u64,
     /// How long a difference may last before everything is listed anew.
-    pub differ_ms: u64,
+    pub mismatch_grace_ms: u64,
     /// How long a watch is asked to last, in seconds.
     pub watch_s: u32,
 }
 
-impl Pace {
+impl Timing {
     /// `watch_s` for the kinds that decide which agents are authorized. A dead connection shows only when a watch fails to end on time,
     /// and a revoked agent must lose its stream within 10 s (decisions 0043 and 0044).
     pub const SHORT_WATCH_S: u32 = 5;
 }
 
-impl Default for Pace {
-    fn default() -> Pace {
-        Pace {
+impl Default for Timing {
+    fn default() -> Timing {
+        Timing {
             page: 250,
-            first_wait_ms: 200,
-            longest_wait_ms: 10_000,
-            longest_away_ms: 4_000,
-            absent_ms: 30_000,
-            compare_ms: 600_000,
-            differ_ms: 500,
+            initial_backoff_ms: 200,
+            max_backoff_ms: 10_000,
+            max_unreachable_backoff_ms: 4_000,
+            absent_retry_ms: 30_000,
+            verify_interval_ms: 600_000,
+            mismatch_grace_ms: 500,
             watch_s: 180,
         }
     }
@@ -57,13 +57,13 @@ pub struct Moment {
     /// Milliseconds of a clock that never goes back.
     pub now_ms: u64,
     /// Anything: what times are spread by.
-    pub chance: u16,
+    pub jitter: u16,
 }
 
 impl Moment {
     /// Between the half and the whole of a time.
-    pub(super) fn spread(self, ms: u64) -> u64 {
-        ms / 2 + ms / 2 * u64::from(self.chance) / u64::from(u16::MAX)
+    pub(super) fn jittered(self, ms: u64) -> u64 {
+        ms / 2 + ms / 2 * u64::from(self.jitter) / u64::from(u16::MAX)
     }
 }
 
@@ -78,10 +78,10 @@ pub enum Request {
         /// How many objects it may have.
         limit: u32,
         /// Where it goes on; none at the beginning.
-        continues: Option<String>,
+        continue_token: Option<String>,
     },
     /// A watch.
-    Follow {
+    Watch {
         /// From where; none to begin with everything that there is, and a bookmark at the end of that.
         from: Option<Version>,
         /// How long it is to last, in seconds.
@@ -91,7 +91,7 @@ pub enum Request {
 
 /// What comes of all this.
 #[derive(Debug)]
-pub enum Out<C = Change> {
+pub enum Output<C = Change> {
     /// Changes that were seen to happen.
     Observed(Vec<C>),
     /// What a list showed to be different.
@@ -108,7 +108,7 @@ pub enum Out<C = Change> {
     /// New versions and ends of objects that are told their status, also where nothing else of them changed.
     Stored(Vec<(NamespacedName, Option<Arc<Stored>>)>),
     /// Everything that the API server had when this was asked for has come out before.
-    Agreed(u64),
+    Synced(u64),
 }
 
 /// An event of a watch.
@@ -117,7 +117,7 @@ pub enum Event<T = Object> {
     /// An object was made or is another now.
     Put(Item<T>),
     /// An object is gone.
-    Gone(Trace),
+    Deleted(ObjectVersion),
     /// Everything up to here has been told.
     Bookmark {
         /// The version.
@@ -129,7 +129,7 @@ pub enum Event<T = Object> {
 
 /// Where it stands, for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
+pub enum State {
     /// A list is being read.
     Listing,
     /// Events come as they happen.
@@ -140,17 +140,17 @@ pub enum Standing {
     Absent,
 }
 
-impl Standing {
+impl State {
     /// All of them.
-    pub const ALL: [Standing; 4] = [Standing::Listing, Standing::Watching, Standing::Waiting, Standing::Absent];
+    pub const ALL: [State; 4] = [State::Listing, State::Watching, State::Waiting, State::Absent];
 
     /// As a word.
     pub fn as_str(self) -> &'static str {
         match self {
-            Standing::Listing => "listing",
-            Standing::Watching => "watching",
-            Standing::Waiting => "waiting",
-            Standing::Absent => "absent",
+            State::Listing => "listing",
+            State::Watching => "watching",
+            State::Waiting => "waiting",
+            State::Absent => "absent",
         }
     }
 }
@@ -161,7 +161,7 @@ pub struct Counts {
     /// Lists that were read to their end.
     pub lists: u64,
     /// Comparisons with a list of the server that ended equal.
-    pub agreements: u64,
+    pub verifications: u64,
     /// Watches and lists that ended, by why.
     pub restarts: BTreeMap<&'static str, u64>,
 }

@@ -7,10 +7,10 @@ use proptest::prelude::*;
 use serde_json::json;
 use translate::{Change, NamespacedName, Object};
 
-use super::super::failure::{Class, Failure};
-use super::super::held::{Item, Trace};
+use super::super::cache::{Item, ObjectVersion};
+use super::super::failure::{Failure, FailureKind};
 use super::super::kinds::{KINDS, Kind};
-use super::super::talk::{Event, Moment, Out, Pace, Request, RequestId, Standing};
+use super::super::types::{Event, Moment, Output, Request, RequestId, State, Timing};
 use super::super::version::{Uid, Version};
 use super::*;
 
@@ -61,8 +61,8 @@ fn item(name: u8, state: &State) -> Item {
     }
 }
 
-fn trace(name: u8, uid: u64, version: u64) -> Trace {
-    Trace { key: key(name), uid: Uid::from(&*uid.to_string()), version: Version::Number(version) }
+fn object_version(name: u8, uid: u64, version: u64) -> ObjectVersion {
+    ObjectVersion { key: key(name), uid: Uid::from(&*uid.to_string()), version: Version::Number(version) }
 }
 
 impl Api {
@@ -92,58 +92,58 @@ struct Open {
     /// Of a list in pages: what it shows, and its version.
     pages: Option<Listed>,
     /// Of a stream: up to here it has told.
-    told: Option<u64>,
+    reported: Option<u64>,
 }
 
 /// The rest of a list and its version.
 type Listed = (Vec<(u8, State)>, u64);
 
-struct World {
+struct Harness {
     api: Api,
     watch: KindWatch,
     now_ms: u64,
     open: Open,
-    looked: Option<Listed>,
+    verification_page: Option<Listed>,
     /// What the changes that came out come to.
-    held: BTreeMap<String, Arc<Object>>,
+    cached: BTreeMap<String, Arc<Object>>,
     first: bool,
-    agreed: u64,
+    synced_ticket: u64,
     unreadable: BTreeMap<String, String>,
 }
 
-impl World {
-    fn new(streaming: bool) -> World {
-        let pace = Pace { watch_s: 10, ..Pace::default() };
-        World {
+impl Harness {
+    fn new(streaming: bool) -> Harness {
+        let timing = Timing { watch_s: 10, ..Timing::default() };
+        Harness {
             api: Api { streaming, page: 2, ..Api::default() },
-            watch: KindWatch::new(kind("ConfigMap"), pace, Moment::default()),
+            watch: KindWatch::new(kind("ConfigMap"), timing, Moment::default()),
             now_ms: 0,
             open: Open::default(),
-            looked: None,
-            held: BTreeMap::new(),
+            verification_page: None,
+            cached: BTreeMap::new(),
             first: false,
-            agreed: 0,
+            synced_ticket: 0,
             unreadable: BTreeMap::new(),
         }
     }
 
     fn moment(&self) -> Moment {
-        Moment { now_ms: self.now_ms, chance: 7 }
+        Moment { now_ms: self.now_ms, jitter: 7 }
     }
 
     fn take(&mut self) {
         for out in self.watch.take() {
             let changes = match out {
-                Out::Observed(changes) => {
+                Output::Observed(changes) => {
                     assert!(self.first, "something was seen to happen before the first list");
                     changes
                 }
-                Out::Listed { changes, objects, .. } => {
+                Output::Listed { changes, objects, .. } => {
                     self.first = true;
                     assert_eq!(objects, self.watch.objects());
                     changes
                 }
-                Out::Findings(findings) => {
+                Output::Findings(findings) => {
                     for (key, why) in findings {
                         match why {
                             Some(why) => drop(self.unreadable.insert(key.to_string(), why)),
@@ -152,19 +152,19 @@ impl World {
                     }
                     continue;
                 }
-                Out::Stored(_) => Vec::new(),
-                Out::Agreed(ticket) => {
-                    assert!(ticket > self.agreed, "a ticket is answered once");
-                    self.agreed = ticket;
+                Output::Stored(_) => Vec::new(),
+                Output::Synced(ticket) => {
+                    assert!(ticket > self.synced_ticket, "a ticket is answered once");
+                    self.synced_ticket = ticket;
                     continue;
                 }
             };
             for change in changes {
                 match change {
-                    Change::Put(object) => drop(self.held.insert(object.key().to_string(), object)),
+                    Change::Put(object) => drop(self.cached.insert(object.key().to_string(), object)),
                     Change::Delete(gone) => {
                         let name = format!("{}/{}", gone.namespace, gone.name);
-                        assert!(self.held.remove(&name).is_some(), "{name} was removed that was not there");
+                        assert!(self.cached.remove(&name).is_some(), "{name} was removed that was not there");
                     }
                     Change::Settings(_) => unreachable!(),
                 }
@@ -173,49 +173,49 @@ impl World {
     }
 
     /// One step of whatever request is open.
-    fn answer(&mut self, repeat: bool) {
+    fn response(&mut self, repeat: bool) {
         let moment = self.moment();
         let Some((id, request)) = self.watch.request().map(|(id, request)| (id, request.clone())) else { return };
         if self.open.id != id {
             let pages = match &request {
-                Request::Page { continues: None, .. } => Some((
+                Request::Page { continue_token: None, .. } => Some((
                     self.api.objects.iter().map(|(name, state)| (*name, state.clone())).collect(),
                     self.api.version,
                 )),
                 // A page that goes on is of the list that began.
                 Request::Page { .. } => self.open.pages.take(),
-                Request::Follow { .. } => None,
+                Request::Watch { .. } => None,
             };
-            self.open = Open { id, pages, told: None };
+            self.open = Open { id, pages, reported: None };
         }
         match request {
             Request::Page { .. } => {
                 let Some((rest, version)) = &mut self.open.pages else {
-                    return self.watch.failed(moment, Failure::new(Class::Expired, "an old token"));
+                    return self.watch.failed(moment, Failure::new(FailureKind::Expired, "an old token"));
                 };
                 let version = *version;
                 let page: Vec<_> =
                     rest.drain(..self.api.page.min(rest.len())).map(|(name, s)| item(name, &s)).collect();
-                let continues = (!rest.is_empty()).then(|| "t".to_owned());
-                self.watch.page(moment, page, Version::Number(version), continues);
+                let continue_token = (!rest.is_empty()).then(|| "t".to_owned());
+                self.watch.page(moment, page, Version::Number(version), continue_token);
             }
-            Request::Follow { from: None, .. } if self.open.told.is_none() => {
+            Request::Watch { from: None, .. } if self.open.reported.is_none() => {
                 if !self.api.streaming {
-                    return self.watch.failed(moment, Failure::of_status(422, None, "no such thing"));
+                    return self.watch.failed(moment, Failure::from_status(422, None, "no such thing"));
                 }
-                self.open.told = Some(self.api.version);
+                self.open.reported = Some(self.api.version);
                 let there = self.api.objects.iter().map(|(name, state)| Event::Put(item(*name, state)));
                 let end = Event::Bookmark { version: Version::Number(self.api.version), initial_end: true };
                 self.watch.events(moment, there.chain([end]).collect());
             }
-            Request::Follow { from, .. } => {
+            Request::Watch { from, .. } => {
                 let from = from.map(|from| from.to_string().parse().unwrap());
-                let told = self.open.told.or(from).unwrap();
-                if told < self.api.oldest {
-                    return self.watch.failed(moment, Failure::new(Class::Expired, "an old version"));
+                let reported = self.open.reported.or(from).unwrap();
+                if reported < self.api.oldest {
+                    return self.watch.failed(moment, Failure::new(FailureKind::Expired, "an old version"));
                 }
                 // Events that were told before may come again.
-                let begin = if repeat { told.saturating_sub(3).max(self.api.oldest) } else { told };
+                let begin = if repeat { reported.saturating_sub(3).max(self.api.oldest) } else { reported };
                 let mut events = Vec::new();
                 for (version, name, state) in self.api.history.iter().filter(|(version, _, _)| *version > begin).take(3)
                 {
@@ -225,9 +225,9 @@ impl World {
                     };
                     events.push(match state {
                         Some(state) => Event::Put(item(*name, state)),
-                        None => Event::Gone(trace(*name, uid(*name, *version), *version)),
+                        None => Event::Deleted(object_version(*name, uid(*name, *version), *version)),
                     });
-                    self.open.told = Some(told.max(*version));
+                    self.open.reported = Some(reported.max(*version));
                 }
                 if events.is_empty() {
                     let version = Version::Number(self.api.version);
@@ -239,29 +239,36 @@ impl World {
     }
 
     /// One step of a comparison.
-    fn look(&mut self) {
+    fn list_versions(&mut self) {
         let moment = self.moment();
-        let Some(continues) = self.watch.look().map(|(_, continues)| continues.is_some()) else { return };
-        let going_on = self.looked.take().filter(|_| continues);
+        let Some(continue_token) =
+            self.watch.verification_request().map(|(_, continue_token)| continue_token.is_some())
+        else {
+            return;
+        };
+        let going_on = self.verification_page.take().filter(|_| continue_token);
         let (mut rest, version) = match going_on {
             Some(listed) => listed,
-            None if continues => return self.watch.look_failed(moment, &Failure::new(Class::Expired, "an old token")),
+            None if continue_token => {
+                return self.watch.verification_failed(moment, &Failure::new(FailureKind::Expired, "an old token"));
+            }
             None => (self.api.objects.iter().map(|(n, s)| (*n, s.clone())).collect::<Vec<_>>(), self.api.version),
         };
-        let page = rest.drain(..self.api.page.min(rest.len())).map(|(n, s)| trace(n, s.uid, s.version)).collect();
-        let continues = (!rest.is_empty()).then(|| "t".to_owned());
-        self.looked = continues.is_some().then_some((rest, version));
-        self.watch.looked(moment, page, Version::Number(version), continues);
+        let page =
+            rest.drain(..self.api.page.min(rest.len())).map(|(n, s)| object_version(n, s.uid, s.version)).collect();
+        let continue_token = (!rest.is_empty()).then(|| "t".to_owned());
+        self.verification_page = continue_token.is_some().then_some((rest, version));
+        self.watch.verification_page(moment, page, Version::Number(version), continue_token);
     }
 
     fn fail(&mut self, which: u8) {
         let class = match which % 6 {
-            0 => Class::Broken,
-            1 => Class::Forbidden,
-            2 => Class::Unreachable,
-            3 => Class::Refused(500),
-            4 => Class::Silent,
-            _ => Class::Expired,
+            0 => FailureKind::Broken,
+            1 => FailureKind::Forbidden,
+            2 => FailureKind::Unreachable,
+            3 => FailureKind::Refused(500),
+            4 => FailureKind::TimedOut,
+            _ => FailureKind::Expired,
         };
         let moment = self.moment();
         if self.watch.request().is_some() {
@@ -273,11 +280,11 @@ impl World {
     /// What there is now is what is held, once a ticket is answered and nothing changes any more.
     fn settle(&mut self) {
         let moment = self.moment();
-        let ticket = self.agreed.max(1_000) + 1;
-        self.watch.compare(moment, ticket);
+        let ticket = self.synced_ticket.max(1_000) + 1;
+        self.watch.verify(moment, ticket);
         for _ in 0..400 {
             self.take();
-            if self.agreed >= ticket {
+            if self.synced_ticket >= ticket {
                 return self.check();
             }
             self.now_ms += 100;
@@ -285,8 +292,8 @@ impl World {
             if self.watch.wake_at().is_some_and(|at| at <= self.now_ms) {
                 self.watch.tick(moment);
             }
-            self.answer(false);
-            self.look();
+            self.response(false);
+            self.list_versions();
         }
         panic!("the ticket was never answered: {:?}", self.watch);
     }
@@ -295,17 +302,21 @@ impl World {
         let expected: Vec<String> = self.api.objects.keys().map(|name| key(*name).to_string()).collect();
         for (name, state) in &self.api.objects {
             let key = key(*name).to_string();
-            let held = self.held.get(&key);
+            let cached = self.cached.get(&key);
             if state.readable {
-                assert_eq!(held, Some(&object(*name, state)), "{key} is as the server has it");
+                assert_eq!(cached, Some(&object(*name, state)), "{key} is as the server has it");
             } else {
                 assert!(self.unreadable.contains_key(&key), "{key} is named");
-                let uid = held.map(|held| held.metadata().uid.to_string());
+                let uid = cached.map(|cached| cached.metadata().uid.to_string());
                 assert!(uid.is_none_or(|uid| uid == state.uid.to_string()), "{key} is not another object of that name");
             }
             assert_eq!(self.unreadable.contains_key(&key), !state.readable, "{key}");
         }
-        assert!(self.held.keys().all(|key| expected.contains(key)), "{:?} is more than {expected:?}", self.held.keys());
+        assert!(
+            self.cached.keys().all(|key| expected.contains(key)),
+            "{:?} is more than {expected:?}",
+            self.cached.keys()
+        );
         assert_eq!(self.unreadable.keys().filter(|key| !expected.contains(key)).count(), 0);
     }
 }
@@ -314,7 +325,7 @@ impl World {
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Write(u8, u8),
-    Answer(bool),
+    Received(bool),
     Look,
     Fail(u8),
     Ended,
@@ -328,7 +339,7 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         5 => (0..5_u8, any::<u8>()).prop_map(|(name, act)| Step::Write(name, act)),
-        6 => any::<bool>().prop_map(Step::Answer),
+        6 => any::<bool>().prop_map(Step::Received),
         2 => Just(Step::Look),
         2 => any::<u8>().prop_map(Step::Fail),
         1 => Just(Step::Ended),
@@ -343,47 +354,47 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn in_the_end_it_holds_what_the_server_has(streaming in any::<bool>(), steps in prop::collection::vec(step(), 0..120)) {
-        let mut world = World::new(streaming);
+    fn the_cache_converges_to_the_server_state(streaming in any::<bool>(), steps in prop::collection::vec(step(), 0..120)) {
+        let mut harness = Harness::new(streaming);
         let mut ticket = 0;
         for step in steps {
-            let moment = world.moment();
+            let moment = harness.moment();
             match step {
-                Step::Write(name, act) => world.api.write(name, act),
-                Step::Answer(repeat) => world.answer(repeat),
-                Step::Look => world.look(),
-                Step::Fail(which) => world.fail(which),
+                Step::Write(name, act) => harness.api.write(name, act),
+                Step::Received(repeat) => harness.response(repeat),
+                Step::Look => harness.list_versions(),
+                Step::Fail(which) => harness.fail(which),
                 Step::Ended => {
-                    if world.watch.request().is_some_and(|(_, request)| matches!(request, Request::Follow { .. })) {
-                        world.open.id = 0;
-                        world.watch.ended(moment);
+                    if harness.watch.request().is_some_and(|(_, request)| matches!(request, Request::Watch { .. })) {
+                        harness.open.id = 0;
+                        harness.watch.ended(moment);
                     }
                 }
                 Step::Forget => {
-                    world.api.oldest = world.api.version;
-                    world.open.pages = None;
+                    harness.api.oldest = harness.api.version;
+                    harness.open.pages = None;
                 }
                 Step::Lose => {
-                    if let Some(told) = &mut world.open.told {
-                        *told = (*told + 1).min(world.api.version);
+                    if let Some(reported) = &mut harness.open.reported {
+                        *reported = (*reported + 1).min(harness.api.version);
                     }
                 }
                 Step::Pass(ms) => {
-                    world.now_ms += u64::from(ms);
-                    let moment = world.moment();
-                    world.watch.tick(moment);
+                    harness.now_ms += u64::from(ms);
+                    let moment = harness.moment();
+                    harness.watch.tick(moment);
                 }
                 Step::Ask => {
                     ticket += 1;
-                    world.watch.compare(moment, ticket);
+                    harness.watch.verify(moment, ticket);
                 }
             }
-            world.take();
+            harness.take();
         }
-        world.settle();
+        harness.settle();
         // And once more from there.
-        world.api.write(1, 0);
-        world.settle();
+        harness.api.write(1, 0);
+        harness.settle();
     }
 }
 
@@ -393,7 +404,7 @@ fn put(version: u64) -> Event {
 
 /// A watch that has listed nothing, from version 10.
 fn watching() -> KindWatch {
-    let mut watch: KindWatch = KindWatch::new(kind("ConfigMap"), Pace::default(), Moment::default());
+    let mut watch: KindWatch = KindWatch::new(kind("ConfigMap"), Timing::default(), Moment::default());
     let end = Event::Bookmark { version: Version::Number(10), initial_end: true };
     watch.events(Moment::default(), vec![end]);
     watch.take();
@@ -402,144 +413,149 @@ fn watching() -> KindWatch {
 
 fn from(watch: &KindWatch) -> Option<u64> {
     match watch.request() {
-        Some((_, Request::Follow { from: Some(Version::Number(from)), .. })) => Some(*from),
+        Some((_, Request::Watch { from: Some(Version::Number(from)), .. })) => Some(*from),
         _ => None,
     }
 }
 
 #[test]
-fn what_came_before_counts_once() {
+fn replayed_events_are_ignored() {
     let mut watch = watching();
-    let gone = Event::Gone(trace(1, 1, 13));
+    let gone = Event::Deleted(object_version(1, 1, 13));
     watch.events(Moment::default(), vec![put(9), put(11), put(12), put(11), gone, put(12)]);
     assert_eq!(watch.objects(), 0, "it is gone whatever is repeated");
-    watch.ended(Moment { now_ms: 60_000, chance: 0 });
+    watch.ended(Moment { now_ms: 60_000, jitter: 0 });
     assert_eq!(from(&watch), Some(13));
 }
 
 #[test]
-fn a_quiet_watch_that_is_to_end_soon_goes_on_at_once_and_a_comparison_forgets_what_ended() {
-    let pace = Pace { watch_s: 5, ..Pace::default() };
-    let mut watch: KindWatch = KindWatch::new(kind("IngressClass"), pace, Moment::default());
+fn a_short_idle_watch_resumes_immediately_and_verification_prunes_tombstones() {
+    let timing = Timing { watch_s: 5, ..Timing::default() };
+    let mut watch: KindWatch = KindWatch::new(kind("IngressClass"), timing, Moment::default());
     let end = Event::Bookmark { version: Version::Number(10), initial_end: true };
-    watch.events(Moment::default(), vec![end, put(11), Event::Gone(trace(1, 1, 12))]);
+    watch.events(Moment::default(), vec![end, put(11), Event::Deleted(object_version(1, 1, 12))]);
     let mut now_ms = 0;
-    for chance in [0, 30_000, u16::MAX] {
-        watch.ended(Moment { now_ms, chance });
-        assert_eq!((watch.standing(), from(&watch)), (Standing::Watching, Some(12)));
-        let Some((_, Request::Follow { seconds, .. })) = watch.request() else { panic!("{watch:?}") };
+    for jitter in [0, 30_000, u16::MAX] {
+        watch.ended(Moment { now_ms, jitter });
+        assert_eq!((watch.state(), from(&watch)), (State::Watching, Some(12)));
+        let Some((_, Request::Watch { seconds, .. })) = watch.request() else { panic!("{watch:?}") };
         assert!((2..=5).contains(seconds), "{seconds}");
         now_ms += u64::from(*seconds) * 1_000;
     }
-    assert!(watch.store.ended(&key(1)).is_some());
-    watch.compare(Moment { now_ms, chance: 0 }, 1);
-    watch.looked(Moment { now_ms, chance: 0 }, Vec::new(), Version::Number(12), None);
-    assert!(watch.store.ended(&key(1)).is_none(), "no bookmark comes that would say so");
+    assert!(watch.cache.deleted_at(&key(1)).is_some());
+    watch.verify(Moment { now_ms, jitter: 0 }, 1);
+    watch.verification_page(Moment { now_ms, jitter: 0 }, Vec::new(), Version::Number(12), None);
+    assert!(watch.cache.deleted_at(&key(1)).is_none(), "no bookmark comes that would say so");
 }
 
 #[test]
-fn waits_grow_to_their_limit_and_a_watch_that_heard_something_begins_anew_at_once() {
-    for (class, last) in [(Class::Forbidden, [6_400, 10_000, 10_000]), (Class::Unreachable, [4_000, 4_000, 4_000])] {
+fn backoff_grows_to_its_limit_and_resets_after_an_event() {
+    for (class, last) in
+        [(FailureKind::Forbidden, [6_400, 10_000, 10_000]), (FailureKind::Unreachable, [4_000, 4_000, 4_000])]
+    {
         let mut watch = watching();
         let mut now_ms = 0;
         let mut waits = Vec::new();
         for _ in 0..8 {
-            watch.failed(Moment { now_ms, chance: u16::MAX }, Failure::new(class, "no"));
+            watch.failed(Moment { now_ms, jitter: u16::MAX }, Failure::new(class, "no"));
             let at = watch.wake_at().unwrap();
             waits.push(at - now_ms);
             now_ms = at;
-            watch.tick(Moment { now_ms, chance: 0 });
+            watch.tick(Moment { now_ms, jitter: 0 });
         }
         assert_eq!((&waits[..5], &waits[5..]), (&[200, 400, 800, 1_600, 3_200][..], &last[..]), "{class:?}");
-        watch.events(Moment { now_ms, chance: 0 }, vec![put(20)]);
-        watch.ended(Moment { now_ms, chance: 0 });
-        assert_eq!((watch.standing(), from(&watch)), (Standing::Watching, Some(20)));
+        watch.events(Moment { now_ms, jitter: 0 }, vec![put(20)]);
+        watch.ended(Moment { now_ms, jitter: 0 });
+        assert_eq!((watch.state(), from(&watch)), (State::Watching, Some(20)));
     }
 }
 
 #[test]
-fn a_server_that_is_away_for_an_hour_is_asked_within_bounds_and_found_within_seconds_of_its_return() {
+fn retries_during_an_outage_are_bounded_and_recovery_takes_seconds() {
     const HOUR_MS: u64 = 3_600_000;
-    for chance in [0, 30_000, u16::MAX] {
+    for jitter in [0, 30_000, u16::MAX] {
         let mut watch = watching();
         watch.events(Moment::default(), vec![put(11)]);
         watch.take();
-        let (mut now_ms, mut asked) = (0, 0);
+        let (mut now_ms, mut requested_ticket) = (0, 0);
         while now_ms < HOUR_MS {
             if watch.request().is_some() {
-                asked += 1;
-                watch.failed(Moment { now_ms, chance }, Failure::new(Class::Unreachable, "connection refused"));
+                requested_ticket += 1;
+                watch.failed(Moment { now_ms, jitter }, Failure::new(FailureKind::Unreachable, "connection refused"));
             }
-            if watch.look().is_some() {
-                watch.look_failed(Moment { now_ms, chance }, &Failure::new(Class::Unreachable, "connection refused"));
+            if watch.verification_request().is_some() {
+                watch.verification_failed(
+                    Moment { now_ms, jitter },
+                    &Failure::new(FailureKind::Unreachable, "connection refused"),
+                );
             }
             now_ms = watch.wake_at().unwrap();
-            watch.tick(Moment { now_ms, chance });
+            watch.tick(Moment { now_ms, jitter });
         }
         assert!(now_ms < HOUR_MS + 4_000, "found {} ms after its return", now_ms - HOUR_MS);
-        assert!((900..=1_810).contains(&asked), "asked {asked} times in an hour");
+        assert!((900..=1_810).contains(&requested_ticket), "asked {requested_ticket} times in an hour");
         assert_eq!((from(&watch), watch.objects()), (Some(11), 1), "it goes on from where it was");
         assert!(watch.take().is_empty() && watch.has_listed(), "nothing is taken from the world meanwhile");
     }
 }
 
 #[test]
-fn a_server_that_comes_back_without_its_past_is_listed_at_once_and_then_asked_as_any_other() {
+fn a_server_that_lost_its_history_is_relisted_immediately_only_once() {
     let mut watch = watching();
     let mut now_ms = 0;
     for _ in 0..20 {
-        watch.failed(Moment { now_ms, chance: u16::MAX }, Failure::new(Class::Unreachable, "connection refused"));
+        watch.failed(Moment { now_ms, jitter: u16::MAX }, Failure::new(FailureKind::Unreachable, "connection refused"));
         now_ms = watch.wake_at().unwrap();
-        watch.tick(Moment { now_ms, chance: 0 });
+        watch.tick(Moment { now_ms, jitter: 0 });
     }
-    let expired = || Failure::of_status(410, None, "too old resource version");
+    let expired = || Failure::from_status(410, None, "too old resource version");
     watch.opened();
-    watch.failed(Moment { now_ms, chance: 0 }, expired());
-    assert!(matches!(watch.request(), Some((_, Request::Follow { from: None, .. }))), "{watch:?}");
-    watch.failed(Moment { now_ms, chance: u16::MAX }, Failure::of_status(500, None, "not yet"));
+    watch.failed(Moment { now_ms, jitter: 0 }, expired());
+    assert!(matches!(watch.request(), Some((_, Request::Watch { from: None, .. }))), "{watch:?}");
+    watch.failed(Moment { now_ms, jitter: u16::MAX }, Failure::from_status(500, None, "not yet"));
     assert_eq!(watch.wake_at(), Some(now_ms + 800), "the hour without an answer is not held against it");
     // A server whose lists are too old for its own watches is not asked without a pause.
     now_ms += 800;
-    watch.tick(Moment { now_ms, chance: 0 });
-    watch.page(Moment { now_ms, chance: 0 }, Vec::new(), Version::Number(90), None);
-    watch.failed(Moment { now_ms, chance: u16::MAX }, expired());
-    assert_eq!(watch.standing(), Standing::Waiting);
+    watch.tick(Moment { now_ms, jitter: 0 });
+    watch.page(Moment { now_ms, jitter: 0 }, Vec::new(), Version::Number(90), None);
+    watch.failed(Moment { now_ms, jitter: u16::MAX }, expired());
+    assert_eq!(watch.state(), State::Waiting);
     now_ms += 60_000;
-    watch.tick(Moment { now_ms, chance: 0 });
+    watch.tick(Moment { now_ms, jitter: 0 });
     let end = Event::Bookmark { version: Version::Number(95), initial_end: true };
-    watch.events(Moment { now_ms, chance: 0 }, vec![end, put(96)]);
-    watch.failed(Moment { now_ms, chance: 0 }, expired());
-    assert_eq!(watch.standing(), Standing::Listing, "it was heard of since");
+    watch.events(Moment { now_ms, jitter: 0 }, vec![end, put(96)]);
+    watch.failed(Moment { now_ms, jitter: 0 }, expired());
+    assert_eq!(watch.state(), State::Listing, "it was heard of since");
 }
 
 #[test]
 fn a_version_that_the_server_does_not_know_any_more_leads_to_a_list() {
     let mut watch = watching();
     for refusals in 1..=3 {
-        watch.failed(Moment::default(), Failure::of_status(504, None, "too large resource version"));
-        watch.tick(Moment { now_ms: 60_000 * refusals, chance: 0 });
+        watch.failed(Moment::default(), Failure::from_status(504, None, "too large resource version"));
+        watch.tick(Moment { now_ms: 60_000 * refusals, jitter: 0 });
     }
-    assert!(matches!(watch.request(), Some((_, Request::Follow { from: None, .. }))), "{watch:?}");
+    assert!(matches!(watch.request(), Some((_, Request::Watch { from: None, .. }))), "{watch:?}");
 }
 
 #[test]
-fn a_kind_that_is_needed_and_not_served_is_no_empty_kind() {
-    let mut watch: KindWatch = KindWatch::new(kind("Secret"), Pace::default(), Moment::default());
-    watch.failed(Moment::default(), Failure::of_status(404, None, "not here"));
+fn a_404_for_a_required_kind_is_not_an_empty_list() {
+    let mut watch: KindWatch = KindWatch::new(kind("Secret"), Timing::default(), Moment::default());
+    watch.failed(Moment::default(), Failure::from_status(404, None, "not here"));
     assert!(!watch.has_listed() && watch.take().is_empty());
-    assert_eq!(watch.standing(), Standing::Waiting);
+    assert_eq!(watch.state(), State::Waiting);
 }
 
 #[test]
 fn every_version_of_a_kind_is_tried_before_it_counts_as_missing() {
-    let mut watch: KindWatch = KindWatch::new(kind("TLSRoute"), Pace::default(), Moment::default());
+    let mut watch: KindWatch = KindWatch::new(kind("TLSRoute"), Timing::default(), Moment::default());
     for version in ["v1", "v1alpha3", "v1alpha2"] {
         assert_eq!(watch.api_version(), format!("gateway.networking.k8s.io/{version}"));
-        watch.failed(Moment::default(), Failure::of_status(404, None, "not here"));
+        watch.failed(Moment::default(), Failure::from_status(404, None, "not here"));
     }
-    assert_eq!(watch.standing(), Standing::Absent);
+    assert_eq!(watch.state(), State::Absent);
     assert!(watch.has_listed());
     let at = watch.wake_at().unwrap();
-    watch.tick(Moment { now_ms: at, chance: 0 });
+    watch.tick(Moment { now_ms: at, jitter: 0 });
     assert_eq!(watch.api_version(), "gateway.networking.k8s.io/v1");
 }

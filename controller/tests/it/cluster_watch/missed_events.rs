@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use controller::source::cluster::{KINDS, Pace};
+use controller::source::cluster::{KINDS, Timing};
 use fake_apiserver::Server;
 use fake_apiserver::changes::{self, Act, Change, SAMPLES};
 use rand::rngs::StdRng;
@@ -29,9 +29,9 @@ fn truth(server: &mut Server) -> BTreeMap<String, String> {
     truth
 }
 
-async fn in_force(controller: &Controller) -> BTreeMap<String, String> {
-    let world = controller.worker.debug(controller::pipeline::DebugView::Objects).await.unwrap();
-    let objects = world["objects"].as_array().unwrap().iter().map(|object| {
+async fn active(controller: &Controller) -> BTreeMap<String, String> {
+    let objects_json = controller.worker.debug(controller::pipeline::DebugView::Objects).await.unwrap();
+    let objects = objects_json["objects"].as_array().unwrap().iter().map(|object| {
         let state = format!("{} {}", object["uid"].as_str().unwrap(), object["generation"].as_i64().unwrap_or(0));
         (object["ref"].as_str().unwrap().to_owned(), state)
     });
@@ -64,14 +64,14 @@ fn server() -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_changes_that_no_watch_told_are_all_found() {
+async fn all_missed_events_are_detected() {
     let mut server = server();
     for name in ["o0", "o1", "o2", "o3"] {
         SAMPLES.iter().for_each(|sample| server.apply(now(), sample.object(name, 0)).unwrap());
     }
     let mut settings = settings();
-    settings.pace.differ_ms = 20;
-    settings.pace.first_wait_ms = 2;
+    settings.timing.mismatch_grace_ms = 20;
+    settings.timing.initial_backoff_ms = 2;
     let controller = Controller::start(server, &settings).await;
     controller.ready().await;
     let mut random = StdRng::seed_from_u64(0x5ca1ab1e);
@@ -94,18 +94,18 @@ async fn a_thousand_changes_that_no_watch_told_are_all_found() {
             truth(server)
         });
         controller.caught_up().await;
-        assert_eq!(in_force(&controller).await, truth, "round {number}");
+        assert_eq!(active(&controller).await, truth, "round {number}");
     }
     let differed: u64 = SAMPLES.iter().map(|sample| controller.restarts(sample.kind, "differs")).sum();
     assert!(differed > 100, "only {differed} rounds lost an event, so this shows little");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_being_asked_a_lost_event_is_found_by_the_comparison_in_time() {
+async fn periodic_verification_detects_a_missed_event() {
     let mut server = Server::default();
     ["a", "b"].into_iter().for_each(|name| server.apply(now(), config_map(name, "1")).unwrap());
     let mut settings = settings();
-    settings.pace = Pace { compare_ms: 300, differ_ms: 20, ..settings.pace };
+    settings.timing = Timing { verify_interval_ms: 300, mismatch_grace_ms: 20, ..settings.timing };
     let controller = Controller::start(server, &settings).await;
     controller.ready().await;
     controller.api.with(|server| server.lose_events("configmaps", 1));
@@ -143,16 +143,16 @@ async fn catching_up_ends_while_objects_change_all_the_time() {
 }
 
 #[test]
-fn every_kind_that_is_followed_changes_and_every_edit_can_be_seen() {
+fn the_generated_changes_cover_every_watched_kind() {
     for sample in &SAMPLES {
         let [one, other] = [1, 2].map(|number| Object::from_value(sample.object("a", number)).unwrap());
         assert_eq!(one.kind(), sample.kind);
         assert_ne!(one, other, "an edit of a {} has to be seen", sample.kind);
     }
-    let followed: BTreeSet<_> = KINDS.iter().map(|kind| kind.name).collect();
+    let watches: BTreeSet<_> = KINDS.iter().map(|kind| kind.name).collect();
     assert_eq!(
         SAMPLES.iter().map(|sample| sample.kind).collect::<BTreeSet<_>>(),
-        followed,
+        watches,
         "all kinds that are followed"
     );
 }

@@ -54,7 +54,7 @@ pub struct Item<T = Object> {
 
 /// The end of an object, or its state without its contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trace {
+pub struct ObjectVersion {
     /// Namespace and name.
     pub key: NamespacedName,
     /// Its uid.
@@ -64,26 +64,26 @@ pub struct Trace {
 }
 
 #[derive(Clone, Debug)]
-struct Held<T> {
+struct Cached<T> {
     uid: Uid,
     version: Version,
     written: Option<u32>,
     /// The last good state. It is the one in the world, so it costs nothing here.
     object: Option<Arc<T>>,
     /// Why the present state cannot be read.
-    fault: Option<Box<str>>,
+    error: Option<Box<str>>,
     stored: Option<Arc<Stored>>,
 }
 
 /// The objects of one kind, or of one kind in one namespace.
 #[derive(Debug)]
-pub struct Store<T: Watched = Object> {
+pub struct Cache<T: Watched = Object> {
     kind: &'static str,
-    held: BTreeMap<NamespacedName, Held<T>>,
+    entries: BTreeMap<NamespacedName, Cached<T>>,
     /// A list that is being read.
-    aside: BTreeMap<NamespacedName, Held<T>>,
+    pending_list: BTreeMap<NamespacedName, Cached<T>>,
     /// Ends that were seen since `floor`, and when.
-    ended: BTreeMap<NamespacedName, Version>,
+    tombstones: BTreeMap<NamespacedName, Version>,
     /// Everything up to here is known: of an object that is not held nothing older counts.
     floor: Version,
     changes: Vec<T::Change>,
@@ -93,14 +93,14 @@ pub struct Store<T: Watched = Object> {
     stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
 }
 
-impl<T: Watched> Store<T> {
+impl<T: Watched> Cache<T> {
     /// Of a kind, without objects.
     pub fn new(kind: &'static str) -> Self {
-        Store {
+        Cache {
             kind,
-            held: BTreeMap::new(),
-            aside: BTreeMap::new(),
-            ended: BTreeMap::new(),
+            entries: BTreeMap::new(),
+            pending_list: BTreeMap::new(),
+            tombstones: BTreeMap::new(),
             floor: Version::default(),
             changes: Vec::new(),
             written: None,
@@ -111,32 +111,32 @@ impl<T: Watched> Store<T> {
 
     /// How many objects there are, readable or not.
     pub fn len(&self) -> usize {
-        self.held.len()
+        self.entries.len()
     }
 
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.entries.is_empty()
     }
 
     /// The names of all objects that are held, in order.
     pub fn keys(&self) -> impl Iterator<Item = &NamespacedName> {
-        self.held.keys()
+        self.entries.keys()
     }
 
     /// Returns the last valid state of every object.
     pub fn objects(&self) -> impl Iterator<Item = &Arc<T>> {
-        self.held.values().filter_map(|held| held.object.as_ref())
+        self.entries.values().filter_map(|cached| cached.object.as_ref())
     }
 
     /// What is held of a name: uid and version.
     pub fn get(&self, key: &NamespacedName) -> Option<(&Uid, &Version)> {
-        self.held.get(key).map(|held| (&held.uid, &held.version))
+        self.entries.get(key).map(|cached| (&cached.uid, &cached.version))
     }
 
     /// When an object was seen to end, if that is not long ago.
-    pub fn ended(&self, key: &NamespacedName) -> Option<&Version> {
-        self.ended.get(key)
+    pub fn deleted_at(&self, key: &NamespacedName) -> Option<&Version> {
+        self.tombstones.get(key)
     }
 
     /// What events changed since the last call.
@@ -161,41 +161,42 @@ impl<T: Watched> Store<T> {
 
     /// An event: an object is so now. What is older than what is known changes nothing.
     pub fn put(&mut self, item: Item<T>) {
-        let known = match self.held.get(&item.key) {
-            Some(held) => !item.version.supersedes(&held.version),
+        let known = match self.entries.get(&item.key) {
+            Some(cached) => !item.version.supersedes(&cached.version),
             None => {
                 let covered = |by: &Version| matches!(by, Version::Number(_)) && !item.version.supersedes(by);
-                covered(&self.floor) || self.ended.get(&item.key).is_some_and(covered)
+                covered(&self.floor) || self.tombstones.get(&item.key).is_some_and(covered)
             }
         };
         if known {
             return;
         }
-        self.ended.remove(&item.key);
+        self.tombstones.remove(&item.key);
         let (key, new) = self.next(item);
-        let old = self.held.remove(&key);
-        if let Some(change) = self.differ(&key, old.as_ref(), Some(&new)) {
+        let old = self.entries.remove(&key);
+        if let Some(change) = self.diff(&key, old.as_ref(), Some(&new)) {
             self.changes.push(change);
             // Some writes leave the times as they are, the removal of a field for one: those are of an earlier write.
             if new.written > old.and_then(|old| old.written) {
                 self.written = self.written.into_iter().chain(new.written).min();
             }
         }
-        self.held.insert(key, new);
+        self.entries.insert(key, new);
     }
 
     /// An event: an object is gone.
-    pub fn gone(&mut self, end: Trace) {
-        if let Some(held) = self.held.get(&end.key) {
-            if held.version.is_newer_than(&end.version) {
+    pub fn remove(&mut self, deleted: ObjectVersion) {
+        if let Some(cached) = self.entries.get(&deleted.key) {
+            if cached.version.is_newer_than(&deleted.version) {
                 return;
             }
-            let old = self.held.remove(&end.key);
-            self.differ(&end.key, old.as_ref(), None).into_iter().for_each(|change| self.changes.push(change));
+            let old = self.entries.remove(&deleted.key);
+            self.diff(&deleted.key, old.as_ref(), None).into_iter().for_each(|change| self.changes.push(change));
         }
-        let known = self.ended.get(&end.key).is_some_and(|ended| ended.is_newer_than(&end.version));
+        let known =
+            self.tombstones.get(&deleted.key).is_some_and(|tombstones| tombstones.is_newer_than(&deleted.version));
         if !known {
-            self.ended.insert(end.key, end.version);
+            self.tombstones.insert(deleted.key, deleted.version);
         }
     }
 
@@ -203,80 +204,80 @@ impl<T: Watched> Store<T> {
     pub fn raise_floor(&mut self, version: &Version) {
         if version.supersedes(&self.floor) {
             self.floor = version.clone();
-            self.ended.retain(|_, ended| ended.is_newer_than(version));
+            self.tombstones.retain(|_, tombstones| tombstones.is_newer_than(version));
         }
     }
 
     /// Begins to read a list. What is held stays until its end.
     pub fn begin_list(&mut self) {
-        self.aside.clear();
+        self.pending_list.clear();
     }
 
     /// An object of the list that is being read.
     pub fn list_put(&mut self, item: Item<T>) {
-        if self.aside.get(&item.key).is_some_and(|held| !item.version.supersedes(&held.version)) {
+        if self.pending_list.get(&item.key).is_some_and(|cached| !item.version.supersedes(&cached.version)) {
             return;
         }
         let (key, new) = self.next(item);
-        self.aside.insert(key, new);
+        self.pending_list.insert(key, new);
     }
 
     /// An object of the list that is being read ended meanwhile.
-    pub fn list_gone(&mut self, end: &Trace) {
-        if self.aside.get(&end.key).is_some_and(|held| !held.version.is_newer_than(&end.version)) {
-            self.aside.remove(&end.key);
+    pub fn list_remove(&mut self, deleted: &ObjectVersion) {
+        if self.pending_list.get(&deleted.key).is_some_and(|cached| !cached.version.is_newer_than(&deleted.version)) {
+            self.pending_list.remove(&deleted.key);
         }
     }
 
     /// The list is complete, and of this version: what it has is what there is. Gives what that changes.
     pub fn end_list(&mut self, version: &Version) -> Vec<T::Change> {
-        let new = std::mem::take(&mut self.aside);
-        let old = std::mem::take(&mut self.held);
+        let new = std::mem::take(&mut self.pending_list);
+        let old = std::mem::take(&mut self.entries);
         let mut changes = Vec::new();
-        for (key, held) in old.iter().filter(|(key, _)| !new.contains_key(key)) {
-            changes.extend(self.differ(key, Some(held), None));
+        for (key, cached) in old.iter().filter(|(key, _)| !new.contains_key(key)) {
+            changes.extend(self.diff(key, Some(cached), None));
         }
-        for (key, held) in &new {
-            changes.extend(self.differ(key, old.get(key), Some(held)));
+        for (key, cached) in &new {
+            changes.extend(self.diff(key, old.get(key), Some(cached)));
         }
-        self.held = new;
+        self.entries = new;
         self.floor = version.clone();
-        self.ended.clear();
+        self.tombstones.clear();
         changes
     }
 
     /// The state that an item makes of what is held.
-    fn next(&self, item: Item<T>) -> (NamespacedName, Held<T>) {
+    fn next(&self, item: Item<T>) -> (NamespacedName, Cached<T>) {
         let Item { key, uid, version, written, object, mut stored } = item;
-        let old = self.held.get(&key);
-        let (object, fault) = match object {
+        let old = self.entries.get(&key);
+        let (object, error) = match object {
             // One copy for all that hold it.
-            Ok(object) => match old.and_then(|held| held.object.as_ref()).filter(|known| ***known == *object) {
+            Ok(object) => match old.and_then(|cached| cached.object.as_ref()).filter(|known| ***known == *object) {
                 Some(known) => (Some(Arc::clone(known)), None),
                 None => (Some(object), None),
             },
             // Another object of the same name is not a good state of this one.
             Err(why) => {
-                let last = old.filter(|held| held.uid == uid).and_then(|held| held.object.clone());
+                let last = old.filter(|cached| cached.uid == uid).and_then(|cached| cached.object.clone());
                 (last, Some(why.into_boxed_str()))
             }
         };
-        if let Some(stored) = stored.as_mut().filter(|_| fault.is_none()) {
+        if let Some(stored) = stored.as_mut().filter(|_| error.is_none()) {
             Arc::make_mut(stored).object = object.as_ref().and_then(T::translation_input);
         }
-        (key, Held { uid, version, written, object, fault, stored })
+        (key, Cached { uid, version, written, object, error, stored })
     }
 
     /// What the world has to be told, and what people have to.
-    fn differ(&mut self, key: &NamespacedName, old: Option<&Held<T>>, new: Option<&Held<T>>) -> Option<T::Change> {
-        if old.iter().chain(&new).any(|held| held.stored.is_some()) {
-            self.stored.push((key.clone(), new.and_then(|held| held.stored.clone())));
+    fn diff(&mut self, key: &NamespacedName, old: Option<&Cached<T>>, new: Option<&Cached<T>>) -> Option<T::Change> {
+        if old.iter().chain(&new).any(|cached| cached.stored.is_some()) {
+            self.stored.push((key.clone(), new.and_then(|cached| cached.stored.clone())));
         }
-        let (was, is) = (old.and_then(|held| held.fault.as_ref()), new.and_then(|held| held.fault.as_ref()));
+        let (was, is) = (old.and_then(|cached| cached.error.as_ref()), new.and_then(|cached| cached.error.as_ref()));
         if was != is {
             self.findings.insert(key.clone(), is.map(|why| why.to_string()));
         }
-        match (old.and_then(|held| held.object.as_ref()), new.and_then(|held| held.object.as_ref())) {
+        match (old.and_then(|cached| cached.object.as_ref()), new.and_then(|cached| cached.object.as_ref())) {
             (Some(old), Some(new)) if Arc::ptr_eq(old, new) => None,
             (None, None) => None,
             (old, new) => Some(T::change(self.kind, key, old, new)),

@@ -2,40 +2,37 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use arc_swap::ArcSwap;
 use futures_util::future::Either;
-use pki::join_token::JoinKey;
-use pki::{AgentIdentity, Ca, ca_dir};
-use push::grpc::enroll;
+use pki::{Ca, ca_dir};
 use push::server_session::Role;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use zeroize::Zeroizing;
 
-use crate::app::service::Service;
+use super::authenticator::{Authenticator, JoinTokenAuthenticator, Method};
+use super::service::Service;
 use crate::args::{AgentAuth, Args, ReplicaArgs, SourceKind};
-use crate::auth::metrics::Enrollments;
 use crate::auth::pod_authenticator::PodAuthenticator;
-use crate::auth::presence::Presence;
-use crate::auth::{Membership, pod_watch, running};
-use crate::ca::{self, Keeper, Lifetimes, Seen};
-use crate::leader::election::{self, Elector, Lease, Standing, Term};
+use crate::auth::pod_index::PodIndex;
+use crate::auth::{Membership, expected_pods, pod_watch};
+use crate::ca::{self, CaSync, Lifetimes};
+use crate::leader::election::{self, ElectionState, Elector, Lease, Term};
 use crate::leader::epoch::{Counter, Epochs};
-use crate::leader::leadership::{self, Lead};
+use crate::leader::leadership::{self, Leadership};
 use crate::pipeline::Publisher;
 use crate::report::SharedReport;
 use crate::status_writer::Writer;
 
 /// How long giving the Lease back may take when we are asked to stop.
-const RELEASE: Duration = Duration::from_secs(5);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long agents may take to go elsewhere then.
-const FAREWELL: Duration = Duration::from_secs(2);
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs until a signal or a fault.
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
@@ -58,25 +55,25 @@ fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
 }
 
 /// The authority, and who takes care of it when it is in a Secret.
-async fn authority(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcSwap<Ca>>, Option<Keeper>)> {
-    let ReplicaArgs { ca_secret, ca_dir: folder, ca_configmap, .. } = replica;
-    let lifetimes = Lifetimes { authority: replica.ca_lifetime, certificate: replica.certificate_lifetime };
+async fn load_ca(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcSwap<Ca>>, Option<CaSync>)> {
+    let ReplicaArgs { ca_secret, ca_dir: directory, ca_configmap, .. } = replica;
+    let lifetimes = Lifetimes { ca: replica.ca_lifetime, certificate: replica.certificate_lifetime };
     if let Some(secret) = ca_secret.clone() {
-        let settings = ca::Settings { secret, trust: ca_configmap.clone(), lifetimes };
-        let keeper = Keeper::open(args.api_server.client().await?, settings).await?;
-        return Ok((keeper.authority(), Some(keeper)));
+        let settings = ca::Settings { secret, config_map: ca_configmap.clone(), lifetimes };
+        let ca_sync = CaSync::open(args.api_server.client().await?, settings).await?;
+        return Ok((ca_sync.ca(), Some(ca_sync)));
     }
-    let folder = folder.as_deref().context("no authority")?;
-    let authority = ca_dir::read(folder).with_context(|| {
-        format!("--ca-dir {0}: no authority can be read; `scalwsctl ca init {0}` makes one", folder.display())
+    let directory = directory.as_deref().context("no authority")?;
+    let ca = ca_dir::read(directory).with_context(|| {
+        format!("--ca-dir {0}: no authority can be read; `scalwsctl ca init {0}` makes one", directory.display())
     })?;
-    Ok((Arc::new(ArcSwap::from_pointee(authority.with_lifetime(lifetimes.certificate))), None))
+    Ok((Arc::new(ArcSwap::from_pointee(ca.with_lifetime(lifetimes.certificate))), None))
 }
 
 async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("signals")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("signals")?;
-    let (authority, keeper) = authority(args, replica).await?;
+    let (ca, ca_sync) = load_ca(args, replica).await?;
     let identity = identity();
     let election = replica.leader_elect.then(|| election_settings(replica, &identity)).transpose()?;
     let counter = Counter::new(&args.state);
@@ -96,14 +93,14 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             _ = tokio::io::copy(&mut stdin, &mut sink), if args.supervised => "the supervisor exited",
         }
     };
-    let (lead, ended) = match election {
+    let (lead, shutdown) = match election {
         Some(settings) => {
-            let (lead, ended) = campaign(args, settings, &service, stop).await?;
-            (lead, Either::Left(ended))
+            let (lead, shutdown) = campaign(args, settings, &service, stop).await?;
+            (lead, Either::Left(shutdown))
         }
         None => {
             let (role, term) = (watch::Sender::new(Role::Leading), Arc::new(Term::endless()));
-            (Lead { role, term, epochs: Epochs::Counter(counter), heartbeat_ms: None }, Either::Right(stop))
+            (Leadership { role, term, epochs: Epochs::Counter(counter), heartbeat_ms: None }, Either::Right(stop))
         }
     };
     let Publisher { fleets, report, .. } = &service.publisher;
@@ -126,41 +123,41 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         }
         SourceKind::Directory => None,
     };
-    let (proof, membership, pods) = match replica.agent_auth {
+    let (method, membership, pods) = match replica.agent_auth {
         AgentAuth::JoinToken => {
-            let authority = Arc::clone(&authority);
-            (Proof::Join(TokenAuthenticator { authority, enrollments: enrollments.clone() }), None, None)
+            let ca = Arc::clone(&ca);
+            (Method::Join(JoinTokenAuthenticator { ca, enrollments: enrollments.clone() }), None, None)
         }
         AgentAuth::PodToken => {
-            let (presence, declared) = (Arc::new(Presence::default()), fleets.declared());
+            let (pod_index, declared) = (Arc::new(PodIndex::default()), fleets.declared());
             // Connections of its own: of those that others left idle each may be dead.
             let own = args.api_server.connections().await?;
-            let pods = pod_watch::follow(own, declared.clone(), Arc::clone(&presence));
+            let pods = pod_watch::run(own, declared.clone(), Arc::clone(&pod_index));
             let authenticator = PodAuthenticator::new(
                 args.api_server.client().await?,
-                Arc::clone(&presence),
+                Arc::clone(&pod_index),
                 declared.clone(),
                 enrollments.clone(),
             );
-            let rosters = running::tell_expected_pods(Arc::clone(&presence), Arc::clone(fleets), Arc::clone(report));
-            let pods = AbortOnDropHandle::new(tokio::spawn(futures_util::future::join(pods, rosters)));
-            (Proof::Pod(Box::new(authenticator)), Some(Membership::new(declared, presence)), Some(pods))
+            let expected = expected_pods::publish(Arc::clone(&pod_index), Arc::clone(fleets), Arc::clone(report));
+            let pods = AbortOnDropHandle::new(tokio::spawn(futures_util::future::join(pods, expected)));
+            (Method::Pod(Box::new(authenticator)), Some(Membership::new(declared, pod_index)), Some(pods))
         }
     };
-    let authenticator = Authenticator { proof, seen: keeper.as_ref().map(Keeper::seen), enrollments };
-    let keeper = keeper.map(|keeper| {
-        let kept = keeper.keep(
+    let authenticator = Authenticator { method, last_sync: ca_sync.as_ref().map(CaSync::last_sync), enrollments };
+    let ca_sync = ca_sync.map(|ca_sync| {
+        let sync = ca_sync.run(
             role.subscribe(),
             Arc::clone(&term),
             fleets.declared(),
             Arc::clone(report),
             service.metrics.ca_expiry.clone(),
         );
-        AbortOnDropHandle::new(tokio::spawn(kept))
+        AbortOnDropHandle::new(tokio::spawn(sync))
     });
-    let ran = service.run(authority, authenticator, (enroll, push), lead, membership, async { Ok(ended.await) }).await;
-    drop((pods, statuses, keeper));
-    ran
+    let result = service.run(ca, authenticator, (enroll, push), lead, membership, shutdown).await;
+    drop((pods, statuses, ca_sync));
+    result
 }
 
 fn election_settings(replica: &ReplicaArgs, identity: &str) -> anyhow::Result<election::Settings> {
@@ -178,20 +175,20 @@ async fn campaign<S: Future<Output = &'static str>>(
     settings: election::Settings,
     service: &Service,
     stop: S,
-) -> anyhow::Result<(Lead, impl Future<Output = &'static str> + use<S>)> {
+) -> anyhow::Result<(Leadership, impl Future<Output = &'static str> + use<S>)> {
     service.publisher.report.set_role(Role::Standby);
     let (lease_duration, heartbeat_ms) = (Duration::from_millis(settings.lease_ms), settings.lease_ms / 3);
     let (client, name) = (args.api_server.client().await?, &args.replica.lease);
     let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
     let lease = Lease::new(client, &name.namespace, &name.name, timeout);
-    let standing = watch::Sender::new(Standing::Following { leader: None });
+    let state = watch::Sender::new(ElectionState::Following { leader: None });
     let role = watch::Sender::new(Role::Standby);
     let (reported, reports) = watch::channel(0);
     let release = CancellationToken::new();
-    let follow =
-        leadership::follow(standing.subscribe(), role.clone(), service.publisher.clone(), service.worker.clone());
+    let roles =
+        leadership::apply_election(state.subscribe(), role.clone(), service.publisher.clone(), service.worker.clone());
     let step_down = Arc::new(Notify::new());
-    let agents = leadership::watch_over_agents(
+    let agents = leadership::step_down_without_agents(
         role.subscribe(),
         Arc::clone(&service.publisher.report),
         lease_duration,
@@ -200,18 +197,18 @@ async fn campaign<S: Future<Output = &'static str>>(
     let elector = Elector::new(settings);
     let term = Arc::new(Term::none());
     let election =
-        tokio::spawn(election::run(elector, lease, Arc::clone(&term), standing, reports, step_down, release.clone()));
+        tokio::spawn(election::run(elector, lease, Arc::clone(&term), state, reports, step_down, release.clone()));
     let (report, own_role) = (Arc::clone(&service.publisher.report), role.clone());
-    let ended = async move {
+    let shutdown = async move {
         let why = tokio::select! {
             why = stop => why,
-            () = follow => "the pipeline ended",
+            () = roles => "the pipeline ended",
             () = agents => "the fleets ended",
         };
         hand_over(&release, election, &own_role, &report).await;
         why
     };
-    Ok((Lead { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) }, ended))
+    Ok((Leadership { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) }, shutdown))
 }
 
 async fn bind(address: IpAddr, port: u16) -> anyhow::Result<TcpListener> {
@@ -230,97 +227,19 @@ async fn hand_over(
     role.send_replace(Role::Standby);
     report.set_role(Role::Standby);
     release.cancel();
-    if tokio::time::timeout(RELEASE, election).await.is_err() {
+    if tokio::time::timeout(RELEASE_TIMEOUT, election).await.is_err() {
         tracing::warn!("the Lease could not be given back; another replica takes it when its duration is over");
     }
     role.send_replace(Role::NotLeader { leader_address: None, retry_ms: 0 });
-    let mut news = report.subscribe();
+    let mut changes = report.subscribe();
     let gone =
-        async { while report.read(crate::report::Report::has_connected_agents) && news.changed().await.is_ok() {} };
+        async { while report.read(crate::report::Report::has_connected_agents) && changes.changed().await.is_ok() {} };
     // Who does not go by itself loses its connection with this process.
-    let _ = tokio::time::timeout(FAREWELL, gone).await;
+    let _ = tokio::time::timeout(DISCONNECT_TIMEOUT, gone).await;
 }
 
 /// Another one for each start, and readable in the Lease.
 fn identity() -> String {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     format!("{host}_{:016x}", rand::random::<u64>())
-}
-
-/// How agents prove who they are.
-enum Proof {
-    Join(TokenAuthenticator),
-    Pod(Box<PodAuthenticator>),
-}
-
-/// Asks for the proof, unless what we would sign may be worth nothing to the other replicas.
-struct Authenticator {
-    proof: Proof,
-    /// Of an authority in a Secret.
-    seen: Option<Arc<Seen>>,
-    enrollments: Enrollments,
-}
-
-impl enroll::Authenticator for Authenticator {
-    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
-        if self.seen.as_ref().is_some_and(|seen| !seen.may_sign()) {
-            // What is wrong with the Secret is said by who looks at it.
-            tracing::debug!("an enrollment was refused: another authority may sign by now");
-            self.enrollments.count("ca_stale");
-            return None;
-        }
-        match &self.proof {
-            Proof::Join(authenticator) => authenticator.authenticate(token).await,
-            Proof::Pod(authenticator) => authenticator.authenticate(token).await,
-        }
-    }
-}
-
-/// Checks join tokens.
-struct TokenAuthenticator {
-    authority: Arc<ArcSwap<Ca>>,
-    enrollments: Enrollments,
-}
-
-impl enroll::Authenticator for TokenAuthenticator {
-    async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
-        let now = SystemTime::UNIX_EPOCH.elapsed().map_or(u64::MAX, |since| since.as_secs());
-        let agent = match JoinKey::of(&self.authority.load()).verify(&token, now) {
-            Ok(agent) => Some(agent),
-            Err(error) => {
-                tracing::warn!(%error, repeats = true, "a join token was refused");
-                None
-            }
-        };
-        self.enrollments.count(if agent.is_some() { "enrolled" } else { "refused" });
-        agent
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use pki::FleetId;
-    use pki::join_token::Claims;
-    use push::grpc::enroll::Authenticator as _;
-
-    #[tokio::test]
-    async fn a_replica_that_does_not_know_who_signs_now_enrolls_nobody() {
-        let (now, day) = (SystemTime::now(), Duration::from_secs(24 * 3600));
-        let minted = Ca::generate("test", now, day).unwrap();
-        let authority = Ca::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap();
-        let agent = AgentIdentity::new(FleetId::new("edge", "one"), "pod", "uid").unwrap();
-        let token = JoinKey::of(&authority).issue(&Claims { agent: agent.clone(), not_after: u64::MAX }).unwrap();
-        let authority = Arc::new(ArcSwap::from_pointee(authority));
-        let enrollments = Enrollments::new(&mut Default::default());
-        for (hours, enrolled) in [(0, true), (5, true), (7, false), (48, false)] {
-            let lifetimes = Lifetimes { authority: day * 365, certificate: day };
-            let seen = Seen::new(now - Duration::from_secs(hours * 3600), lifetimes);
-            let proof =
-                Proof::Join(TokenAuthenticator { authority: Arc::clone(&authority), enrollments: enrollments.clone() });
-            let authenticator = Authenticator { proof, seen: Some(Arc::new(seen)), enrollments: enrollments.clone() };
-            let redeemed = authenticator.authenticate(token.clone()).await;
-            assert_eq!(redeemed, enrolled.then(|| agent.clone()), "{hours} h after the last look at the Secret");
-        }
-    }
 }

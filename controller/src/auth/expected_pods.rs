@@ -7,25 +7,25 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::bound_token;
-use super::presence::Presence;
+use super::pod_index::PodIndex;
 use crate::fleets::Fleets;
 use crate::fleets::declared::{Workload, WorkloadKind};
 use crate::report::{ProxyPod, SharedReport};
 
 /// The shortest time between two rosters: while a thousand pods roll, each of them changes several times.
-const PAUSE: Duration = Duration::from_millis(100);
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A pod of a workload that runs and is not ending.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Running {
+pub struct RunningPod {
     pub(super) name: String,
     pub(super) workload: Workload,
     pub(super) pod: ProxyPod,
 }
 
-impl Running {
+impl RunningPod {
     /// None for a pod that has not begun, is ending, or is of no workload.
-    pub(super) fn of(pod: &Pod) -> Option<Running> {
+    pub(super) fn of(pod: &Pod) -> Option<RunningPod> {
         let status = pod.status.as_ref()?;
         if status.phase.as_deref() != Some("Running") || pod.metadata.deletion_timestamp.is_some() {
             return None;
@@ -42,29 +42,30 @@ impl Running {
             .flatten()
             .any(|condition| condition.type_ == "Ready" && condition.status == "True");
         let node = pod.spec.as_ref()?.node_name.clone().unwrap_or_default();
-        Some(Running { name: pod.metadata.name.clone()?, workload, pod: ProxyPod { node, ready } })
+        Some(RunningPod { name: pod.metadata.name.clone()?, workload, pod: ProxyPod { node, ready } })
     }
 }
 
 /// Tells the hub which pods each fleet has, for ever.
-pub(crate) async fn tell_expected_pods(presence: Arc<Presence>, fleets: Arc<Fleets>, report: Arc<SharedReport>) {
-    let (mut declared, mut told) = (fleets.declared(), BTreeMap::new());
+pub(crate) async fn publish(pod_index: Arc<PodIndex>, fleets: Arc<Fleets>, report: Arc<SharedReport>) {
+    let (mut declared, mut published) = (fleets.declared(), BTreeMap::new());
     loop {
         let now = Arc::clone(&declared.borrow());
         for (fleet, declaration) in &now.fleets {
             // Whoever may make a ProxyFleet must not be able to raise an alert by naming some workload in it.
             let workload = declaration.workload.as_ref().filter(|_| declaration.consented);
-            let roster = workload.map(|workload| presence.roster(&fleet.namespace, workload)).unwrap_or_default();
-            if told.get(fleet) != Some(&roster) {
-                report.set_expected_pods(fleet, roster.clone());
-                told.insert(fleet.clone(), roster);
+            let expected_pods =
+                workload.map(|workload| pod_index.expected_pods(&fleet.namespace, workload)).unwrap_or_default();
+            if published.get(fleet) != Some(&expected_pods) {
+                report.set_expected_pods(fleet, expected_pods.clone());
+                published.insert(fleet.clone(), expected_pods);
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(MIN_INTERVAL).await;
         tokio::select! {
-            () = presence.changed() => {}
+            () = pod_index.changed() => {}
             // A fleet may have ended and begun again.
-            _ = declared.changed() => told.clear(),
+            _ = declared.changed() => published.clear(),
         }
     }
 }
@@ -76,12 +77,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_counts_for_its_own_workload_from_its_start_until_it_is_asked_to_end() {
+    fn a_pod_is_expected_while_running_and_not_terminating() {
         let workload = |kind: &str, owner: &str, phase: &str, deleted: Option<&str>| {
             let owner = json!({ "apiVersion": "apps/v1", "kind": kind, "name": owner, "uid": "u", "controller": true });
             let metadata = json!({ "name": "p", "ownerReferences": [owner], "deletionTimestamp": deleted });
             let pod = json!({ "metadata": metadata, "spec": { "containers": [] }, "status": { "phase": phase } });
-            Running::of(&serde_json::from_value(pod).unwrap()).map(|running| running.workload.to_string())
+            RunningPod::of(&serde_json::from_value(pod).unwrap()).map(|running| running.workload.to_string())
         };
         assert_eq!(workload("ReplicaSet", "edge-two-7f9c", "Running", None).unwrap(), "Deployment/edge-two");
         assert_eq!(workload("DaemonSet", "edge-two", "Running", None).unwrap(), "DaemonSet/edge-two");

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::OptionFuture;
 
-use super::failure::{Class, Failure};
-use super::kind::KindWatch;
+use super::failure::{Failure, FailureKind};
+use super::kind_watch::KindWatch;
 use super::parse::Decode;
 use super::requests::Scope;
-use super::stream::{Answer, Lane};
-use super::talk::{Moment, Pace, RequestId, Standing};
+use super::stream::{InFlight, Received};
+use super::types::{Moment, RequestId, State, Timing};
 use crate::source::api_server::Connections;
 
 /// A running list and watch of one kind. Dropping it cancels its requests.
@@ -23,21 +23,21 @@ pub(crate) struct Watcher<T: Decode> {
     scope: Scope,
     page_size: u32,
     started: Instant,
-    request: Option<(RequestId, Lane<T>)>,
-    verification: Option<(RequestId, Lane<T>)>,
-    logged: Option<(Standing, Option<Class>)>,
+    request: Option<(RequestId, InFlight<T>)>,
+    verification: Option<(RequestId, InFlight<T>)>,
+    logged: Option<(State, Option<FailureKind>)>,
 }
 
 impl<T: Decode> Watcher<T> {
-    pub(crate) fn new(connections: Connections, scope: Scope, pace: Pace) -> Self {
+    pub(crate) fn new(connections: Connections, scope: Scope, timing: Timing) -> Self {
         let started = Instant::now();
         Watcher {
-            kind: KindWatch::new(scope.kind, pace, Moment { now_ms: 0, chance: rand::random() }),
+            kind: KindWatch::new(scope.kind, timing, Moment { now_ms: 0, jitter: rand::random() }),
             connections,
             last_activity: started,
             events_at: None,
             scope,
-            page_size: pace.page,
+            page_size: timing.page,
             started,
             request: None,
             verification: None,
@@ -47,7 +47,7 @@ impl<T: Decode> Watcher<T> {
 
     pub(super) fn moment(&self) -> Moment {
         let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        Moment { now_ms, chance: rand::random() }
+        Moment { now_ms, jitter: rand::random() }
     }
 
     /// Returns a time at or just before the request of the latest list.
@@ -62,33 +62,33 @@ impl<T: Decode> Watcher<T> {
         let timer =
             self.kind.wake_at().map(|ms| tokio::time::sleep_until((self.started + Duration::from_millis(ms)).into()));
         let [request, verification] = [&mut self.request, &mut self.verification]
-            .map(|sent| OptionFuture::from(sent.as_mut().map(|(_, lane)| lane.next())));
-        let (answer, verifies) = tokio::select! {
-            Some(answer) = request => (answer, false),
-            Some(answer) = verification => (answer, true),
+            .map(|sent| OptionFuture::from(sent.as_mut().map(|(_, in_flight)| in_flight.next())));
+        let (response, verifies) = tokio::select! {
+            Some(response) = request => (response, false),
+            Some(response) = verification => (response, true),
             Some(()) = OptionFuture::from(timer) => return self.kind.tick(self.moment()),
             else => std::future::pending().await,
         };
-        match &answer {
-            Answer::Failed(failure) if failure.class == Class::Silent => self.connections.leave(),
-            Answer::Failed(_) | Answer::Traces(_) => {}
-            Answer::Events(_, at) => (self.last_activity, self.events_at) = (*at, Some(*at)),
+        match &response {
+            Received::Failed(failure) if failure.class == FailureKind::TimedOut => self.connections.reconnect(),
+            Received::Failed(_) | Received::Versions(_) => {}
+            Received::Events(_, at) => (self.last_activity, self.events_at) = (*at, Some(*at)),
             _ => self.last_activity = Instant::now(),
         }
         if verifies {
             self.verification = None;
-        } else if !matches!(answer, Answer::Opened | Answer::Events(..)) {
+        } else if !matches!(response, Received::Opened | Received::Events(..)) {
             self.request = None;
         }
         let (moment, kind) = (self.moment(), &mut self.kind);
-        match answer {
-            Answer::Opened => kind.opened(),
-            Answer::Events(events, _) => kind.events(moment, events),
-            Answer::Items(page) => kind.page(moment, page.objects, page.version, page.continues),
-            Answer::Traces(page) => kind.looked(moment, page.objects, page.version, page.continues),
-            Answer::Ended => kind.ended(moment),
-            Answer::Failed(failure) if verifies => kind.look_failed(moment, &failure),
-            Answer::Failed(failure) => kind.failed(moment, failure),
+        match response {
+            Received::Opened => kind.opened(),
+            Received::Events(events, _) => kind.events(moment, events),
+            Received::Items(page) => kind.page(moment, page.objects, page.version, page.continue_token),
+            Received::Versions(page) => kind.verification_page(moment, page.objects, page.version, page.continue_token),
+            Received::Ended => kind.ended(moment),
+            Received::Failed(failure) if verifies => kind.verification_failed(moment, &failure),
+            Received::Failed(failure) => kind.failed(moment, failure),
         }
     }
 
@@ -97,31 +97,33 @@ impl<T: Decode> Watcher<T> {
         let (kind, client) = (&self.kind, self.connections.client());
         self.request = kind.request().map(|(id, request)| {
             let sent = self.request.take_if(|(sent, _)| *sent == id);
-            sent.unwrap_or_else(|| (id, Lane::request(client.clone(), &self.scope, kind.api_version(), request)))
+            sent.unwrap_or_else(|| (id, InFlight::request(client.clone(), &self.scope, kind.api_version(), request)))
         });
-        self.verification = kind.look().map(|(id, continues)| {
+        self.verification = kind.verification_request().map(|(id, continue_token)| {
             let (sent, limit) = (self.verification.take_if(|(sent, _)| *sent == id), self.page_size.saturating_mul(2));
-            sent.unwrap_or_else(|| (id, Lane::look(client.clone(), &self.scope, &kind.api_version(), limit, continues)))
+            sent.unwrap_or_else(|| {
+                (id, InFlight::list_versions(client.clone(), &self.scope, &kind.api_version(), limit, continue_token))
+            })
         });
     }
 
     /// Logs changes of state, but not every retry.
     fn log(&mut self) {
-        let (standing, trouble) = (self.kind.standing(), self.kind.trouble());
-        let current = Some((standing, trouble.map(|failure| failure.class)));
+        let (state, last_error) = (self.kind.state(), self.kind.last_error());
+        let current = Some((state, last_error.map(|failure| failure.class)));
         let (kind, namespace) = (self.scope.kind.name, self.scope.namespace.as_deref().unwrap_or("all"));
-        match standing {
-            Standing::Listing => return,
-            Standing::Watching if trouble.is_some() => return,
+        match state {
+            State::Listing => return,
+            State::Watching if last_error.is_some() => return,
             _ if self.logged == current => return,
-            Standing::Watching => {
+            State::Watching => {
                 tracing::info!(kind, namespace, objects = self.kind.objects(), "the kind is followed")
             }
-            Standing::Absent => {
+            State::Absent => {
                 tracing::info!(kind, namespace, "the API server does not serve this kind; it is looked for again")
             }
-            Standing::Waiting => {
-                let (error, listed) = (trouble.map(Failure::to_string), self.kind.has_listed());
+            State::Waiting => {
+                let (error, listed) = (last_error.map(Failure::to_string), self.kind.has_listed());
                 tracing::warn!(
                     kind,
                     namespace,

@@ -1,27 +1,27 @@
 //! How one kind is followed, in the whole cluster or in one namespace: list, watch, wait, and begin again. Pure.
 //!
-//! Whoever drives it sends what [`KindWatch::request`] and [`KindWatch::look`] want, tells what came of it, and calls
+//! Whoever drives it sends what [`KindWatch::request`] and [`KindWatch::list_versions`] want, tells what came of it, and calls
 //! [`KindWatch::tick`] when [`KindWatch::wake_at`] is reached. What comes of a request that is wanted no more is not told.
 
-mod looking;
+mod verify;
 
 use translate::Object;
 
-use super::failure::{Class, Failure};
-use super::held::{Item, Store, Watched};
+use super::cache::{Cache, Item, Watched};
+use super::failure::{Failure, FailureKind};
 use super::kinds::Kind;
-use super::talk::{Counts, Event, Moment, Out, Pace, Request, RequestId, Standing};
+use super::types::{Counts, Event, Moment, Output, Request, RequestId, State, Timing};
 use super::version::Version;
 
-use looking::Looking;
+use verify::Verification;
 
 /// A watch that lasted so long, in milliseconds, was no failure. The shortest is asked to last twice as long.
-const LASTED_MS: u64 = 1_000;
+const HEALTHY_WATCH_MS: u64 = 1_000;
 /// After so many refusals in a row of a server that answers, the version to watch from is taken for one that it does not
 /// know, as after a backup was restored; everything is listed anew.
-const REFUSALS: u32 = 3;
+const MAX_REFUSALS: u32 = 3;
 /// For a server that answers again, waits begin as if so many requests had failed: it has not failed as often as nobody answered.
-const FAILURES_OF_A_RETURN: u32 = 2;
+const FAILURES_AFTER_OUTAGE: u32 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Streaming {
@@ -34,7 +34,7 @@ enum Streaming {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Then {
+enum Resume {
     List,
     Watch,
 }
@@ -42,17 +42,17 @@ enum Then {
 #[derive(Debug)]
 enum Phase {
     Listing { streaming: bool },
-    Watching { since_ms: u64, heard: bool },
-    Waiting { until_ms: u64, then: Then, absent: bool },
+    Watching { since_ms: u64, had_events: bool },
+    Waiting { until_ms: u64, then: Resume, absent: bool },
 }
 
 /// One kind in one place.
 #[derive(Debug)]
 pub struct KindWatch<T: Watched = Object> {
     kind: &'static Kind,
-    pace: Pace,
+    timing: Timing,
     phase: Phase,
-    pub(crate) store: Store<T>,
+    pub(crate) cache: Cache<T>,
     /// When the latest list was requested.
     pub(crate) list_started_ms: u64,
     /// Which of the kind's versions is asked for.
@@ -67,31 +67,31 @@ pub struct KindWatch<T: Watched = Object> {
     failures: u32,
     refusals: u32,
     /// No server answered the last time.
-    away: bool,
+    unreachable: bool,
     /// Everything was listed anew at once since a watch last did well.
     relisted: bool,
     /// Why it waits.
-    trouble: Option<Failure>,
+    last_error: Option<Failure>,
     /// The newest ticket, the newest that was answered, and the newest when the present list began.
-    asked: u64,
-    agreed: u64,
-    list_answers: u64,
+    requested_ticket: u64,
+    synced_ticket: u64,
+    list_ticket: u64,
     /// The newest ticket for which a wait was cut short.
-    hurried: u64,
-    looking: Option<Looking>,
-    compare_at_ms: u64,
+    expedited_ticket: u64,
+    verification: Option<Verification>,
+    verify_at_ms: u64,
     counts: Counts,
-    outs: Vec<Out<T::Change>>,
+    outputs: Vec<Output<T::Change>>,
 }
 
 impl<T: Watched> KindWatch<T> {
     /// Of a kind that nothing is known of. It wants a list at once.
-    pub fn new(kind: &'static Kind, pace: Pace, moment: Moment) -> Self {
+    pub fn new(kind: &'static Kind, timing: Timing, moment: Moment) -> Self {
         let mut watch = KindWatch {
             kind,
-            pace,
+            timing,
             phase: Phase::Listing { streaming: true },
-            store: Store::new(kind.name),
+            cache: Cache::new(kind.name),
             list_started_ms: 0,
             served: 0,
             streaming: Streaming::Yes,
@@ -101,17 +101,17 @@ impl<T: Watched> KindWatch<T> {
             listed: false,
             failures: 0,
             refusals: 0,
-            away: false,
+            unreachable: false,
             relisted: false,
-            trouble: None,
-            asked: 0,
-            agreed: 0,
-            list_answers: 0,
-            hurried: 0,
-            looking: None,
-            compare_at_ms: u64::MAX,
+            last_error: None,
+            requested_ticket: 0,
+            synced_ticket: 0,
+            list_ticket: 0,
+            expedited_ticket: 0,
+            verification: None,
+            verify_at_ms: u64::MAX,
             counts: Counts::default(),
-            outs: Vec::new(),
+            outputs: Vec::new(),
         };
         watch.list(moment);
         watch
@@ -128,9 +128,9 @@ impl<T: Watched> KindWatch<T> {
     }
 
     /// The page of uids and versions that is wanted beside it: its number, and where it goes on.
-    pub fn look(&self) -> Option<(RequestId, Option<&str>)> {
-        let (id, continues) = self.looking.as_ref()?.page.as_ref()?;
-        Some((*id, continues.as_deref()))
+    pub fn verification_request(&self) -> Option<(RequestId, Option<&str>)> {
+        let (id, continue_token) = self.verification.as_ref()?.page.as_ref()?;
+        Some((*id, continue_token.as_deref()))
     }
 
     /// When [`KindWatch::tick`] has something to do.
@@ -139,31 +139,31 @@ impl<T: Watched> KindWatch<T> {
             Phase::Waiting { until_ms, .. } => Some(*until_ms),
             _ => None,
         };
-        let looking = self.looking.as_ref();
-        let again = looking.and_then(|looking| looking.again_ms);
-        let deadline = looking.and_then(|looking| looking.deadline_ms);
-        let compare = (self.is_watching() && looking.is_none()).then_some(self.compare_at_ms);
+        let verification = self.verification.as_ref();
+        let again = verification.and_then(|verification| verification.retry_at_ms);
+        let deadline = verification.and_then(|verification| verification.deadline_ms);
+        let compare = (self.is_watching() && verification.is_none()).then_some(self.verify_at_ms);
         [wait, again, deadline, compare].into_iter().flatten().min()
     }
 
     /// What came of it since the last call, in order.
-    pub fn take(&mut self) -> Vec<Out<T::Change>> {
-        std::mem::take(&mut self.outs)
+    pub fn take(&mut self) -> Vec<Output<T::Change>> {
+        std::mem::take(&mut self.outputs)
     }
 
     /// Where it stands.
-    pub fn standing(&self) -> Standing {
+    pub fn state(&self) -> State {
         match self.phase {
-            Phase::Listing { .. } => Standing::Listing,
-            Phase::Watching { .. } => Standing::Watching,
-            Phase::Waiting { absent: true, .. } => Standing::Absent,
-            Phase::Waiting { .. } => Standing::Waiting,
+            Phase::Listing { .. } => State::Listing,
+            Phase::Watching { .. } => State::Watching,
+            Phase::Waiting { absent: true, .. } => State::Absent,
+            Phase::Waiting { .. } => State::Waiting,
         }
     }
 
     /// What failed last, while nothing has succeeded since.
-    pub fn trouble(&self) -> Option<&Failure> {
-        self.trouble.as_ref()
+    pub fn last_error(&self) -> Option<&Failure> {
+        self.last_error.as_ref()
     }
 
     /// Whether a list was read to its end.
@@ -173,7 +173,7 @@ impl<T: Watched> KindWatch<T> {
 
     /// How many objects there are.
     pub fn objects(&self) -> usize {
-        self.store.len()
+        self.cache.len()
     }
 
     /// What is counted.
@@ -193,64 +193,65 @@ impl<T: Watched> KindWatch<T> {
     fn list(&mut self, moment: Moment) {
         let streaming = self.streaming == Streaming::Yes;
         self.phase = Phase::Listing { streaming };
-        self.looking = None;
-        (self.list_answers, self.list_started_ms) = (self.asked, moment.now_ms);
-        self.store.begin_list();
+        self.verification = None;
+        (self.list_ticket, self.list_started_ms) = (self.requested_ticket, moment.now_ms);
+        self.cache.begin_list();
         self.want(match streaming {
-            true => Request::Follow { from: None, seconds: self.seconds(moment) },
-            false => Request::Page { limit: self.pace.page, continues: None },
+            true => Request::Watch { from: None, seconds: self.seconds(moment) },
+            false => Request::Page { limit: self.timing.page, continue_token: None },
         });
     }
 
     fn watch(&mut self, moment: Moment) {
-        self.phase = Phase::Watching { since_ms: moment.now_ms, heard: false };
-        self.want(Request::Follow { from: Some(self.version.clone()), seconds: self.seconds(moment) });
+        self.phase = Phase::Watching { since_ms: moment.now_ms, had_events: false };
+        self.want(Request::Watch { from: Some(self.version.clone()), seconds: self.seconds(moment) });
     }
 
     fn seconds(&self, moment: Moment) -> u32 {
-        let seconds = moment.spread(u64::from(self.pace.watch_s) * 1000) / 1000;
-        u32::try_from(seconds).unwrap_or(self.pace.watch_s).max(1)
+        let seconds = moment.jittered(u64::from(self.timing.watch_s) * 1000) / 1000;
+        u32::try_from(seconds).unwrap_or(self.timing.watch_s).max(1)
     }
 
-    fn wait(&mut self, moment: Moment, then: Then, at_least_ms: u64) {
-        let longest = if self.away { self.pace.longest_away_ms } else { self.pace.longest_wait_ms };
-        let grown = self.pace.first_wait_ms.saturating_mul(1 << self.failures.min(20));
+    fn wait(&mut self, moment: Moment, then: Resume, at_least_ms: u64) {
+        let longest =
+            if self.unreachable { self.timing.max_unreachable_backoff_ms } else { self.timing.max_backoff_ms };
+        let grown = self.timing.initial_backoff_ms.saturating_mul(1 << self.failures.min(20));
         self.failures = self.failures.saturating_add(1);
-        let wait = moment.spread(grown.min(longest)).max(at_least_ms);
+        let wait = moment.jittered(grown.min(longest)).max(at_least_ms);
         self.wanted = None;
         self.phase = Phase::Waiting { until_ms: moment.now_ms.saturating_add(wait), then, absent: false };
     }
 
     /// The server has begun to answer a watch.
     pub fn opened(&mut self) {
-        self.trouble = None;
-        self.answered();
+        self.last_error = None;
+        self.mark_reachable();
     }
 
     /// Whatever fails from now on has nothing to do with what failed before.
-    fn did_well(&mut self) {
+    fn reset_backoff(&mut self) {
         (self.failures, self.relisted) = (0, false);
     }
 
     /// There is a server, whatever it says.
-    fn answered(&mut self) {
-        if std::mem::take(&mut self.away) {
-            self.failures = self.failures.min(FAILURES_OF_A_RETURN);
+    fn mark_reachable(&mut self) {
+        if std::mem::take(&mut self.unreachable) {
+            self.failures = self.failures.min(FAILURES_AFTER_OUTAGE);
         }
     }
 
     /// A page of a list came. `continues` is where the next one begins.
-    pub fn page(&mut self, moment: Moment, items: Vec<Item<T>>, version: Version, continues: Option<String>) {
+    pub fn page(&mut self, moment: Moment, items: Vec<Item<T>>, version: Version, continue_token: Option<String>) {
         let Phase::Listing { streaming: false } = self.phase else { return };
-        items.into_iter().for_each(|item| self.store.list_put(item));
-        match continues {
-            Some(_) => self.want(Request::Page { limit: self.pace.page, continues }),
+        items.into_iter().for_each(|item| self.cache.list_put(item));
+        match continue_token {
+            Some(_) => self.want(Request::Page { limit: self.timing.page, continue_token }),
             None => {
                 self.listed(moment, version);
                 self.watch(moment);
             }
         }
-        self.consider(moment);
+        self.serve_tickets(moment);
     }
 
     /// Events of a watch came.
@@ -258,29 +259,29 @@ impl<T: Watched> KindWatch<T> {
         for event in events {
             match &mut self.phase {
                 Phase::Listing { streaming: true } => self.initial(moment, event),
-                Phase::Watching { heard, .. } => {
-                    *heard = true;
+                Phase::Watching { had_events, .. } => {
+                    *had_events = true;
                     self.refusals = 0;
-                    self.did_well();
+                    self.reset_backoff();
                     self.event(event);
                 }
                 _ => {}
             }
         }
         self.flush();
-        self.settle_looking(moment);
-        self.consider(moment);
+        self.finish_verification(moment);
+        self.serve_tickets(moment);
     }
 
     /// An event of a list that comes as a stream.
     fn initial(&mut self, moment: Moment, event: Event<T>) {
         match event {
-            Event::Put(item) => self.store.list_put(item),
-            Event::Gone(end) => self.store.list_gone(&end),
+            Event::Put(item) => self.cache.list_put(item),
+            Event::Deleted(end) => self.cache.list_remove(&end),
             Event::Bookmark { version, initial_end: true } => {
                 self.listed(moment, version);
                 // The stream goes on as a watch.
-                self.phase = Phase::Watching { since_ms: moment.now_ms, heard: false };
+                self.phase = Phase::Watching { since_ms: moment.now_ms, had_events: false };
             }
             Event::Bookmark { .. } => {}
         }
@@ -290,18 +291,18 @@ impl<T: Watched> KindWatch<T> {
         let (key, version) = match event {
             Event::Put(item) => {
                 let (key, version) = (item.key.clone(), item.version.clone());
-                self.store.put(item);
+                self.cache.put(item);
                 (Some(key), version)
             }
-            Event::Gone(end) => {
+            Event::Deleted(end) => {
                 let (key, version) = (end.key.clone(), end.version.clone());
-                self.store.gone(end);
+                self.cache.remove(end);
                 (Some(key), version)
             }
             Event::Bookmark { version, .. } => {
                 // A comparison needs to know what ended while it goes on.
-                if self.looking.is_none() {
-                    self.store.raise_floor(&version);
+                if self.verification.is_none() {
+                    self.cache.raise_floor(&version);
                 }
                 (None, version)
             }
@@ -309,68 +310,70 @@ impl<T: Watched> KindWatch<T> {
         if version.supersedes(&self.version) {
             self.version = version;
         }
-        if let (Some(looking), Some(key)) = (&mut self.looking, key) {
-            looking.comparison.touched(&key, &self.store);
+        if let (Some(verification), Some(key)) = (&mut self.verification, key) {
+            verification.comparison.touched(&key, &self.cache);
         }
     }
 
     /// A list is complete.
     fn listed(&mut self, moment: Moment, version: Version) {
-        let changes = self.store.end_list(&version);
+        let changes = self.cache.end_list(&version);
         self.version = version;
         self.counts.lists += 1;
         if self.streaming == Streaming::NotNow {
             self.streaming = Streaming::Yes;
         }
-        self.arrived(moment, changes, false);
+        self.emit_list(moment, changes, false);
     }
 
     /// All that there is, is known.
-    fn arrived(&mut self, moment: Moment, changes: Vec<T::Change>, missing: bool) {
+    fn emit_list(&mut self, moment: Moment, changes: Vec<T::Change>, missing: bool) {
         self.listed = true;
-        self.trouble = None;
-        self.compare_at_ms = moment.now_ms.saturating_add(moment.spread(self.pace.compare_ms));
-        self.outs.push(Out::Listed { changes, objects: self.store.len(), missing });
+        self.last_error = None;
+        self.verify_at_ms = moment.now_ms.saturating_add(moment.jittered(self.timing.verify_interval_ms));
+        self.outputs.push(Output::Listed { changes, objects: self.cache.len(), missing });
         self.flush();
-        self.answer(self.list_answers);
+        self.complete_ticket(self.list_ticket);
     }
 
-    fn answer(&mut self, ticket: u64) {
-        if ticket > self.agreed {
-            self.agreed = ticket;
-            self.outs.push(Out::Agreed(ticket));
+    fn complete_ticket(&mut self, ticket: u64) {
+        if ticket > self.synced_ticket {
+            self.synced_ticket = ticket;
+            self.outputs.push(Output::Synced(ticket));
         }
     }
 
     fn flush(&mut self) {
-        let changes = self.store.take_changes();
+        let changes = self.cache.take_changes();
         if !changes.is_empty() {
-            self.outs.push(Out::Observed(changes));
+            self.outputs.push(Output::Observed(changes));
         }
-        let findings = self.store.take_findings();
+        let findings = self.cache.take_findings();
         if !findings.is_empty() {
-            self.outs.push(Out::Findings(findings));
+            self.outputs.push(Output::Findings(findings));
         }
-        let stored = self.store.take_stored();
+        let stored = self.cache.take_stored();
         if !stored.is_empty() {
-            self.outs.push(Out::Stored(stored));
+            self.outputs.push(Output::Stored(stored));
         }
     }
 
     /// A watch ended properly.
     pub fn ended(&mut self, moment: Moment) {
         match self.phase {
-            Phase::Watching { since_ms, heard } => {
+            Phase::Watching { since_ms, had_events } => {
                 *self.counts.restarts.entry("ended").or_default() += 1;
-                if heard || moment.now_ms >= since_ms.saturating_add(LASTED_MS) {
-                    self.did_well();
+                if had_events || moment.now_ms >= since_ms.saturating_add(HEALTHY_WATCH_MS) {
+                    self.reset_backoff();
                     self.watch(moment);
                 } else {
-                    self.wait(moment, Then::Watch, 0);
+                    self.wait(moment, Resume::Watch, 0);
                 }
-                self.consider(moment);
+                self.serve_tickets(moment);
             }
-            Phase::Listing { .. } => self.failed(moment, Failure::new(Class::Broken, "the list ended before its end")),
+            Phase::Listing { .. } => {
+                self.failed(moment, Failure::new(FailureKind::Broken, "the list ended before its end"))
+            }
             Phase::Waiting { .. } => {}
         }
     }
@@ -379,86 +382,88 @@ impl<T: Watched> KindWatch<T> {
     pub fn failed(&mut self, moment: Moment, failure: Failure) {
         *self.counts.restarts.entry(failure.class.as_str()).or_default() += 1;
         match failure.class {
-            Class::Unreachable => self.away = true,
-            _ => self.answered(),
+            FailureKind::Unreachable => self.unreachable = true,
+            _ => self.mark_reachable(),
         }
         match self.phase {
             Phase::Listing { streaming } => self.list_failed(moment, failure, streaming),
             Phase::Watching { since_ms, .. } => {
-                if moment.now_ms >= since_ms.saturating_add(LASTED_MS) {
-                    self.did_well();
+                if moment.now_ms >= since_ms.saturating_add(HEALTHY_WATCH_MS) {
+                    self.reset_backoff();
                 }
                 self.watch_failed(moment, failure);
             }
             Phase::Waiting { .. } => {}
         }
-        self.consider(moment);
+        self.serve_tickets(moment);
     }
 
     fn list_failed(&mut self, moment: Moment, failure: Failure, streaming: bool) {
-        self.store.begin_list();
+        self.cache.begin_list();
         match failure.class {
             // Of a version that is not served another one may be.
-            Class::NotServed if self.served + 1 < self.kind.versions.len() => {
+            FailureKind::NotServed if self.served + 1 < self.kind.versions.len() => {
                 self.served += 1;
                 return self.list(moment);
             }
-            Class::NotServed => {
+            FailureKind::NotServed => {
                 self.served = 0;
                 if self.kind.is_optional() {
                     return self.absent(moment);
                 }
             }
-            Class::Refused(400 | 405 | 406 | 415 | 422) if streaming => {
+            FailureKind::Refused(400 | 405 | 406 | 415 | 422) if streaming => {
                 self.streaming = Streaming::Never;
                 return self.list(moment);
             }
-            Class::Refused(_) | Class::Broken | Class::Silent if streaming => self.streaming = Streaming::NotNow,
+            FailureKind::Refused(_) | FailureKind::Broken | FailureKind::TimedOut if streaming => {
+                self.streaming = Streaming::NotNow
+            }
             _ => {}
         }
         let at_least = failure.retry_after_ms;
-        self.trouble = Some(failure);
-        self.wait(moment, Then::List, at_least);
+        self.last_error = Some(failure);
+        self.wait(moment, Resume::List, at_least);
     }
 
     fn watch_failed(&mut self, moment: Moment, failure: Failure) {
-        let answered = matches!(failure.class, Class::Refused(_));
-        self.refusals = if answered { self.refusals + 1 } else { 0 };
+        let refused = matches!(failure.class, FailureKind::Refused(_));
+        self.refusals = if refused { self.refusals + 1 } else { 0 };
         let then = match failure.class {
-            Class::Expired | Class::NotServed => Then::List,
-            _ if self.refusals >= REFUSALS => Then::List,
-            _ => Then::Watch,
+            FailureKind::Expired | FailureKind::NotServed => Resume::List,
+            _ if self.refusals >= MAX_REFUSALS => Resume::List,
+            _ => Resume::Watch,
         };
-        if failure.class == Class::NotServed {
+        if failure.class == FailureKind::NotServed {
             self.served = 0;
         }
         let at_least = failure.retry_after_ms;
         // Once, so that a server whose lists are too old for its own watches is not asked without a pause.
-        if then == Then::List && at_least == 0 && !std::mem::replace(&mut self.relisted, true) {
+        if then == Resume::List && at_least == 0 && !std::mem::replace(&mut self.relisted, true) {
             return self.list(moment);
         }
-        self.trouble = Some(failure);
+        self.last_error = Some(failure);
         self.wait(moment, then, at_least);
     }
 
     /// The server serves no version of the kind: there are no objects of it.
     fn absent(&mut self, moment: Moment) {
         self.failures = 0;
-        let news = !self.listed || !self.store.is_empty() || self.list_answers > self.agreed;
-        if news {
-            let changes = self.store.end_list(&Version::default());
-            self.arrived(moment, changes, true);
+        let changed = !self.listed || !self.cache.is_empty() || self.list_ticket > self.synced_ticket;
+        if changed {
+            let changes = self.cache.end_list(&Version::default());
+            self.emit_list(moment, changes, true);
         }
-        self.trouble = None;
+        self.last_error = None;
         self.wanted = None;
-        let until_ms = moment.now_ms.saturating_add(moment.spread(self.pace.absent_ms));
-        self.phase = Phase::Waiting { until_ms, then: Then::List, absent: true };
+        let until_ms = moment.now_ms.saturating_add(moment.jittered(self.timing.absent_retry_ms));
+        self.phase = Phase::Waiting { until_ms, then: Resume::List, absent: true };
     }
 
-    fn go(&mut self, moment: Moment, then: Then) {
+    fn resume(&mut self, moment: Moment, then: Resume) {
         match then {
-            Then::List => self.list(moment),
-            Then::Watch => self.watch(moment),
+            Resume::List => self.list(moment),
+            Resume::Watch => self.watch(moment),
         }
     }
 
@@ -468,21 +473,21 @@ impl<T: Watched> KindWatch<T> {
         if let Phase::Waiting { until_ms, then, .. } = self.phase
             && until_ms <= moment.now_ms
         {
-            self.go(moment, then);
+            self.resume(moment, then);
         }
-        if let Some(looking) = &mut self.looking {
-            if due(looking.deadline_ms) {
+        if let Some(verification) = &mut self.verification {
+            if due(verification.deadline_ms) {
                 *self.counts.restarts.entry("differs").or_default() += 1;
                 self.list(moment);
-            } else if due(looking.again_ms) {
+            } else if due(verification.retry_at_ms) {
                 self.last_id += 1;
-                looking.again_ms = None;
-                looking.page = Some((self.last_id, None));
+                verification.retry_at_ms = None;
+                verification.page = Some((self.last_id, None));
             }
-        } else if self.is_watching() && self.compare_at_ms <= moment.now_ms {
-            self.begin_looking();
+        } else if self.is_watching() && self.verify_at_ms <= moment.now_ms {
+            self.begin_verification();
         }
-        self.consider(moment);
+        self.serve_tickets(moment);
     }
 }
 
