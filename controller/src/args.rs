@@ -81,17 +81,17 @@ pub struct Args {
 
 const EXAMPLES: &str = "\
 Examples:
-  One of three replicas in a pod, whose service account has the documented rights; agents are pods of a ProxyFleet:
+  In a pod, with agents that authenticate by ServiceAccount token:
     scalws-controller --source cluster --ca-secret scalws/ca --ca-configmap scalws/ca-bundle \\
       --agent-auth pod-token --advertise $POD_IP --state /var/lib/scalws --socket /run/scalws/controller.sock
 
-  The same from outside, on a machine of its own, with other times:
+  Outside the cluster, with join tokens and faster failover:
     scalws-controller --source cluster --kubeconfig ~/.kube/config --ca-dir ./ca --listen 192.0.2.1 \\
       --lease-duration 6s --renew-deadline 4s --retry-period 1s --state ./state --socket ./controller.sock";
 
 /// How replicas share the work: who proves agents, where they listen, and which of them leads.
 #[derive(Clone, Debug, clap::Args)]
-#[command(next_help_heading = "As one of several replicas")]
+#[command(next_help_heading = "Agent authentication and leader election")]
 pub struct ReplicaArgs {
     /// The folder with the authority that all replicas share: ca.crt and ca.key (`scalwsctl ca init DIR` makes one). Agents
     /// enroll with join tokens that it signs (`scalwsctl join-token`).

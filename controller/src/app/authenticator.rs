@@ -31,7 +31,7 @@ impl enroll::Authenticator for Authenticator {
     async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         if self.last_sync.as_ref().is_some_and(|last_sync| !last_sync.may_sign()) {
             // What is wrong with the Secret is said by who looks at it.
-            tracing::debug!("an enrollment was refused: another authority may sign by now");
+            tracing::debug!("rejected an enrollment because the cached CA may be stale");
             self.enrollments.count("ca_stale");
             return None;
         }
@@ -54,7 +54,7 @@ impl enroll::Authenticator for JoinTokenAuthenticator {
         let agent = match JoinKey::of(&self.ca.load()).verify(&token, now) {
             Ok(agent) => Some(agent),
             Err(error) => {
-                tracing::warn!(%error, repeats = true, "a join token was refused");
+                tracing::warn!(%error, repeats = true, "rejected a join token");
                 None
             }
         };
@@ -88,7 +88,7 @@ mod tests {
             let authenticator =
                 Authenticator { method, last_sync: Some(Arc::new(last_sync)), enrollments: enrollments.clone() };
             let authenticated = authenticator.authenticate(token.clone()).await;
-            assert_eq!(authenticated, enrolled.then(|| agent.clone()), "{hours} h after the last look at the Secret");
+            assert_eq!(authenticated, enrolled.then(|| agent.clone()), "{hours} h after the last read of the Secret");
         }
     }
 }

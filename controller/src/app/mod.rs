@@ -21,7 +21,7 @@ pub fn run(args: &Args) -> ExitCode {
     match start(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!(error = %format_args!("{error:#}"), "the controller cannot go on");
+            tracing::error!(error = %format_args!("{error:#}"), "controller failed");
             ExitCode::FAILURE
         }
     }
@@ -32,12 +32,12 @@ pub fn run(args: &Args) -> ExitCode {
 const DEFAULT_LOG_FILTER: &str = "info,kube_client::client::builder=off";
 
 fn start(args: &Args) -> anyhow::Result<()> {
-    process::hardening::disable_core_dumps().context("core dumps cannot be forbidden")?;
+    process::hardening::disable_core_dumps().context("failed to disable core dumps")?;
     if args.http == args.https {
-        bail!("--http and --https are both {}; a proxy needs a port for each", args.http);
+        bail!("--http and --https are both {}; use different ports", args.http);
     }
     if let (SourceKind::Cluster, Some(directory)) = (args.source, &args.manifests) {
-        bail!("--manifests {} is not read with --source cluster; give one of them", directory.display());
+        bail!("--manifests {} conflicts with --source cluster", directory.display());
     }
     if args.supervised {
         process::hardening::signal_on_parent_exit(process::hardening::Signal::TERM)
@@ -45,8 +45,7 @@ fn start(args: &Args) -> anyhow::Result<()> {
     }
     if args.replica.ca_dir.is_none() && args.replica.ca_secret.is_none() {
         bail!(
-            "nothing proves who an agent is: give --ca-dir DIR (`scalwsctl ca init DIR` makes one) or in a cluster \
-             --ca-secret NAMESPACE/NAME, or let `scalwsctl up` start the controller for a folder of manifests"
+            "no CA is configured: pass --ca-secret NAMESPACE/NAME or --ca-dir DIR (see `scalwsctl ca init`), or use `scalwsctl up`"
         );
     }
     startup::run(args)

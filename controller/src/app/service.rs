@@ -63,13 +63,14 @@ impl Service {
         let run = args.socket.parent().unwrap_or(&args.socket);
         let saved_counts = SavedCounts::new(&args.state, run);
         let (worker, handle) = Worker::new(source, settings, saved_counts.clone(), args.allow_empty, publisher.clone())
-            .context("no descriptor for the pipeline")?;
+            .context("failed to start the pipeline")?;
         let (worker_ended, worker_end) = oneshot::channel();
         std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
             // Nobody listens when the process is ending already.
             let _ = worker_ended.send(worker.run());
         })?;
-        let socket = admin::bind(&args.socket).with_context(|| format!("the socket {}", args.socket.display()))?;
+        let socket =
+            admin::bind(&args.socket).with_context(|| format!("failed to listen on {}", args.socket.display()))?;
         let probes = listen("--metrics-listen", args.metrics_listen).await?;
         if let Some(listener) = &probes {
             tracing::info!(address = %listener.local_addr()?, "serving health and metrics");
@@ -146,23 +147,23 @@ impl Service {
         let why = tokio::select! {
             reason = shutdown => Ok(reason),
             end = worker_end => match end {
-                Ok(Ok(())) => Ok("the pipeline ended"),
-                Ok(Err(error)) => Err(anyhow!(error).context("the pipeline")),
-                Err(_) => Err(anyhow!("the pipeline broke")),
+                Ok(Ok(())) => Ok("the pipeline exited"),
+                Ok(Err(error)) => Err(anyhow!(error).context("the pipeline failed")),
+                Err(_) => Err(anyhow!("the pipeline panicked")),
             },
-            end = enrollment => Err(end.err().map_or_else(|| anyhow!("enrollment ended"), anyhow::Error::from)),
-            end = push => Err(end.err().map_or_else(|| anyhow!("the push ended"), anyhow::Error::from)),
-            () = admin::serve(socket, api) => Err(anyhow!("the local API ended")),
+            end = enrollment => Err(end.err().map_or_else(|| anyhow!("the enrollment server exited"), anyhow::Error::from)),
+            end = push => Err(end.err().map_or_else(|| anyhow!("the push server exited"), anyhow::Error::from)),
+            () = admin::serve(socket, api) => Err(anyhow!("the admin server exited")),
             never = publisher.report.check_health_periodically() => match never {},
-            Some(()) = status_server => Err(anyhow!("the listener for the status ended")),
-            Some(()) = probe_server => Err(anyhow!("the listener for probes ended")),
-            () = statuses => Err(anyhow!("the status writer ended")),
+            Some(()) = status_server => Err(anyhow!("the status server exited")),
+            Some(()) = probe_server => Err(anyhow!("the metrics server exited")),
+            () = statuses => Err(anyhow!("the status writer exited")),
             error = server_certificate::renew(&ca, &enroll_tls, &push_tls, &metrics.server_expiry) => Err(error),
         };
         stop.cancel();
         // A file that is left behind is replaced at the next start.
         let _ = std::fs::remove_file(&args.socket);
-        tracing::info!(reason = why?, "controller stops");
+        tracing::info!(reason = why?, "controller stopping");
         Ok(())
     }
 }
@@ -170,7 +171,7 @@ impl Service {
 /// Listens where a flag says, if it is given.
 async fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {
     let Some(address) = address else { return Ok(None) };
-    TcpListener::bind(address).await.map(Some).with_context(|| format!("{flag} {address}: cannot listen there"))
+    TcpListener::bind(address).await.map(Some).with_context(|| format!("{flag} {address}: failed to listen"))
 }
 
 async fn open_source(args: &Args, states: &Arc<WatchStates>) -> anyhow::Result<Source> {

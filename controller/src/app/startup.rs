@@ -36,7 +36,10 @@ const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs until a signal or a fault.
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("no runtime")?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .context("failed to start the async runtime")?;
     let result = runtime.block_on(serve(args, &args.replica));
     // A pending read of standard input cannot be cancelled.
     runtime.shutdown_background();
@@ -48,7 +51,7 @@ fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
     match &replica.advertise {
         Some(address) => Ok(address.clone()),
         None if replica.listen.is_unspecified() => {
-            bail!("--listen {} is no address that agents can reach: give theirs with --advertise", replica.listen)
+            bail!("--listen {} is a wildcard address; set --advertise to the address that agents use", replica.listen)
         }
         None => Ok(replica.listen.to_string()),
     }
@@ -63,16 +66,16 @@ async fn load_ca(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcS
         let ca_sync = CaSync::open(args.api_server.client().await?, settings).await?;
         return Ok((ca_sync.ca(), Some(ca_sync)));
     }
-    let directory = directory.as_deref().context("no authority")?;
+    let directory = directory.as_deref().context("no CA is configured")?;
     let ca = ca_dir::read(directory).with_context(|| {
-        format!("--ca-dir {0}: no authority can be read; `scalwsctl ca init {0}` makes one", directory.display())
+        format!("failed to read the CA (create one with `scalwsctl ca init {}`)", directory.display())
     })?;
     Ok((Arc::new(ArcSwap::from_pointee(ca.with_lifetime(lifetimes.certificate))), None))
 }
 
 async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
-    let mut terminate = signal(SignalKind::terminate()).context("signals")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("signals")?;
+    let mut terminate = signal(SignalKind::terminate()).context("failed to install a signal handler")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("failed to install a signal handler")?;
     let (ca, ca_sync) = load_ca(args, replica).await?;
     let identity = identity();
     let election = replica.leader_elect.then(|| election_settings(replica, &identity)).transpose()?;
@@ -88,8 +91,8 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let stop = async move {
         let (mut stdin, mut sink) = (tokio::io::stdin(), tokio::io::sink());
         tokio::select! {
-            _ = terminate.recv() => "asked to stop",
-            _ = interrupt.recv() => "interrupted",
+            _ = terminate.recv() => "SIGTERM",
+            _ = interrupt.recv() => "SIGINT",
             _ = tokio::io::copy(&mut stdin, &mut sink), if args.supervised => "the supervisor exited",
         }
     };
@@ -202,8 +205,8 @@ async fn campaign<S: Future<Output = &'static str>>(
     let shutdown = async move {
         let why = tokio::select! {
             why = stop => why,
-            () = roles => "the pipeline ended",
-            () = agents => "the fleets ended",
+            () = roles => "the pipeline exited",
+            () = agents => "the agent monitor exited",
         };
         hand_over(&release, election, &own_role, &report).await;
         why
@@ -213,7 +216,7 @@ async fn campaign<S: Future<Output = &'static str>>(
 
 async fn bind(address: IpAddr, port: u16) -> anyhow::Result<TcpListener> {
     let address = SocketAddr::new(address, port);
-    TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))
+    TcpListener::bind(address).await.with_context(|| format!("failed to listen on {address}"))
 }
 
 /// Stops to act, gives the Lease back, and sends agents to the others.
@@ -228,7 +231,7 @@ async fn hand_over(
     report.set_role(Role::Standby);
     release.cancel();
     if tokio::time::timeout(RELEASE_TIMEOUT, election).await.is_err() {
-        tracing::warn!("the Lease could not be given back; another replica takes it when its duration is over");
+        tracing::warn!("failed to release the Lease; another replica will acquire it when it expires");
     }
     role.send_replace(Role::NotLeader { leader_address: None, retry_ms: 0 });
     let mut changes = report.subscribe();

@@ -22,19 +22,19 @@ const NODE_NAME: &str = "authentication.kubernetes.io/node-name";
 
 /// Why a token proves nobody. The words are fixed, and the caller hears none of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "the message says it")]
+#[allow(missing_docs, reason = "the error messages document the variants")]
 pub enum Rejection {
-    #[error("the API server does not know the token, or it has expired")]
+    #[error("the token is invalid or expired")]
     NotAuthenticated,
     #[error("the token is not for the audience {AUDIENCE}")]
     Audience,
-    #[error("the token is not of a service account")]
+    #[error("the token is not a ServiceAccount token")]
     NotServiceAccount,
     #[error("the token is not bound to a pod")]
     NotPodBound,
-    #[error("there is no pod of this name and UID")]
+    #[error("no pod has this name and UID")]
     NoPod,
-    #[error("the pod has ended or is ending")]
+    #[error("the pod is terminating or has terminated")]
     PodEnded,
     #[error("the pod runs as another service account")]
     OtherServiceAccount,
@@ -48,9 +48,9 @@ pub enum Rejection {
     Ambiguous,
     #[error("no IngressClass or GatewayClass names the fleet in its parameters")]
     NoConsent,
-    #[error("too many tokens were presented; this one was not looked at")]
+    #[error("TokenReview rate limit exceeded")]
     Throttled,
-    #[error("the API server gave no usable answer in time")]
+    #[error("the API server is unavailable")]
     Unavailable,
 }
 

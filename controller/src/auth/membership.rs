@@ -58,7 +58,7 @@ mod tests {
         let membership = Membership::new(sender.subscribe(), Arc::clone(&pod_index));
         let agent = AgentIdentity::new(FleetId::new("proxies", "edge"), "edge-1", "u-1").expect("a valid name");
         let agent = agent.of_workload("Deployment/edge");
-        assert!(!membership.is_member(&agent, now), "nobody has seen its pod");
+        assert!(!membership.is_member(&agent, now), "its pod is unknown");
         pod_index.listed("proxies", [("u-1".to_owned(), None)], now);
         assert!(membership.is_member(&agent, now));
         sender.send_replace(of(workload.clone(), false));

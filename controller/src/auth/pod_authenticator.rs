@@ -73,7 +73,7 @@ impl PodAuthenticator {
         let agent = self.agent(&bound).await;
         if let Err(rejection) = &agent {
             let BoundToken { namespace, service_account, pod, uid, .. } = &bound;
-            tracing::warn!(namespace, service_account, pod, uid, reason = %rejection, repeats = true, "a pod's enrollment was refused");
+            tracing::warn!(namespace, service_account, pod, uid, reason = %rejection, repeats = true, "rejected a pod's enrollment");
         }
         agent
     }
@@ -125,7 +125,7 @@ impl PodAuthenticator {
 
 fn unavailable(error: kube::Error) -> Rejection {
     // It names requests and statuses; tokens are only in bodies of requests.
-    tracing::warn!(%error, repeats = true, "a token could not be checked");
+    tracing::warn!(%error, repeats = true, "failed to verify a token");
     Rejection::Unavailable
 }
 
@@ -140,7 +140,7 @@ impl enroll::Authenticator for PodAuthenticator {
             }
             Err(rejection) => {
                 self.enrollments.count(rejection.label());
-                tracing::debug!(reason = %rejection, "a token was refused");
+                tracing::debug!(reason = %rejection, "rejected a token");
                 None
             }
         }
@@ -213,11 +213,7 @@ mod tests {
             (0..1_000).filter(|n| limiter.admit(&token(*n), known.clone(), later).is_ok()).count()
         };
         let all = [passed(None), passed(of("tenant")), passed(of("proxies"))];
-        assert_eq!(
-            all,
-            [40, 200, 200],
-            "neither strangers nor the pods of one namespace take anything from the others"
-        );
+        assert_eq!(all, [40, 200, 200], "unknown pods and each namespace have separate limits");
         assert_eq!(limiter.admit(&token(0), of("proxies"), later), Err(Rejection::Throttled));
         assert_eq!(limiter.admit(&token(0), of("proxies"), later + Duration::from_millis(11)), Ok(()));
     }

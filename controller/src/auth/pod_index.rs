@@ -111,17 +111,17 @@ mod tests {
 
         pod_index.mark_verified("a", "4", start);
         assert!(pod_index.contains("a", "4", start + VERIFIED_TTL / 2), "the watch may lag");
-        assert!(!pod_index.contains("a", "4", start + VERIFIED_TTL), "and not for ever");
+        assert!(!pod_index.contains("a", "4", start + VERIFIED_TTL), "the grace period expires");
         pod_index.mark_verified("a", "4", start);
         pod_index.remove("a", "4");
         assert!(!pod_index.contains("a", "4", start), "it is gone since");
         pod_index.mark_verified("a", "4", start);
         pod_index.listed("a", [("2".to_owned(), None)], start - VERIFIED_TTL / 7);
-        assert!(pod_index.contains("a", "4", start), "the list may be older than who vouched");
+        assert!(pod_index.contains("a", "4", start), "the list may be older than the enrollment");
         pod_index.listed("b", [], start + VERIFIED_TTL / 7);
         assert!(pod_index.contains("a", "4", start), "a list of another namespace says nothing of it");
         pod_index.listed("a", [("2".to_owned(), None)], start + VERIFIED_TTL / 7);
-        assert!(!pod_index.contains("a", "4", start), "a list that was asked for later knows better");
+        assert!(!pod_index.contains("a", "4", start), "a later list overrides the enrollment");
         pod_index.forget("a");
         assert!(!pod_index.contains("a", "2", start));
     }

@@ -47,7 +47,7 @@ impl BundlePublisher {
                 && self.published.get(namespace) != Some(&Err(error.clone()))
             {
                 let name = &self.named.name;
-                tracing::error!(config_map = %format_args!("{namespace}/{name}"), error, "new proxies there do not trust the controllers");
+                tracing::error!(config_map = %format_args!("{namespace}/{name}"), error, "failed to publish the CA bundle; new agents in this namespace cannot verify the controller");
             }
         }
         self.published = published;
@@ -67,7 +67,7 @@ impl BundlePublisher {
             // Whoever named the ConfigMap gave it to us. Elsewhere one of its name may be somebody's own.
             if !is_ours && namespace != own {
                 return Err(format!(
-                    "the ConfigMap has no label {LABEL}={MANAGER}, so it is somebody else's; delete it, and it is made anew"
+                    "the ConfigMap has no label {LABEL}={MANAGER}; delete it so that the controller can recreate it"
                 ));
             }
             if map.data.is_some_and(|data| data.get(CERTIFICATE).is_some_and(|known| known == certificates)) {
@@ -87,7 +87,7 @@ impl BundlePublisher {
         let map = ConfigMap { metadata, data, ..ConfigMap::default() };
         let by = PatchParams::apply(MANAGER).force();
         with_timeout(api.patch(name, &by, &Patch::Apply(&map))).await.map_err(with_hint)?;
-        tracing::info!(config_map = %format_args!("{namespace}/{name}"), "the trust bundle was written");
+        tracing::info!(config_map = %format_args!("{namespace}/{name}"), "published the CA bundle");
         Ok(())
     }
 }
@@ -95,7 +95,7 @@ impl BundlePublisher {
 fn with_hint(error: RequestFailed) -> String {
     match error {
         RequestFailed::Api(kube::Error::Api(status)) if status.code == 403 => format!(
-            "{}; a Role there has to let the controllers get, create and patch it, as the chart has it with controller.enabled=false",
+            "{}; add a Role that lets the controllers get, create and patch it, as the chart does with controller.enabled=false",
             status.message
         ),
         error => error.to_string(),

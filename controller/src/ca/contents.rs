@@ -25,7 +25,7 @@ const NAME: &str = "ScalWS controller";
 /// Why a Secret holds no authority.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ContentsError {
-    #[error("it has no key {0} with text in it")]
+    #[error("{0} is missing, empty or not UTF-8")]
     Missing(&'static str),
     #[error("{0} cannot be used: {1}")]
     Unusable(&'static str, CaError),

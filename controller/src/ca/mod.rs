@@ -57,8 +57,7 @@ impl Settings {
         let Lifetimes { ca, certificate } = self.lifetimes;
         if certificate * 8 > ca {
             bail!(
-                "--certificate-lifetime {certificate:?} has to be at most an eighth of --ca-lifetime {ca:?}: an \
-                 authority is replaced in half of its life, and each step of that takes as long as a certificate"
+                "--certificate-lifetime {certificate:?} must be at most an eighth of --ca-lifetime {ca:?} to leave time for CA rotation"
             );
         }
         Ok(())
@@ -112,8 +111,7 @@ impl CaSync {
             let contents = match with_timeout(api.get_opt(&name)).await.with_context(what)? {
                 Some(mut secret) => Contents::read(&mut secret).with_context(|| {
                     format!(
-                        "{}: mend the Secret; for a new authority, with which every agent enrolls anew, stop all controllers and \
-                         delete it and the ConfigMap of --ca-configmap",
+                        "{}: fix the Secret, or stop all controllers and delete it and the CA bundle ConfigMap to get a new CA and re-enroll all agents",
                         what()
                     )
                 })?,
@@ -127,7 +125,7 @@ impl CaSync {
                         Contents::generate(SystemTime::now(), settings.lifetimes.ca).with_context(what)?;
                     let secret = contents.secret(&namespace, &name);
                     match with_timeout(api.create(&PostParams::default(), &secret)).await {
-                        Ok(_) => tracing::info!(secret = %format_args!("{namespace}/{name}"), "made a new authority"),
+                        Ok(_) => tracing::info!(secret = %format_args!("{namespace}/{name}"), "created a new CA"),
                         // Another replica was first: its authority counts.
                         Err(error) if is_conflict(&error) => continue,
                         Err(error) => return Err(error).with_context(what),
@@ -140,7 +138,7 @@ impl CaSync {
             let last_sync = Arc::new(LastSync::new(SystemTime::now(), settings.lifetimes));
             return Ok(CaSync { client, settings, contents, ca, last_sync, reported: None });
         }
-        bail!("{}: it comes and goes; look who deletes it", what())
+        bail!("{}: the Secret is repeatedly created and deleted; find the client that deletes it", what())
     }
 
     /// The authority, and every later one.
@@ -168,7 +166,7 @@ impl CaSync {
             let leads = *role.borrow_and_update() == Role::Leading;
             let failure = self.sync(leads).await.err().map(|error| format!("{error:#}"));
             if let Some(error) = failure.as_ref().filter(|error| self.reported.as_ref() != Some(error)) {
-                tracing::error!(secret = ?self.settings.secret, error, "the authority stays as it was");
+                tracing::error!(secret = ?self.settings.secret, error, "failed to sync the CA Secret; keeping the current CA");
             }
             self.reported = failure;
             if let Ok(rotation_state) = self.contents.rotation_state() {
@@ -195,14 +193,14 @@ impl CaSync {
     async fn sync(&mut self, leads: bool) -> anyhow::Result<()> {
         let Named { namespace, name } = self.settings.secret.clone();
         let api: Api<Secret> = Api::namespaced(self.client.clone(), &namespace);
-        let found = with_timeout(api.get_opt(&name)).await.context("the Secret cannot be read")?;
+        let found = with_timeout(api.get_opt(&name)).await.context("get failed")?;
         // What is gone or cannot be used is replaced by nobody: who knew the authority in force still does.
         if self.last_sync.may_sign() {
             self.last_sync.touch();
         }
         match found {
             Some(mut secret) => {
-                let contents = Contents::read(&mut secret).context("the Secret holds no authority")?;
+                let contents = Contents::read(&mut secret).context("invalid contents")?;
                 self.adopt(contents)?;
                 self.last_sync.touch();
                 if leads {
@@ -213,8 +211,8 @@ impl CaSync {
             None if leads => {
                 let made =
                     with_timeout(api.create(&PostParams::default(), &self.contents.secret(&namespace, &name))).await;
-                made.context("the Secret is gone and cannot be made again")?;
-                tracing::warn!(secret = ?self.settings.secret, "the Secret was gone; made it again with the authority in force");
+                made.context("it was deleted, and create failed")?;
+                tracing::warn!(secret = ?self.settings.secret, "recreated the deleted CA Secret from the active CA");
             }
             None => {}
         }
@@ -229,8 +227,8 @@ impl CaSync {
         // The resourceVersion is still the one that was read: somebody else's write in between makes it a conflict.
         with_timeout(api.replace(&self.settings.secret.name, &PostParams::default(), &secret))
             .await
-            .context("the Secret cannot be written")?;
-        tracing::info!(secret = ?self.settings.secret, ?step, "the authority is being replaced");
+            .context("update failed")?;
+        tracing::info!(secret = ?self.settings.secret, ?step, "advanced the CA rotation");
         self.adopt(after)
     }
 
@@ -255,7 +253,7 @@ async fn bundle_exists(client: &Client, settings: &Settings) -> bool {
 /// Why a request had no usable answer.
 #[derive(Debug, thiserror::Error)]
 enum RequestFailed {
-    #[error("the API server did not answer within {TIMEOUT:?}")]
+    #[error("the API server did not respond within {TIMEOUT:?}")]
     TimedOut,
     #[error(transparent)]
     Api(#[from] kube::Error),

@@ -194,7 +194,7 @@ mod tests {
                     }
                     Step::Drop => bundle.truncate(1),
                 }
-                prop_assert!(now < bundle[0] + 10_000, "the authority ended");
+                prop_assert!(now < bundle[0] + 10_000, "the CA expired");
             }
             prop_assert!(rotations > 0 || now < 7_000, "no rotation within {now} s");
         }

@@ -47,9 +47,9 @@ pub(crate) async fn renew(
                 enroll_tls.store(enroll.load_full());
                 push_tls.store(push.load_full());
                 (made, by) = (now, present);
-                tracing::info!("the controller's certificate was renewed");
+                tracing::info!("renewed the serving certificate");
             }
-            Err(error) => return error.context("the controller's certificate"),
+            Err(error) => return error.context("failed to renew the serving certificate"),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::atomic_file::replace;
 pub enum EpochError {
     /// The file is not one number.
     #[error(
-        "{path} does not hold a number; write the highest epoch that any proxy has seen into it, or remove it if no proxy runs"
+        "{path} does not contain a number; write the highest epoch that any proxy has seen into it, or remove it if no proxy runs"
     )]
     Corrupt {
         /// The file.
@@ -31,7 +31,7 @@ pub enum EpochError {
         source: io::Error,
     },
     /// The counter is at its end.
-    #[error("{path}: the epoch cannot grow any more")]
+    #[error("{path}: the epoch would overflow")]
     Exhausted {
         /// The file.
         path: PathBuf,

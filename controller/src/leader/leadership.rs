@@ -97,7 +97,7 @@ pub async fn apply_election(
         if let Some(epoch) = transition.epoch.filter(|_| transition.verify) {
             tokio::select! {
                 caught_up = worker.rescan() => match caught_up {
-                    Ok(_) => tracing::info!(epoch, "the view is as new as the source; serving"),
+                    Ok(_) => tracing::info!(epoch, "cache verified; serving agents"),
                     Err(Stopped) => return,
                 },
                 changed = state.changed() => match changed {
@@ -144,7 +144,7 @@ pub async fn step_down_without_agents(
         tokio::select! {
             () = async { tokio::time::sleep_until(until.unwrap_or_else(Instant::now)).await }, if until.is_some() => {
                 had_agents = false;
-                tracing::warn!("every agent is gone; another replica may reach them");
+                tracing::warn!("all agents disconnected; stepping down as leader");
                 step_down.notify_one();
             }
             // An error is a process that ends.
@@ -189,7 +189,7 @@ mod tests {
         comes(&names[0]).await;
         let ended = FleetDelta { ended: true, ..FleetDelta::default() };
         publisher.publish(Delta { fleets: [(names[0].clone(), ended)].into(), ..Delta::default() });
-        assert!(!stepped_down().await, "nobody else would have more agents");
+        assert!(!stepped_down().await, "another leader would have no agents either");
 
         comes(&names[1]).await;
         publisher.report.record(

@@ -42,25 +42,25 @@ impl ApiServer {
         config.write_timeout = None;
         // Whoever asks decides when to ask again.
         config.default_retry = false;
-        Connections::new(config).context("the connection to the API server cannot be set up")
+        Connections::new(config).context("failed to create the Kubernetes client")
     }
 
     async fn config(&self) -> Result<Config> {
         let options = KubeConfigOptions { context: self.context.clone(), ..KubeConfigOptions::default() };
         if let Some(path) = &self.kubeconfig {
-            let file = || format!("the kubeconfig {}", path.display());
+            let file = || format!("failed to load the kubeconfig {}", path.display());
             let kubeconfig = Kubeconfig::read_from(path).with_context(file)?;
             return Config::from_custom_kubeconfig(kubeconfig, &options).await.with_context(file);
         }
         // A context is meant for a kubeconfig.
         if self.context.is_none() && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
-            return Config::incluster().context("the pod's service account");
+            return Config::incluster().context("failed to load the in-cluster configuration");
         }
         let config = Config::from_kubeconfig(&options).await;
         match &self.context {
-            Some(context) => config.with_context(|| format!("--context {context}, of KUBECONFIG or ~/.kube/config")),
+            Some(context) => config.with_context(|| format!("failed to load --context {context} from KUBECONFIG or ~/.kube/config")),
             None => config
-                .context("no API server: give --kubeconfig, set KUBECONFIG, or run in a pod with a service account"),
+                .context("no API server is configured: pass --kubeconfig, set KUBECONFIG, or run in a pod with a service account"),
         }
     }
 }
@@ -116,7 +116,7 @@ impl std::str::FromStr for Named {
             Some((namespace, name)) if is_name(namespace) && is_name(name) => {
                 Ok(Named { namespace: namespace.to_owned(), name: name.to_owned() })
             }
-            _ => Err("it has to be a namespace and a name with `/` between them, such as scalws/default".to_owned()),
+            _ => Err("expected namespace/name, such as scalws/default".to_owned()),
         }
     }
 }

@@ -286,7 +286,7 @@ impl Simulation {
         while self.leaders().len() != 1 {
             if self.now > end {
                 let standings: Vec<_> = self.candidates.iter().map(|c| c.elector.state().clone()).collect();
-                return Err(format!("nobody, or more than one, leads after {limit_ms} ms: {standings:?}"));
+                return Err(format!("not exactly one leader after {limit_ms} ms: {standings:?}"));
             }
             self.turn(20);
         }
@@ -397,7 +397,7 @@ fn a_partitioned_leader_becomes_unsure_and_resumes_its_epoch_if_not_replaced() {
     run(&mut simulation, DEADLINE + RETRY + 100);
     assert_eq!(*simulation.candidates[0].elector.state(), ElectionState::Unsure);
     run(&mut simulation, 60_000);
-    assert_eq!(simulation.candidates[0].epoch(), Some(epoch), "nobody else wrote, so nothing changed");
+    assert_eq!(simulation.candidates[0].epoch(), Some(epoch), "no other candidate wrote");
 }
 
 #[test]
@@ -437,7 +437,7 @@ fn a_leader_that_steps_down_is_followed_by_another_and_leads_again_only_when_the
     let left = 1 - old;
     simulation.step(left, Input::StepDown);
     run(&mut simulation, LEASE + 2_000);
-    assert_eq!(simulation.leaders(), [left], "nobody else took it");
+    assert_eq!(simulation.leaders(), [left], "no other candidate took it");
 }
 
 #[test]
@@ -495,7 +495,7 @@ fn an_implausible_epoch_is_ignored_and_interrupts_leadership_at_most_once() {
                 "{written} written, known {known}"
             );
             run(&mut simulation, 5 * LEASE);
-            assert_eq!(simulation.led.len(), before + 1, "epoch {written} goes on to be written: {:?}", simulation.led);
+            assert_eq!(simulation.led.len(), before + 1, "epoch {written} is still written: {:?}", simulation.led);
             assert_eq!(simulation.leaders().len(), 1);
         }
     }

@@ -1,7 +1,7 @@
 //! Several controllers as processes, at one Lease of an API server in memory: one leads, another takes over, and a graceful end
 //! hands over.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop where it is")]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;
 use std::path::PathBuf;
@@ -209,10 +209,10 @@ async fn a_leader_pauses_during_an_api_server_outage_and_then_resumes() {
     let epoch = fixture.epoch().await;
     fixture.api.stop().await;
     until("it leads no more", &[&only], || async { !only.leads().await }).await;
-    assert!(only.stderr().contains("the Lease could not be renewed in time"), "{}", only.stderr());
+    assert!(only.stderr().contains("failed to renew the Lease in time"), "{}", only.stderr());
     fixture.api.start_again().await.unwrap();
     until("it leads again", &[&only], || only.leads()).await;
-    assert_eq!(fixture.epoch().await, epoch, "nobody else led, so the epoch is the same");
+    assert_eq!(fixture.epoch().await, epoch, "no other replica led, so the epoch is the same");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -224,7 +224,7 @@ async fn settings_that_cannot_work_end_the_process_with_the_reason() {
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     let text = stderr_with(&["--renew-deadline", "15s"]);
-    assert!(text.contains("--renew-deadline has to be shorter"), "{text}");
+    assert!(text.contains("--renew-deadline must be shorter"), "{text}");
     let text = stderr_with(&["--lease", "no-namespace"]);
     assert!(text.contains("--lease") && text.contains("namespace"), "{text}");
     let mut command = fixture.command("unreachable");

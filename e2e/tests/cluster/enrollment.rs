@@ -556,8 +556,7 @@ fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
     let key = plane.kubectl(&get)?;
     plane.kubectl(&[&["patch"], &secret[..], &["--patch", r#"{"data": {"ca.key": "Tk8gS0VZ"}}"#]].concat())?;
     fixture.pod.until(TIMEOUT, "it is said that the Secret cannot be used", || {
-        Ok(fixture.pod.log().contains("the Secret holds no authority")
-            && second.log().contains("ca.key cannot be used"))
+        Ok(fixture.pod.log().contains("invalid contents") && second.log().contains("ca.key cannot be used"))
     })?;
     fixture.enroll_at(ENROLL, &first, &token)?.context("a Secret that cannot be used took the authority away")?;
     plane

@@ -87,7 +87,7 @@ fn documented_rbac_suffices(fixture: &Fixture) -> Result<()> {
         fixture.until_known(TIMEOUT, &name, true)?;
     }
     fixture.pod.until(TIMEOUT, "it leads", || Ok(fixture.pod.metric("scalws_controller_leader", "")? == 1.0))?;
-    ensure!(!fixture.pod.log().contains("the kind is not followed"), "{}", fixture.pod.log());
+    ensure!(!fixture.pod.log().contains("watch failed; keeping the cached objects"), "{}", fixture.pod.log());
     fixture.log_step("ready and leading with the documented rights");
     Ok(())
 }
@@ -99,7 +99,7 @@ fn recovers_from_revoked_rbac(fixture: &Fixture) -> Result<()> {
     fixture.plane.apply(&fewer)?;
     // RBAC applies only to new watches.
     fixture.cut();
-    let message = "Secret is not followed; what was known stays in force: HTTP 403";
+    let message = "Secret is not watched; using cached objects: HTTP 403";
     fixture.pod.until(TIMEOUT, "the refusal is told", || {
         let (status, text) = fixture.pod.readyz()?;
         ensure!(status == 200, "it has what it needs to serve, and is not ready: {text}");
@@ -115,7 +115,7 @@ fn recovers_from_revoked_rbac(fixture: &Fixture) -> Result<()> {
         fixture.pod.readyz()
     );
     let log = fixture.pod.log();
-    let named = ["the kind is not followed", "\"Secret\"", "HTTP 403"];
+    let named = ["watch failed; keeping the cached objects", "\"Secret\"", "HTTP 403"];
     let line = log.lines().find(|line| named.iter().all(|part| line.contains(part)));
     ensure!(line.is_some(), "the log does not name the kind and the reason\n{log}");
     let hidden = fixture.put("Secret", "hidden")?;
@@ -166,7 +166,7 @@ fn api_server_goes_away_and_comes_back(fixture: &Fixture) -> Result<()> {
     fixture.pod.until(TIMEOUT, "it is told that nothing is followed", || {
         let (status, text) = fixture.pod.readyz()?;
         ensure!(status == 200, "it is not ready without an API server: {text}");
-        Ok(text.contains("Ingress is not followed; what was known stays in force: ") && waiting()? >= 8.0)
+        Ok(text.contains("Ingress is not watched; using cached objects: ") && waiting()? >= 8.0)
     })?;
     // sleep: the duration of the outage.
     std::thread::sleep(AWAY.saturating_sub(gone.elapsed()));
@@ -179,7 +179,7 @@ fn api_server_goes_away_and_comes_back(fixture: &Fixture) -> Result<()> {
     fixture.plane.wait_ready()?;
     let meanwhile = fixture.put("ConfigMap", "meanwhile")?;
     let time = fixture.pod.until(BACK, "everything is followed again", || {
-        Ok(fixture.pod.readyz().is_ok_and(|(status, text)| status == 200 && !text.contains("is not followed")))
+        Ok(fixture.pod.readyz().is_ok_and(|(status, text)| status == 200 && !text.contains("is not watched")))
     })?;
     fixture.until_known(BACK, &meanwhile, true)?;
     fixture.log_step(&format!(

@@ -292,8 +292,8 @@ fn is_logged_and_written_once(leader: &Pod) -> Result<()> {
     let log = leader.log();
     let lines =
         |message: &str, place: &str| log.lines().filter(|line| line.contains(message) && line.contains(place)).count();
-    let printed = lines("new proxies there do not trust", "tenant/scalws-ca-bundle");
-    let written = lines("the trust bundle was written", "proxies/scalws-ca-bundle");
+    let printed = lines("failed to publish the CA bundle", "tenant/scalws-ca-bundle");
+    let written = lines("published the CA bundle", "proxies/scalws-ca-bundle");
     ensure!(printed == 1 && written <= 3, "said {printed} times, written {written} times\n{}", last(&log));
     Ok(())
 }

@@ -161,11 +161,7 @@ fn a_workload_needs_exactly_one_fleet_that_a_class_references() {
     assert_eq!(of("proxies", WorkloadKind::DaemonSet, "edge"), Err(Rejection::NotDeclared), "of another kind");
     assert_eq!(of("proxies", deployment, "other"), Err(Rejection::NotDeclared));
     assert_eq!(of("elsewhere", deployment, "edge"), Err(Rejection::NotDeclared), "in another namespace");
-    assert_eq!(
-        of("tenant", deployment, "edge"),
-        Err(Rejection::NoConsent),
-        "whoever may make a ProxyFleet gets nothing by it"
-    );
+    assert_eq!(of("tenant", deployment, "edge"), Err(Rejection::NoConsent), "a ProxyFleet alone grants nothing");
     assert_eq!(of("proxies", deployment, "inner"), Err(Rejection::NoConsent));
     assert_eq!(of("proxies", deployment, "twin"), Err(Rejection::Ambiguous));
 }

@@ -109,7 +109,7 @@ impl Lease {
         let text = self.last.as_ref().and_then(|lease| lease.annotations().get(EPOCH));
         let text = text.filter(|text| text.parse::<u64>().is_err()).cloned();
         if text.is_some() && text != self.invalid_epoch {
-            tracing::error!(lease = ?self, epoch = text, annotation = EPOCH, repeats = true, "the epoch on the Lease is no number; it counts as none");
+            tracing::error!(lease = ?self, epoch = text, annotation = EPOCH, repeats = true, "ignoring a non-numeric epoch on the Lease");
         }
         self.invalid_epoch = text;
     }
@@ -119,17 +119,17 @@ impl Lease {
         let why = match response {
             Ok(Ok(value)) => {
                 if std::mem::take(&mut self.failing) {
-                    tracing::info!(lease = ?self, "the Lease can be reached again");
+                    tracing::info!(lease = ?self, "the Lease is accessible again");
                 }
                 return Ok(value);
             }
             Ok(Err(kube::Error::Api(status))) if matches!(status.code, 404 | 409) => return Err(Some(status.code)),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {:?}", self.timeout),
+            Err(_) => format!("no response within {:?}", self.timeout),
         };
         // Once, not at each attempt.
         if !std::mem::replace(&mut self.failing, true) {
-            tracing::warn!(lease = ?self, error = why, "the Lease cannot be reached");
+            tracing::warn!(lease = ?self, error = why, "failed to access the Lease");
         }
         Err(None)
     }

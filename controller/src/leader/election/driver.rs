@@ -101,7 +101,7 @@ fn log_state(state: &ElectionState, holder: Option<&str>) {
     match state {
         ElectionState::Leading { epoch } => tracing::info!(epoch, "leading"),
         ElectionState::Unsure => tracing::warn!(
-            "the Lease could not be renewed in time; nothing is published until it is, and agents keep what they run"
+            "failed to renew the Lease in time; pushes are suspended and proxies keep their configuration"
         ),
         ElectionState::Following { leader: Some(leader) } => tracing::info!(leader, holder, "following"),
         ElectionState::Following { leader: None } => tracing::info!(holder, "following; no leader is known"),

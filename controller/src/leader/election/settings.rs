@@ -19,13 +19,13 @@ pub struct Settings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
     /// The Lease holds whole seconds.
-    #[error("--lease-duration has to be whole seconds, at least 1s and at most 3600s")]
+    #[error("--lease-duration must be whole seconds between 1s and 3600s")]
     Duration,
     /// A leader would still act when another may have taken over.
-    #[error("--renew-deadline has to be shorter than --lease-duration; client-go's default is two thirds of it")]
+    #[error("--renew-deadline must be shorter than --lease-duration; client-go's default is two thirds of it")]
     Deadline,
     /// One lost request would end the lead.
-    #[error("--retry-period has to be at most half of --renew-deadline, and more than 0")]
+    #[error("--retry-period must be positive and at most half of --renew-deadline")]
     Retry,
 }
 

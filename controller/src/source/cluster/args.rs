@@ -39,7 +39,7 @@ fn namespace(text: &str) -> Result<String, String> {
     if (1..=63).contains(&text.len()) && edges && text.bytes().all(inner) {
         return Ok(text.to_owned());
     }
-    Err("it has to be the name of a namespace: at most 63 of a-z, 0-9 and -".to_owned())
+    Err("expected a namespace name: at most 63 characters from a-z, 0-9 and -".to_owned())
 }
 
 impl ClusterArgs {

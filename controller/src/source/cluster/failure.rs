@@ -19,7 +19,7 @@ pub enum FailureKind {
     Unreachable,
     /// The answer broke off or makes no sense.
     Broken,
-    /// A stream, or an answer, on which nothing came for too long.
+    /// A stream, or an answer, on which no data received for too long.
     TimedOut,
 }
 

@@ -74,15 +74,14 @@ impl WatchMetrics {
     /// Declares them.
     pub fn new(registry: &mut Registry) -> WatchMetrics {
         WatchMetrics {
-            watches: registry.add("watches", &["kind", "state"], "Watches of the API server: `listing`, `watching`, `waiting` (something failed and is tried again; what \
-                 was known stays in force) or `absent` (the kind is not served, and looked for again). None with a folder", Family::default()),
-            objects: registry.add("watch_objects", &["kind"], "Objects that the API server has, readable or not", Family::default()),
-            lists: registry.add("watch_lists", &["kind"], "Lists that were read to their end; more than one a watch means that it had to begin anew", Family::default()),
-            comparisons: registry.add("watch_comparisons", &["kind"], "Comparisons of uids and versions with the API server that found no difference", Family::default()),
-            restarts: registry.add("watch_restarts", &["kind", "reason"], "Watches and lists that ended: `ended` (properly), `expired` (410), `forbidden` (403), `not_served` (404), \
-                 `busy` (429), `refused` (any other status), `unreachable`, `broken` (cut or no sense), `silent`, `differs` \
-                 (a comparison found what no event had told)", Family::default()),
-            silence: registry.add("watch_silence_seconds", &["kind"], "Since the API server said something last, of the most silent watch of the kind", Family::default()),
+            watches: registry.add("watches", &["kind", "state"], "API server watches: `listing`, `watching`, `waiting` (backing off after a failure) or `absent` (the kind is not served)", Family::default()),
+            objects: registry.add("watch_objects", &["kind"], "Cached objects, including those that failed to parse", Family::default()),
+            lists: registry.add("watch_lists", &["kind"], "Completed lists; more than one per watch indicates a relist", Family::default()),
+            comparisons: registry.add("watch_comparisons", &["kind"], "Cache verifications against the API server that found no difference", Family::default()),
+            restarts: registry.add("watch_restarts", &["kind", "reason"], "Terminated watches and lists: `ended` (normally), `expired` (410), `forbidden` (403), `not_served` (404), \
+                 `busy` (429), `refused` (any other status), `unreachable`, `broken` (aborted or malformed), `silent` (timed out), `differs` \
+                 (verification found a missed event)", Family::default()),
+            silence: registry.add("watch_silence_seconds", &["kind"], "Longest time since a watch of this kind received data", Family::default()),
         }
     }
 

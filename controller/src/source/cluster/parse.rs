@@ -113,7 +113,7 @@ pub(super) struct TypeMeta {
 fn broken(what: &str, error: &serde_json::Error) -> Failure {
     // The place of the fault and not the text around it, which may be a Secret's.
     let place = format!("line {} column {}", error.line(), error.column());
-    Failure::new(FailureKind::Broken, format!("{what} cannot be read: {:?} at {place}", error.classify()))
+    Failure::new(FailureKind::Broken, format!("failed to parse {what}: {:?} at {place}", error.classify()))
 }
 
 fn page<T>(body: &[u8], one: impl Fn(&RawValue) -> Result<T, Failure>) -> Result<Page<T>, Failure> {
@@ -199,7 +199,7 @@ impl Decode for Object {
         let Value::Object(mut fields) =
             Trimmed::Object.deserialize(&mut json).map_err(|error| broken("an object", &error))?
         else {
-            return Err(Failure::new(FailureKind::Broken, "an object that is none"));
+            return Err(Failure::new(FailureKind::Broken, "expected a JSON object"));
         };
         // Lists of built-in kinds do not say it of each object.
         fields.insert("kind".to_owned(), kind.into());
@@ -208,7 +208,7 @@ impl Decode for Object {
         Ok(match catch_unwind(AssertUnwindSafe(|| Object::from_value(Value::Object(fields)))) {
             Ok(Ok(object)) => Ok(Arc::new(object)),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("a fault of the controller: it cannot read this object; please report it".to_owned()),
+            Err(_) => Err("the controller panicked while parsing this object; please report this bug".to_owned()),
         })
     }
 }

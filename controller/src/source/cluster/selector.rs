@@ -55,11 +55,11 @@ fn requirement(part: &str) -> Result<(), InvalidSelector> {
         return check_key(key.trim()).map_err(fail);
     }
     if let Some((left, values)) = part.split_once('(') {
-        let values = values.strip_suffix(')').ok_or(fail("a list of values ends with )"))?;
+        let values = values.strip_suffix(')').ok_or(fail("expected ) after the values"))?;
         let mut words = left.split_whitespace();
         let (key, operator) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
         if !matches!(operator, "in" | "notin") || words.next().is_some() {
-            return Err(fail("before a list of values there is a key and `in` or `notin`"));
+            return Err(fail("expected a key and `in` or `notin` before the values"));
         }
         check_key(key).map_err(fail)?;
         return values.split(',').try_for_each(|value| check_value(value.trim())).map_err(fail);
@@ -67,7 +67,7 @@ fn requirement(part: &str) -> Result<(), InvalidSelector> {
     if let Some(at) = part.find(['=', '!']) {
         let (key, rest) = part.split_at(at);
         let operator = ["==", "!=", "="].into_iter().find(|operator| rest.starts_with(operator));
-        let operator = operator.ok_or(fail("between key and value there is =, == or !="))?;
+        let operator = operator.ok_or(fail("expected =, == or != after the key"))?;
         check_key(key.trim()).map_err(fail)?;
         return check_value(rest[operator.len()..].trim()).map_err(fail);
     }
@@ -87,12 +87,12 @@ fn check_key(key: &str) -> Result<(), &'static str> {
     let label =
         |label: &str| is_name(label) && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     if prefix.is_some_and(|prefix| prefix.len() > 253 || !prefix.split('.').all(label)) {
-        return Err("before the / of a key there is the name of a domain");
+        return Err("the key prefix must be a DNS subdomain");
     }
     if is_name(name) {
         Ok(())
     } else {
-        Err("a key is at most 63 letters, digits, -, _ and ., and both its ends are letters or digits")
+        Err("a key must be at most 63 letters, digits, '-', '_' or '.', and start and end with a letter or digit")
     }
 }
 
@@ -101,7 +101,7 @@ fn check_value(value: &str) -> Result<(), &'static str> {
     if fine {
         Ok(())
     } else {
-        Err("a value is at most 63 letters, digits, -, _ and ., and both its ends are letters or digits")
+        Err("a value must be at most 63 letters, digits, '-', '_' or '.', and start and end with a letter or digit")
     }
 }
 

@@ -166,7 +166,7 @@ states.set(&place, &watcher.kind, watcher.last_activity);
         }
         match self.tasks.try_join_next() {
             None => Ok(batches),
-            Some(ended) => Err(io::Error::other(format!("a watch ended by a fault of its own: {ended:?}"))),
+            Some(ended) => Err(io::Error::other(format!("a watch task exited unexpectedly: {ended:?}"))),
         }
     }
 

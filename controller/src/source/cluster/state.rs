@@ -82,11 +82,11 @@ impl WatchStates {
         for ((kind, namespace), state) in self.all() {
             let place = if namespace.is_empty() { kind.to_owned() } else { format!("{kind} in {namespace}") };
             let what = match (state.listed, state.state) {
-                (true, State::Waiting) => "is not followed; what was known stays in force",
+                (true, State::Waiting) => "is not watched; using cached objects",
                 (true, _) => continue,
                 (false, _) => "has not been listed",
             };
-            let why = state.last_error.as_deref().unwrap_or("no answer yet");
+            let why = state.last_error.as_deref().unwrap_or("no response yet");
             // Writing to a text cannot fail.
             let _ = writeln!(text, "{place} {what}: {why}");
         }

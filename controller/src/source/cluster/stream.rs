@@ -105,7 +105,8 @@ impl<T: Decode> InFlight<T> {
 
     /// The next piece. Nothing is lost when it is not waited for to the end.
     pub(super) async fn next(&mut self) -> Received<T> {
-        let broken = || Received::Failed(Failure::new(FailureKind::Broken, "the request ended without an answer"));
+        let broken =
+            || Received::Failed(Failure::new(FailureKind::Broken, "the request task exited without a response"));
         self.responses.recv().await.unwrap_or_else(broken)
     }
 }
@@ -128,7 +129,7 @@ fn unreachable(error: &kube::Error) -> Failure {
 async fn send(client: &Client, target: &str, accept: &'static str, limit: Duration) -> Result<Response<Body>, Failure> {
     let request = HttpRequest::get(target).header(header::ACCEPT, accept).body(Body::empty());
     let request = request.map_err(|error| Failure::new(FailureKind::Unreachable, error.to_string()))?;
-    let silent = |_| Failure::new(FailureKind::TimedOut, format!("no answer within {} s", limit.as_secs()));
+    let silent = |_| Failure::new(FailureKind::TimedOut, format!("no response within {} s", limit.as_secs()));
     let response = timeout(limit, client.send(request)).await.map_err(silent)?.map_err(|error| unreachable(&error))?;
     if response.status().is_success() {
         return Ok(response);
@@ -143,11 +144,11 @@ async fn send(client: &Client, target: &str, accept: &'static str, limit: Durati
 /// The next piece of a body; none at its end.
 async fn next_chunk(body: &mut Body, limit: Duration) -> Result<Option<Bytes>, Failure> {
     loop {
-        let silent = |_| Failure::new(FailureKind::TimedOut, format!("nothing came for {} s", limit.as_secs()));
+        let silent = |_| Failure::new(FailureKind::TimedOut, format!("no data received for {} s", limit.as_secs()));
         match timeout(limit, body.frame()).await.map_err(silent)? {
             None => return Ok(None),
             Some(Err(error)) => {
-                return Err(Failure::new(FailureKind::Broken, format!("the answer broke off: {error}")));
+                return Err(Failure::new(FailureKind::Broken, format!("response aborted: {error}")));
             }
             Some(Ok(frame)) => {
                 if let Ok(bytes) = frame.into_data() {
@@ -163,7 +164,7 @@ async fn read_body(mut body: Body, longest: usize) -> Result<Zeroizing<Vec<u8>>,
     let mut read = Zeroizing::new(Vec::new());
     while let Some(bytes) = next_chunk(&mut body, IDLE_TIMEOUT).await? {
         if read.len() + bytes.len() > longest {
-            return Err(Failure::new(FailureKind::Broken, format!("an answer of more than {longest} bytes")));
+            return Err(Failure::new(FailureKind::Broken, format!("response exceeds {longest} bytes")));
         }
         read.extend_from_slice(&bytes);
     }
@@ -184,7 +185,7 @@ async fn read_watch<T: Decode>(
     sender: &Sender<Received<T>>,
 ) -> Result<(), Failure> {
     let mut body = send(client, target, FULL_OBJECTS, HEADER_TIMEOUT.min(silence)).await?.into_body();
-    let gone = |_| Failure::new(FailureKind::Broken, "nobody listens");
+    let gone = |_| Failure::new(FailureKind::Broken, "the watch was canceled");
     sender.send(Received::Opened).await.map_err(gone)?;
     let mut read = Zeroizing::new(Vec::new());
     // Up to here there is no end of a line.
@@ -219,7 +220,7 @@ async fn read_watch<T: Decode>(
             return Err(failure);
         }
         if read.len() > MAX_EVENT_BYTES {
-            return Err(Failure::new(FailureKind::Broken, format!("an event of more than {MAX_EVENT_BYTES} bytes")));
+            return Err(Failure::new(FailureKind::Broken, format!("event exceeds {MAX_EVENT_BYTES} bytes")));
         }
     }
     match read.is_empty() {

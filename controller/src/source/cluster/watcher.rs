@@ -117,20 +117,14 @@ impl<T: Decode> Watcher<T> {
             State::Watching if last_error.is_some() => return,
             _ if self.logged == current => return,
             State::Watching => {
-                tracing::info!(kind, namespace, objects = self.kind.objects(), "the kind is followed")
+                tracing::info!(kind, namespace, objects = self.kind.objects(), "watch established")
             }
             State::Absent => {
-                tracing::info!(kind, namespace, "the API server does not serve this kind; it is looked for again")
+                tracing::info!(kind, namespace, "the API server does not serve this kind; will check again")
             }
             State::Waiting => {
                 let (error, listed) = (last_error.map(Failure::to_string), self.kind.has_listed());
-                tracing::warn!(
-                    kind,
-                    namespace,
-                    error,
-                    listed,
-                    "the kind is not followed; what was listed stays in force"
-                );
+                tracing::warn!(kind, namespace, error, listed, "watch failed; keeping the cached objects");
             }
         }
         self.logged = current;

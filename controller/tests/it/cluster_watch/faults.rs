@@ -13,7 +13,7 @@ const INGRESSES: &str = "ingresses.networking.k8s.io";
 async fn every_kind_is_listed_once_and_then_watched() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
-    let objects_json = controller.objects_json().await;
+    let objects = controller.objects().await;
     for name in [
         "Ingress/shop/i0",
         "Service/shop/s2",
@@ -22,7 +22,7 @@ async fn every_kind_is_listed_once_and_then_watched() {
         "HTTPRoute/shop/r0",
         "Namespace//shop",
     ] {
-        assert!(objects_json.contains(name), "{name} is missing in {objects_json:?}");
+        assert!(objects.contains(name), "{name} is missing in {objects:?}");
     }
     controller.apply(ingress("new"));
     controller.until_has("Ingress/shop/new").await;
@@ -88,7 +88,7 @@ async fn installing_and_deleting_a_crd_is_detected() {
     controller.until_has("HTTPRoute/shop/late").await;
     controller.api.with(|server| server.undefine("httproutes.gateway.networking.k8s.io"));
     controller.until("the route is gone with its kind", async |c| !c.has("HTTPRoute/shop/late").await).await;
-    controller.until("its absence is told", async |c| c.watch("HTTPRoute").state == State::Absent).await;
+    controller.until("its absence is reported", async |c| c.watch("HTTPRoute").state == State::Absent).await;
     assert!(controller.has("Gateway/shop/late").await);
 }
 
@@ -108,16 +108,10 @@ async fn only_selected_objects_are_read() {
     server.apply(0, elsewhere).unwrap();
     let controller = Controller::start(server, &some).await;
     controller.ready().await;
-    let objects_json = controller.objects_json().await;
-    assert!(
-        objects_json.contains("ConfigMap/shop/labelled") && objects_json.contains("Ingress/shop/i0"),
-        "{objects_json:?}"
-    );
-    assert!(
-        !objects_json.contains("ConfigMap/shop/m0") && !objects_json.contains("Ingress/third/elsewhere"),
-        "{objects_json:?}"
-    );
-    assert!(objects_json.contains("Namespace//third"), "kinds without namespaces are read as a whole");
+    let objects = controller.objects().await;
+    assert!(objects.contains("ConfigMap/shop/labelled") && objects.contains("Ingress/shop/i0"), "{objects:?}");
+    assert!(!objects.contains("ConfigMap/shop/m0") && !objects.contains("Ingress/third/elsewhere"), "{objects:?}");
+    assert!(objects.contains("Namespace//third"), "kinds without namespaces are read as a whole");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -161,12 +155,12 @@ async fn a_stream_aborted_within_an_event_loses_nothing() {
 async fn an_outage_keeps_the_cached_state() {
     let mut controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
-    let before = controller.objects_json().await;
+    let before = controller.objects().await;
     controller.api.stop().await;
     controller.until("it is noticed", async |c| c.watch("Ingress").state == State::Waiting).await;
-    assert_eq!(controller.objects_json().await, before);
+    assert_eq!(controller.objects().await, before);
     assert!(controller.publisher.fleets.is_published());
-    assert!(controller.watches.errors().contains("Ingress is not followed"));
+    assert!(controller.watches.errors().contains("Ingress is not watched"));
     controller.apply(ingress("meanwhile"));
     controller.remove(INGRESSES, "i1");
     controller.api.start_again().await.unwrap();
@@ -179,7 +173,7 @@ async fn an_outage_keeps_the_cached_state() {
 async fn an_empty_list_after_an_outage_deletes_nothing() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
-    let before = controller.objects_json().await;
+    let before = controller.objects().await;
     let fault = controller.api.with(|server| {
         // Lists come in pages then, and are empty.
         server.faults.add(Fault::of(INGRESSES, What::Refuse(422, None)).verb(Verb::Watch));
@@ -189,7 +183,7 @@ async fn an_empty_list_after_an_outage_deletes_nothing() {
     controller
         .until("an empty list was taken for what it is", async |c| c.publisher.report.read(|r| r.paused().is_some()))
         .await;
-    assert_eq!(controller.objects_json().await, before);
+    assert_eq!(controller.objects().await, before);
     let held = controller.publisher.report.read(|report| report.paused().unwrap().to_owned());
     assert!(held.contains("the API server has no Ingress objects left"), "{held}");
     controller.api.with(|server| {
@@ -197,7 +191,7 @@ async fn an_empty_list_after_an_outage_deletes_nothing() {
         server.faults.clear();
     });
     assert_eq!(controller.held().await, None, "the answer was wrong, and is forgotten");
-    assert_eq!(controller.objects_json().await, before);
+    assert_eq!(controller.objects().await, before);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -209,10 +203,10 @@ async fn a_kind_that_is_forbidden_later_keeps_what_it_had() {
         server.cut_watches(Some(INGRESSES));
         fault
     });
-    controller.until("it is told", async |c| c.restarts("Ingress", "forbidden") > 1).await;
+    controller.until("it is reported", async |c| c.restarts("Ingress", "forbidden") > 1).await;
     assert!(controller.has("Ingress/shop/i0").await);
     let troubles = controller.watches.errors();
-    assert!(troubles.starts_with("Ingress is not followed; what was known stays in force: HTTP 403"), "{troubles}");
+    assert!(troubles.starts_with("Ingress is not watched; using cached objects: HTTP 403"), "{troubles}");
     controller.apply(ingress("late"));
     controller.apply(config_map("other", "1"));
     controller.until_has("ConfigMap/shop/other").await;
@@ -224,17 +218,17 @@ async fn a_kind_that_is_forbidden_later_keeps_what_it_had() {
 async fn a_401_keeps_the_cached_state_and_watches_recover() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
-    let before = controller.objects_json().await;
+    let before = controller.objects().await;
     // As with a token that ended before its file was read again.
     controller.api.with(|server| {
         server.faults.add(Fault::of_all(What::Refuse(401, None)));
         server.cut_watches(None);
     });
-    controller.until("it is told", async |c| c.restarts("Ingress", "refused") > 4).await;
+    controller.until("it is reported", async |c| c.restarts("Ingress", "refused") > 4).await;
     controller.apply(ingress("late"));
-    assert_eq!(controller.objects_json().await, before);
+    assert_eq!(controller.objects().await, before);
     let troubles = controller.watches.errors();
-    assert!(troubles.contains("Secret is not followed; what was known stays in force: HTTP 401"), "{troubles}");
+    assert!(troubles.contains("Secret is not watched; using cached objects: HTTP 401"), "{troubles}");
     controller.api.with(|server| server.faults.clear());
     controller.until_has("Ingress/shop/late").await;
     controller.caught_up().await;
@@ -268,7 +262,7 @@ async fn bookmarks_spare_a_list_after_a_quiet_time() {
         server.send_bookmarks();
         server.end_watches(None);
     });
-    controller.until("watches began anew", async |c| c.restarts("ConfigMap", "ended") == 1).await;
+    controller.until("watches restarted", async |c| c.restarts("ConfigMap", "ended") == 1).await;
     controller.api.with(Server::compact);
     controller.apply(config_map("new", "1"));
     controller.until_has("ConfigMap/shop/new").await;
@@ -291,7 +285,7 @@ async fn an_object_that_cannot_be_read_keeps_its_last_good_version_and_is_named(
     mended["metadata"]["labels"]["mended"] = "yes".into();
     controller.apply(mended);
     controller
-        .until("it is mended", async |c| {
+        .until("it is fixed", async |c| {
             !serde_json::to_string(&c.publisher.status().document()).unwrap().contains("ObjectUnreadable")
         })
         .await;
@@ -305,7 +299,7 @@ async fn a_mass_deletion_across_a_restart_waits_for_confirmation() {
     controller.ready().await;
     (0..20).for_each(|number| controller.remove("configmaps", &format!("n{number}")));
     let controller = controller.again(&settings());
-    controller.until("it is held", async |c| c.publisher.report.read(|report| report.paused().is_some())).await;
+    controller.until("updates are paused", async |c| c.publisher.report.read(|report| report.paused().is_some())).await;
     assert!(!controller.publisher.fleets.is_published());
     let held = controller.worker.catch_up().await.unwrap_err();
     assert!(held.contains("the API server has only 3 of 23 ConfigMap objects"), "{held}");

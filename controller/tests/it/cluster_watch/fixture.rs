@@ -71,12 +71,12 @@ impl Controller {
         let mut config = kube::Config::new(api.url().parse().unwrap());
         config.default_retry = false;
         let connections = Connections::new(config).unwrap();
-        let objects_json = Settings::local(80, 443);
-        let publisher = Publisher::new(objects_json.fleets.keys().cloned(), 1, &mut Default::default());
+        let objects = Settings::local(80, 443);
+        let publisher = Publisher::new(objects.fleets.keys().cloned(), 1, &mut Default::default());
         let watches = Arc::default();
         let cluster = Cluster::start(&connections, settings, &watches).unwrap();
         let saved_counts = SavedCounts::new(outer.path(), outer.path());
-        let (worker, handle) = Worker::new(cluster, objects_json, saved_counts, false, publisher.clone()).unwrap();
+        let (worker, handle) = Worker::new(cluster, objects, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
         Controller { outer, api, publisher, watches, worker: handle }
     }
@@ -92,7 +92,7 @@ impl Controller {
         let deadline = tokio::time::Instant::now() + LIMIT;
         while !holds(self).await {
             if tokio::time::Instant::now() >= deadline {
-                panic!("never: {what}; world {:?}, watches {:?}", self.objects_json().await, self.watches.all());
+                panic!("never: {what}; objects {:?}, watches {:?}", self.objects().await, self.watches.all());
             }
             // sleep: the world is asked for, and tells nobody when it changes.
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -100,28 +100,24 @@ impl Controller {
     }
 
     /// The names of all objects that are in force.
-    pub(crate) async fn objects_json(&self) -> BTreeSet<String> {
-        let objects_json = self.worker.debug(DebugView::Objects).await.unwrap();
-        objects_json["objects"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|object| object["ref"].as_str().unwrap().to_owned())
-            .collect()
+    pub(crate) async fn objects(&self) -> BTreeSet<String> {
+        let objects = self.worker.debug(DebugView::Objects).await.unwrap();
+        objects["objects"].as_array().unwrap().iter().map(|object| object["ref"].as_str().unwrap().to_owned()).collect()
     }
 
     pub(crate) async fn has(&self, name: &str) -> bool {
-        self.objects_json().await.contains(name)
+        self.objects().await.contains(name)
     }
 
     /// Waits until an object is in force.
     pub(crate) async fn until_has(&self, name: &str) {
-        self.until(&format!("{name} is in force"), async |controller| controller.has(name).await).await;
+        self.until(&format!("{name} is active"), async |controller| controller.has(name).await).await;
     }
 
-    /// Waits until the first world is published.
+    /// Waits until the initial state is published.
     pub(crate) async fn ready(&self) {
-        self.until("the first world is published", async |controller| controller.publisher.fleets.is_published()).await;
+        self.until("the initial state is published", async |controller| controller.publisher.fleets.is_published())
+            .await;
     }
 
     /// Waits until everything that the API server has is published.

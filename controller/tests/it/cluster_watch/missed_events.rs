@@ -30,8 +30,8 @@ fn truth(server: &mut Server) -> BTreeMap<String, String> {
 }
 
 async fn active(controller: &Controller) -> BTreeMap<String, String> {
-    let objects_json = controller.worker.debug(controller::pipeline::DebugView::Objects).await.unwrap();
-    let objects = objects_json["objects"].as_array().unwrap().iter().map(|object| {
+    let objects = controller.worker.debug(controller::pipeline::DebugView::Objects).await.unwrap();
+    let objects = objects["objects"].as_array().unwrap().iter().map(|object| {
         let state = format!("{} {}", object["uid"].as_str().unwrap(), object["generation"].as_i64().unwrap_or(0));
         (object["ref"].as_str().unwrap().to_owned(), state)
     });
@@ -139,7 +139,7 @@ async fn catching_up_ends_while_objects_change_all_the_time() {
     }
     churn.abort();
     let lists: u64 = SAMPLES.iter().map(|sample| controller.watch(sample.kind).counts.lists).sum();
-    assert_eq!(lists, SAMPLES.len() as u64, "nothing had to be listed anew for it");
+    assert_eq!(lists, SAMPLES.len() as u64, "no relist was needed");
 }
 
 #[test]
@@ -150,9 +150,5 @@ fn the_generated_changes_cover_every_watched_kind() {
         assert_ne!(one, other, "an edit of a {} has to be seen", sample.kind);
     }
     let watches: BTreeSet<_> = KINDS.iter().map(|kind| kind.name).collect();
-    assert_eq!(
-        SAMPLES.iter().map(|sample| sample.kind).collect::<BTreeSet<_>>(),
-        watches,
-        "all kinds that are followed"
-    );
+    assert_eq!(SAMPLES.iter().map(|sample| sample.kind).collect::<BTreeSet<_>>(), watches, "all watched kinds");
 }

@@ -1,6 +1,6 @@
 //! The executable as a process, with a supervisor and agents played by the test: everything real but the proxies.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop where it is")]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod fake_agent;
 
@@ -284,7 +284,7 @@ fn invalid_setups_fail_at_startup() {
     };
     fs::create_dir_all(supervisor.path("state")).unwrap();
     fs::write(supervisor.path("state/epoch"), "not a number").unwrap();
-    refuses(supervisor.command(), "does not hold a number");
+    refuses(supervisor.command(), "does not contain a number");
     fs::remove_file(supervisor.path("state/epoch")).unwrap();
     fs::remove_dir(supervisor.path("manifests")).unwrap();
     refuses(supervisor.command(), "the manifest directory");

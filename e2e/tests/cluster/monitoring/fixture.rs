@@ -94,8 +94,7 @@ impl MonitoringFixture {
             );
             let arguments: Vec<&str> = line.split(' ').chain((at == 1).then_some("--status-page")).collect();
             let pod = Pod::start(runtime.handle(), &plane, "127.0.0.1:6443".parse()?, token.trim(), &arguments)?;
-            let is_up =
-                || Ok(pod.is_healthy() && pod.log().contains(["the trust bundle was written", "following"][at]));
+            let is_up = || Ok(pod.is_healthy() && pod.log().contains(["published the CA bundle", "following"][at]));
             until(LIMIT, "a controller has its role", is_up).with_context(|| pod.log())?;
             controllers.push(pod);
         }

@@ -371,9 +371,10 @@ impl<T: Watched> KindWatch<T> {
                 }
                 self.serve_tickets(moment);
             }
-            Phase::Listing { .. } => {
-                self.failed(moment, Failure::new(FailureKind::Broken, "the list ended before its end"))
-            }
+            Phase::Listing { .. } => self.failed(
+                moment,
+                Failure::new(FailureKind::Broken, "the streaming list closed before its final bookmark"),
+            ),
             Phase::Waiting { .. } => {}
         }
     }

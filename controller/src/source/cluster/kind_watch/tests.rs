@@ -20,7 +20,7 @@ fn kind(name: &str) -> &'static Kind {
 
 /// A state of an object on the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct State {
+struct ObjectState {
     uid: u64,
     version: u64,
     readable: bool,
@@ -29,9 +29,9 @@ struct State {
 /// A server with one kind, and the history of it.
 #[derive(Default)]
 struct Api {
-    objects: BTreeMap<u8, State>,
+    objects: BTreeMap<u8, ObjectState>,
     /// Version, name, and what it became.
-    history: Vec<(u64, u8, Option<State>)>,
+    history: Vec<(u64, u8, Option<ObjectState>)>,
     version: u64,
     oldest: u64,
     streaming: bool,
@@ -43,13 +43,13 @@ fn key(name: u8) -> NamespacedName {
     NamespacedName::new("n", format!("o{name}"))
 }
 
-fn object(name: u8, state: &State) -> Arc<Object> {
+fn object(name: u8, state: &ObjectState) -> Arc<Object> {
     let metadata = json!({ "name": format!("o{name}"), "namespace": "n", "uid": state.uid.to_string(), "generation": state.version });
     let value = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata });
     Arc::new(Object::from_value(value).unwrap())
 }
 
-fn item(name: u8, state: &State) -> Item {
+fn item(name: u8, state: &ObjectState) -> Item {
     let object = if state.readable { Ok(object(name, state)) } else { Err("unreadable".to_owned()) };
     Item {
         written: None,
@@ -72,10 +72,10 @@ impl Api {
         let old = self.objects.get(&name).cloned();
         let new = match (act % 5, old) {
             (0, Some(_)) => None,
-            (1, Some(old)) => Some(State { version, readable: false, ..old }),
-            (_, Some(old)) => Some(State { version, readable: true, ..old }),
-            (1, None) => Some(State { uid: version, version, readable: false }),
-            (_, None) => Some(State { uid: version, version, readable: true }),
+            (1, Some(old)) => Some(ObjectState { version, readable: false, ..old }),
+            (_, Some(old)) => Some(ObjectState { version, readable: true, ..old }),
+            (1, None) => Some(ObjectState { uid: version, version, readable: false }),
+            (_, None) => Some(ObjectState { uid: version, version, readable: true }),
         };
         match &new {
             Some(state) => drop(self.objects.insert(name, state.clone())),
@@ -96,7 +96,7 @@ struct Open {
 }
 
 /// The rest of a list and its version.
-type Listed = (Vec<(u8, State)>, u64);
+type Listed = (Vec<(u8, ObjectState)>, u64);
 
 struct Harness {
     api: Api,
@@ -399,7 +399,7 @@ proptest! {
 }
 
 fn put(version: u64) -> Event {
-    Event::Put(item(1, &State { uid: 1, version, readable: true }))
+    Event::Put(item(1, &ObjectState { uid: 1, version, readable: true }))
 }
 
 /// A watch that has listed nothing, from version 10.
@@ -477,10 +477,10 @@ fn retries_during_an_outage_are_bounded_and_recovery_takes_seconds() {
         let mut watch = watching();
         watch.events(Moment::default(), vec![put(11)]);
         watch.take();
-        let (mut now_ms, mut requested_ticket) = (0, 0);
+        let (mut now_ms, mut requests) = (0, 0);
         while now_ms < HOUR_MS {
             if watch.request().is_some() {
-                requested_ticket += 1;
+                requests += 1;
                 watch.failed(Moment { now_ms, jitter }, Failure::new(FailureKind::Unreachable, "connection refused"));
             }
             if watch.verification_request().is_some() {
@@ -493,9 +493,9 @@ fn retries_during_an_outage_are_bounded_and_recovery_takes_seconds() {
             watch.tick(Moment { now_ms, jitter });
         }
         assert!(now_ms < HOUR_MS + 4_000, "found {} ms after its return", now_ms - HOUR_MS);
-        assert!((900..=1_810).contains(&requested_ticket), "asked {requested_ticket} times in an hour");
-        assert_eq!((from(&watch), watch.objects()), (Some(11), 1), "it goes on from where it was");
-        assert!(watch.take().is_empty() && watch.has_listed(), "nothing is taken from the world meanwhile");
+        assert!((900..=1_810).contains(&requests), "asked {requests} times in an hour");
+        assert_eq!((from(&watch), watch.objects()), (Some(11), 1), "it resumes");
+        assert!(watch.take().is_empty() && watch.has_listed(), "no object is removed during the outage");
     }
 }
 
@@ -513,7 +513,7 @@ fn a_server_that_lost_its_history_is_relisted_immediately_only_once() {
     watch.failed(Moment { now_ms, jitter: 0 }, expired());
     assert!(matches!(watch.request(), Some((_, Request::Watch { from: None, .. }))), "{watch:?}");
     watch.failed(Moment { now_ms, jitter: u16::MAX }, Failure::from_status(500, None, "not yet"));
-    assert_eq!(watch.wake_at(), Some(now_ms + 800), "the hour without an answer is not held against it");
+    assert_eq!(watch.wake_at(), Some(now_ms + 800), "the outage does not lengthen the backoff");
     // A server whose lists are too old for its own watches is not asked without a pause.
     now_ms += 800;
     watch.tick(Moment { now_ms, jitter: 0 });
