@@ -26,7 +26,7 @@ impl World {
             Some(_) => ("has no address yet", "see its events"),
             None => ("does not exist", "create it"),
         };
-        Err(format!("Service {name} {what}, so Ingresses get no address; {way_out}, or give spec.addresses"))
+        Err(format!("Service {name} {what}, so Ingresses get no address; {way_out}, or set spec.addresses"))
     }
 }
 

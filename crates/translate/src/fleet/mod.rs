@@ -63,13 +63,13 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
     };
     match (ports(FleetProtocol::Http).as_slice(), ports(FleetProtocol::Https).as_slice()) {
         ([http], [https]) if http == https => {
-            refuse(format!("both listeners have port {http}; every listener must have a port of its own"))
+            refuse(format!("both listeners have port {http}; listener ports must be unique"))
         }
-        (&[0], _) | (_, &[0]) => refuse("port 0 is none; a port is between 1 and 65535".to_owned()),
+        (&[0], _) | (_, &[0]) => refuse("port 0 is invalid; use a port between 1 and 65535".to_owned()),
         (&[http_port], &[https_port]) => Ok(FleetSettings { http_port, https_port }),
         (http, https) => refuse(format!(
-            "there must be one listener with protocol HTTP and one with protocol HTTPS, and no other; here are {} and {}; \
-             leave `listeners` out for 80 and 443",
+            "exactly one HTTP and one HTTPS listener are required, found {} and {}; omit the field to use ports 80 \
+             and 443",
             http.len(),
             https.len()
         )),
@@ -107,10 +107,7 @@ fn draft(
         (Ok(declared), Some(fixed)) if declared != fixed => findings.push(Finding::note(
             reasons::LISTENERS_FIXED,
             "spec.listeners",
-            format!(
-                "here the proxies listen on ports {} and {}, as the command line says; those of the ProxyFleet do not count",
-                fixed.http_port, fixed.https_port
-            ),
+            format!("ignored: the command line sets the proxy ports to {} and {}", fixed.http_port, fixed.https_port),
         )),
         (Err(finding), _) => findings.push(finding.clone()),
         _ => {}
@@ -120,8 +117,8 @@ fn draft(
             reasons::NO_CLASS,
             "metadata.name",
             format!(
-                "no IngressClass or GatewayClass of ours names this fleet in its parameters, so it serves nothing; set \
-                 spec.parameters of one to apiGroup {group}, kind ProxyFleet, scope Namespace, namespace {}, name {}",
+                "no IngressClass or GatewayClass of this controller references this fleet, so it serves nothing; set \
+                 spec.parameters of a class to apiGroup {group}, kind ProxyFleet, scope Namespace, namespace {}, name {}",
                 name.namespace,
                 name.name,
                 group = crate::objects::FLEET_GROUP,
@@ -130,13 +127,18 @@ fn draft(
     }
     let refused = declared.as_ref().err().filter(|_| usable.is_none()).map(|finding| finding.message.clone());
     let accepted = match refused {
-        None => condition("Accepted", true, "Accepted", "the fleet is declared".to_owned()),
+        None => condition("Accepted", true, "Accepted", "the fleet is accepted".to_owned()),
         Some(message) => condition("Accepted", false, "InvalidListeners", message),
     };
     let named = if consented {
-        condition("Consented", true, "NamedByClass", "a class names the fleet".to_owned())
+        condition("Consented", true, "NamedByClass", "a class references the fleet".to_owned())
     } else {
-        condition("Consented", false, reasons::NO_CLASS, "no class names the fleet; it serves nothing".to_owned())
+        condition(
+            "Consented",
+            false,
+            reasons::NO_CLASS,
+            "no class references the fleet, so it serves nothing".to_owned(),
+        )
     };
     Arc::new(Draft {
         findings,

@@ -65,9 +65,9 @@ impl Work<'_> {
     fn bad_settings(&mut self) {
         self.findings.extend(self.rules.bad.iter().map(|bad| {
             let effect = if bad.guards {
-                "it controls access, so every Ingress of the fleet answers 503"
+                "this is an access control setting, so every Ingress of the fleet returns 503"
             } else {
-                "it is left out"
+                "the setting is ignored"
             };
             Finding::warning(reasons::SETTING_INVALID, &bad.field, format!("{}; {effect}", bad.why))
         }));
@@ -78,14 +78,14 @@ impl Work<'_> {
         let secret = default_certificate(self.name, self.rules)?;
         let (reason, why) = match self.view.certificate(&secret) {
             CertificateState::Missing => (reasons::SECRET_MISSING, "does not exist".to_owned()),
-            CertificateState::Invalid(why) => (reasons::CERTIFICATE_INVALID, format!("cannot be used: {why}")),
+            CertificateState::Invalid(why) => (reasons::CERTIFICATE_INVALID, format!("is invalid: {why}")),
             CertificateState::Usable(_) => {
                 let name = CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() };
                 self.held.certificate(name.clone());
                 return Some(name);
             }
         };
-        let message = format!("Secret {secret} {why}; meanwhile each proxy shows a certificate that it signed itself");
+        let message = format!("Secret {secret} {why}; proxies serve a self-signed certificate until this is fixed");
         self.findings.push(Finding::warning(reason, "spec.ingress.tls.defaultCertificate", message));
         None
     }
@@ -94,7 +94,7 @@ impl Work<'_> {
     fn route(&mut self) -> Option<RouteAction> {
         let (service, number) = self.rules.default_backend.as_ref().filter(|_| self.rules.closed.is_none())?;
         let found = backend::default_port(self.view.backend(service), *number).map_err(|(reason, why)| {
-            let message = format!("Service {service} {why}; what no rule matches gets 404");
+            let message = format!("Service {service} {why}; unmatched requests get 404");
             self.findings.push(Finding::warning(reason, "spec.ingress.defaultBackend", message));
         });
         let (shape, port) = found.ok()?;
@@ -112,7 +112,7 @@ impl Work<'_> {
         let tracing = &self.rules.settings.tracing;
         let host = tracing.host.clone()?;
         if let Err(why) = config::text::server_name(&host) {
-            let message = format!("{why}; no span is made");
+            let message = format!("{why}; tracing is disabled");
             self.findings.push(Finding::warning(reasons::SETTING_INVALID, "spec.ingress.tracing.host", message));
             return None;
         }

@@ -6,7 +6,7 @@ use crate::model::{Condition, Draft, Finding, Served, reasons};
 use crate::objects::{GatewayObject, GatewayObjectSpec, Object};
 
 const REASON: &str = "NotSupportedYet";
-const MESSAGE: &str = "the Gateway API is not served yet; use an Ingress";
+const MESSAGE: &str = "the Gateway API is not supported yet; use an Ingress";
 
 /// The draft of a Gateway or a route; none for all other objects. It depends on the object alone.
 pub(crate) fn draft(object: &Object) -> Option<Arc<Draft>> {

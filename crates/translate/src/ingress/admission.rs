@@ -59,7 +59,7 @@ fn refused(asked: &Parsed, why: &str, served: &BTreeSet<&Domain>) -> Parsed {
     }
     parsed.domains.iter_mut().for_each(|(_, claim)| claim.names = Box::default());
     let message = format!(
-        "{why}, and older Ingresses come first; remove some, or ask the fleet's owner to raise it in spec.ingress.tenancy"
+        "{why}, and older Ingresses take precedence; remove some, or ask the fleet owner to raise the cap in spec.ingress.tenancy"
     );
     parsed.findings.push(Finding::warning(reasons::CAP_EXCEEDED, "spec", message));
     Arc::make_mut(&mut parsed.annotations).refusals.push(Refusal { annotation: String::new(), why: why.to_owned() });
@@ -94,6 +94,6 @@ fn charge<'a>(quota: &mut Quota<'a>, view: &dyn FleetView, parsed: &'a Parsed, c
     let pools = if caps.pools == 0 { BTreeSet::new() } else { pools(parsed) };
     let usage = Usage { hosts, routes, pools, config_maps: config_maps(parsed).collect() };
     quota.add(view, usage, caps).map_err(|(what, cap)| {
-        format!("with this Ingress, namespace {} would be above its cap ({what}: {cap})", parsed.key.namespace)
+        format!("this Ingress would put namespace {} above its cap ({what}: {cap})", parsed.key.namespace)
     })
 }

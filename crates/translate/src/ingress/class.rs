@@ -82,11 +82,11 @@ pub(crate) fn resolve(view: &dyn ClassView, ingress: &Ingress) -> Class {
     };
     let why = match view.rules(&name) {
         Some(_) => return Class::Fleet(name),
-        None if view.is_declared(&name) => "which is refused; its own findings say why",
-        None => "which does not exist; create it or name another",
+        None if view.is_declared(&name) => "which is rejected; see its Events",
+        None => "which does not exist; create it or reference another",
     };
     let class = class.map_or(BUILTIN_CLASS, |class| class.metadata.name());
-    Class::NoFleet(format!("IngressClass {class} names ProxyFleet {name}, {why}"))
+    Class::NoFleet(format!("IngressClass {class} references ProxyFleet {name}, {why}"))
 }
 
 /// The fleet that an IngressClass of ours names.
@@ -97,7 +97,7 @@ pub(crate) fn fleet_of(settings: &Settings, class: &IngressClass) -> Result<Flee
     match &class.spec.parameters {
         None => Ok(settings.default_fleet.clone()),
         Some(p) if p.api_group != FLEET_GROUP || p.kind != "ProxyFleet" || p.scope != "Namespace" => Err(format!(
-            "IngressClass {} has parameters that name no ProxyFleet of {FLEET_GROUP} with scope Namespace",
+            "the parameters of IngressClass {} do not reference a ProxyFleet of {FLEET_GROUP} with scope Namespace",
             class.metadata.name()
         )),
         Some(p) => Ok(FleetName::new(&p.namespace, &p.name)),

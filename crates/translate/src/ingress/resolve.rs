@@ -72,8 +72,8 @@ impl<'a> Search<'a> {
         self.of("mirror-target", &upstream.mirror, |_, mirror| reachable(&mirror.server));
         self.policies();
         if routing.passthrough && access.global_auth && self.settings.global_auth.is_some() {
-            let why = "the external authentication of the fleet cannot hold in TLS that is passed through; remove this, \
-                       or see enable-global-auth";
+            let why = "the fleet's external authentication cannot be enforced on passthrough connections; remove \
+                       this annotation, or see enable-global-auth";
             self.refuse("ssl-passthrough", why.to_owned());
         }
     }
@@ -98,12 +98,12 @@ impl<'a> Search<'a> {
 
     fn headers(&self, name: &NamespacedName) -> Result<&'a Texts, String> {
         let map = self.view.config_map(name).ok_or_else(|| format!("ConfigMap {name} does not exist; create it"))?;
-        map.headers.as_ref().map_err(|why| format!("ConfigMap {name} cannot be used: {why}"))
+        map.headers.as_ref().map_err(|why| format!("ConfigMap {name} is invalid: {why}"))
     }
 
     fn client_auth(&mut self, wanted: &ClientCertificates) -> Result<(ClientAuth, SecretFile), String> {
         let ClientCertificates { secret, verify, depth, subject } = wanted.clone();
-        let missing = || Err("it has no ca.crt; put the authorities of the clients there".to_owned());
+        let missing = || Err("ca.crt is missing; add the client CA bundle".to_owned());
         let read = self.files(&secret)?.authorities.clone().unwrap_or_else(missing);
         let file = read.map_err(|why| unusable(&secret, &why))?;
         Ok((ClientAuth { ca_bundle: file.digest.clone(), verify, depth, subject }, file))
@@ -115,7 +115,7 @@ impl<'a> Search<'a> {
             config::text::changeable_header(&name).map_err(|why| format!("ConfigMap {map}: {why}"))?;
             if !self.settings.tenancy.allowed_response_headers.iter().any(|one| one.eq_ignore_ascii_case(key)) {
                 return Err(format!(
-                    "the header {key} of ConfigMap {map} is not allowed; the fleet's owner must list it in \
+                    "the header {key} of ConfigMap {map} is not allowed; the fleet owner must add it to \
                      spec.ingress.tenancy.allowedResponseHeaders"
                 ));
             }
@@ -175,7 +175,7 @@ impl<'a> Search<'a> {
         ];
         let (_, longest) = lists.into_iter().max().unwrap_or_default();
         let made = Policy::new(&object_ref(&self.parsed.key), variant, body, held);
-        made.map_err(|why| self.refuse(longest, format!("no proxy would load the policy ({why}); shorten the list")))
+        made.map_err(|why| self.refuse(longest, format!("the generated policy is invalid ({why}); shorten the list")))
             .ok()?
     }
 
@@ -186,7 +186,7 @@ impl<'a> Search<'a> {
         if users.left_out > 0 {
             let field = format!("metadata.annotations[{}/auth-secret]", self.settings.annotations_prefix);
             let message = format!(
-                "{} of the users of Secret {secret} can never pass: each needs {}",
+                "{} of the users in Secret {secret} cannot log in because each needs {}",
                 users.left_out,
                 files::HASHES
             );
@@ -207,12 +207,12 @@ impl<'a> Search<'a> {
     fn auth_headers(&mut self, map: &NamespacedName, auth: &mut ExternalAuth) -> Result<(), String> {
         for (key, value) in self.headers(map)?.iter() {
             let name = key.to_ascii_lowercase();
-            let fault = |why| format!("the key {key} of ConfigMap {map} cannot be used: {why}");
+            let fault = |why| format!("the key {key} of ConfigMap {map} is invalid: {why}");
             if name != "host" {
                 config::text::changeable_header(&name).map_err(fault)?;
             }
             // The reason may quote a part of the value, and values for such a service are often credentials.
-            let unread = |_| fault("its value is too long, or has a '$' that begins no known variable".to_owned());
+            let unread = |_| fault("its value is too long or contains an unknown variable".to_owned());
             let value = (!value.is_empty()).then(|| header_template(value)).transpose().map_err(unread)?;
             auth.request_headers.retain(|(other, _)| *other != name);
             auth.request_headers.push((name, value.unwrap_or_default()));
@@ -222,9 +222,10 @@ impl<'a> Search<'a> {
 }
 
 fn unusable(secret: &NamespacedName, why: &str) -> String {
-    format!("Secret {secret} cannot be used: {why}")
+    format!("Secret {secret} is invalid: {why}")
 }
 
 fn reachable(Server { host, .. }: &Server) -> Result<(), String> {
-    address::refused_name(host).map_or(Ok(()), |why| Err(format!("the server {host} is refused: {why}; name another")))
+    address::refused_name(host)
+        .map_or(Ok(()), |why| Err(format!("the server {host} is not allowed: {why}; use another host")))
 }

@@ -48,7 +48,7 @@ impl Rules {
         let closed = bad.iter().find(|setting| setting.guards).map(|setting| Refusal {
             annotation: String::new(),
             why: format!(
-                "{} of ProxyFleet {name} controls access and cannot be used; its owner must mend it",
+                "access control setting {} of ProxyFleet {name} is invalid; contact the fleet owner",
                 setting.field
             ),
         });

@@ -106,7 +106,7 @@ impl Search<'_> {
                     let names =
                         certificate.leaf.names.iter().take(5).map(Domain::as_str).collect::<Vec<_>>().join(", ");
                     let message = format!(
-                        "the certificate of Secret {secret} does not cover {domain} (it covers: {names}); another one is served"
+                        "the certificate of Secret {secret} does not cover {domain} (it covers: {names}); another certificate is served"
                     );
                     let field = format!("spec.tls[{i}].secretName");
                     self.say(Finding::warning(reasons::CERTIFICATE_MISMATCH, field, message));
@@ -121,7 +121,7 @@ impl Search<'_> {
         }
         if let [first, _, ..] = &found[..] {
             let message = format!(
-                "several Secrets cover {domain}; a client gets the first that it can use, beginning with {first}"
+                "several Secrets cover {domain}; clients get the first certificate that they support, starting with {first}"
             );
             self.say(Finding::note(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
         }
@@ -156,7 +156,7 @@ fn usable<'a>(view: &'a dyn FleetView, secret: &NamespacedName) -> Result<&'a Ce
         CertificateState::Invalid(why) => Err(Finding::warning(
             reasons::CERTIFICATE_INVALID,
             "",
-            format!("Secret {secret} cannot be used: {why}; the default certificate is served"),
+            format!("Secret {secret} is invalid: {why}; the default certificate is served"),
         )),
     }
 }

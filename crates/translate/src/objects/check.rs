@@ -72,7 +72,7 @@ fn host(field: String, text: &str) -> Result<(), Fault> {
 pub(super) fn ingress(object: &Ingress) -> Result<(), Fault> {
     let spec = &object.spec;
     if spec.rules.is_empty() && spec.default_backend.is_none() {
-        return fault("spec", "", "either defaultBackend or rules must be given");
+        return fault("spec", "", "either defaultBackend or rules must be set");
     }
     if let Some(class) = &spec.ingress_class_name
         && !is_subdomain(class)
@@ -163,7 +163,7 @@ pub(super) fn service(object: &Service) -> Result<(), Fault> {
         return fault("spec.type", &spec.kind, "must be ClusterIP, NodePort, LoadBalancer or ExternalName");
     }
     if spec.kind == "ExternalName" && spec.external_name.is_empty() {
-        return fault("spec.externalName", "", "must be given for this type");
+        return fault("spec.externalName", "", "is required for this type");
     }
     for (i, port) in spec.ports.iter().enumerate() {
         if port.port == 0 {
@@ -173,10 +173,10 @@ pub(super) fn service(object: &Service) -> Result<(), Fault> {
             return fault(format!("spec.ports[{i}].protocol"), &port.protocol, "must be TCP, UDP or SCTP");
         }
         if spec.ports.len() > 1 && port.name.is_empty() {
-            return fault(format!("spec.ports[{i}].name"), "", "must be given when there are several ports");
+            return fault(format!("spec.ports[{i}].name"), "", "is required when there are several ports");
         }
         if spec.ports.iter().take(i).any(|other| other.name == port.name) {
-            return fault(format!("spec.ports[{i}].name"), &port.name, "must not be given twice");
+            return fault(format!("spec.ports[{i}].name"), &port.name, "must be unique");
         }
     }
     Ok(())
@@ -211,7 +211,7 @@ pub(super) fn endpoint_slice(object: &EndpointSlice) -> Result<(), Fault> {
 pub(super) fn proxy_fleet(object: &ProxyFleet) -> Result<(), Fault> {
     let workload = &object.spec.workload;
     if !is_label(&workload.name) {
-        let why = "must be a DNS label: at most 63 of a-z, 0-9 and '-', which neither begins nor ends it";
+        let why = "must be a DNS label: at most 63 characters of a-z, 0-9 and '-', not starting or ending with '-'";
         return fault("spec.workload.name", &workload.name, why);
     }
     for (at, address) in object.spec.addresses.iter().enumerate() {

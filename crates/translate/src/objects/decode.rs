@@ -94,8 +94,8 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     };
     if kind.is_empty() || api_version.is_empty() {
         let field = if kind.is_empty() { "kind" } else { "apiVersion" };
-        let why = "every object must say its apiVersion and kind";
-        return Err(fail("(unknown)", (field.to_owned(), "not given".to_owned(), why.to_owned())));
+        let why = "every object must have an apiVersion and a kind";
+        return Err(fail("(unknown)", (field.to_owned(), "not set".to_owned(), why.to_owned())));
     }
     let Some((_, versions, namespaced)) = KINDS.iter().find(|(k, _, _)| *k == kind) else {
         return Err(DecodeError::UnknownKind { api_version, kind });
@@ -107,7 +107,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         // The same kind in a foreign group is simply another kind.
         if group(&api_version) == group(wanted) || (kind == "Ingress" && group(&api_version) == "extensions") {
             let name = value.pointer("/metadata/name").and_then(Value::as_str).unwrap_or("(unnamed)").to_owned();
-            let why = format!("this version is not served any more; write {wanted}");
+            let why = format!("this API version is no longer served; use {wanted}");
             return Err(fail(&format!("{kind}/{name}"), ("apiVersion".to_owned(), api_version, why)));
         }
         return Err(DecodeError::UnknownKind { api_version, kind });
@@ -172,7 +172,7 @@ fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
             Value::Array(list) => key.parse::<usize>().ok().and_then(|i| list.get(i)),
             other => other.get(key),
         });
-        let shown = seen.map_or_else(|| "not given".to_owned(), Value::to_string);
+        let shown = seen.map_or_else(|| "not set".to_owned(), Value::to_string);
         (path, shown, error.into_inner().to_string())
     })
 }
@@ -198,13 +198,13 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
         let values = match value.get_mut(field).map(Value::take) {
             None | Some(Value::Null) => continue,
             Some(Value::Object(values)) => values,
-            Some(_) => return Err((field.to_owned(), hidden(), "must be a map of names to texts".to_owned())),
+            Some(_) => return Err((field.to_owned(), hidden(), "must be a map of strings".to_owned())),
         };
         for (key, entry) in values {
             let mut text = match entry {
                 Value::String(text) => text,
                 Value::Null => String::new(),
-                _ => return Err((format!("{field}.{key}"), hidden(), "must be a text".to_owned())),
+                _ => return Err((format!("{field}.{key}"), hidden(), "must be a string".to_owned())),
             };
             let bytes = if encoded {
                 // Line breaks inside of base64 are accepted by the API server.

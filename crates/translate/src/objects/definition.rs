@@ -7,8 +7,8 @@ use serde_json::{Map, Value, json};
 use super::proxy_fleet::{GROUP, ProxyFleetSpec, ProxyFleetStatus, VERSION};
 
 /// What `kubectl explain proxyfleet` says first.
-const DESCRIPTION: &str = "ProxyFleet declares a set of proxy pods with one configuration. It receives nothing by itself: an IngressClass or \
-                           GatewayClass has to name it in its parameters.";
+const DESCRIPTION: &str = "ProxyFleet declares a set of proxy pods that share one configuration. It serves no routes \
+                           until an IngressClass or GatewayClass references it in its parameters.";
 
 /// The columns of `kubectl get proxyfleets`: name, type, path.
 const COLUMNS: [(&str, &str, &str); 7] = [

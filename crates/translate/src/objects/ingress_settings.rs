@@ -1,6 +1,6 @@
-//! `ProxyFleet.spec.ingress`: what the owner of a fleet decides for all its Ingresses.
+//! Defines `ProxyFleet.spec.ingress`, the settings for all Ingresses of a fleet.
 //!
-//! The name in brackets is the key of the ConfigMap of ingress-nginx, or its flag.
+//! Doc comments become the CRD schema. A trailing name in parentheses is the ingress-nginx ConfigMap key or flag.
 
 use std::collections::BTreeMap;
 
@@ -13,59 +13,59 @@ use super::listener_settings::{
 };
 use super::settings_schema::{HEADER, SUBDOMAIN, URL, header_names, namespaces, networks, paths, retry_conditions};
 
-/// Where an ACME server looks for the answer to its challenge (RFC 8555 section 8.3).
+/// The path of ACME HTTP-01 challenges (RFC 8555 section 8.3).
 const ACME: &str = "/.well-known/acme-challenge";
 
-/// What holds for all Ingresses of the fleet.
+/// Settings for all Ingresses of the fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct IngressSettings {
-    /// What the names of annotations begin with, before the `/` (`--annotations-prefix`).
+    /// The annotation prefix, without the `/` (`--annotations-prefix`).
     #[schemars(length(max = 253), regex(pattern = SUBDOMAIN))]
     pub annotations_prefix: String,
-    /// What an Ingress gets that does not have the annotation of the same name.
+    /// Defaults for the annotations of the same name.
     pub defaults: RouteDefaults,
-    /// The status of redirects to https and between a host and its www twin (`http-redirect-code`).
+    /// The status of HTTPS and www redirects (`http-redirect-code`).
     #[schemars(extend("enum" = [301, 302, 303, 307, 308]))]
     pub redirect_code: u16,
-    /// Paths of Ingresses at or below these are never redirected to https (`no-tls-redirect-locations`).
+    /// Ingress paths at or below these are never redirected to HTTPS (`no-tls-redirect-locations`).
     #[schemars(schema_with = "paths")]
     pub no_redirect_paths: Vec<String>,
-    /// Paths of Ingresses at or below these ask for no password and no external authentication (`no-auth-locations`).
+    /// Ingress paths at or below these skip basic and external authentication (`no-auth-locations`).
     #[schemars(schema_with = "paths")]
     pub no_auth_paths: Vec<String>,
-    /// The status for a request above a limit (`limit-req-status-code`, `limit-conn-status-code`).
+    /// The status for requests that exceed a limit (`limit-req-status-code`, `limit-conn-status-code`).
     #[schemars(range(min = 400, max = 599))]
     pub limit_status: u16,
-    /// Clients that get 403 from every Ingress, whatever it says (`block-cidrs`).
+    /// Clients that get 403 from every Ingress, regardless of its annotations (`block-cidrs`).
     #[schemars(schema_with = "networks")]
     pub blocked_sources: Vec<Network>,
     /// External authentication for every Ingress.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "GlobalAuth")]
     pub global_auth: Option<GlobalAuth>,
-    /// What namespaces may do.
+    /// Permissions and limits of namespaces.
     pub tenancy: Tenancy,
-    /// The ports by which clients reach the fleet: those of its Service, not of its pods.
+    /// The external ports of the fleet: those of its Service, not of its pods.
     pub public_ports: PublicPorts,
-    /// Answers requests that match no rule, and has the error pages of Ingresses without a default backend of their own.
+    /// Serves unmatched requests, and the error pages of Ingresses without their own default backend.
     #[schemars(with = "DefaultBackend")]
     pub default_backend: Option<DefaultBackend>,
-    /// TLS towards clients.
+    /// TLS settings for client connections.
     pub tls: TlsSettings,
     /// Strict-Transport-Security (RFC 6797 section 6.1).
     pub hsts: Hsts,
-    /// Proxies in front of the fleet that name the client in a header.
+    /// Trusted proxies in front of the fleet.
     pub forwarded: ForwardedSettings,
-    /// Peers that must begin with a header of the PROXY protocol; of no other is one read (`use-proxy-protocol`,
+    /// Peers that must send a PROXY protocol header; it is not accepted from others (`use-proxy-protocol`,
     /// `proxy-real-ip-cidr`).
     #[schemars(schema_with = "networks")]
     pub proxy_protocol: Vec<Network>,
-    /// Headers of all requests and answers.
+    /// Header settings for all requests and responses.
     pub headers: HeaderSettings,
-    /// The form of access log lines (`log-format-upstream`, `disable-access-log`).
+    /// The access log format (`log-format-upstream`, `disable-access-log`).
     pub access_log: AccessLog,
-    /// Where the spans of requests go.
+    /// The OpenTelemetry collector for request spans.
     pub tracing: Tracing,
 }
 
@@ -94,54 +94,54 @@ impl Default for IngressSettings {
     }
 }
 
-/// What an Ingress gets that does not have the annotation of the same name.
+/// Defaults for the annotations of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteDefaults {
-    /// Redirect to https where the host has TLS (`ssl-redirect`).
+    /// Redirect to HTTPS if the host has TLS (`ssl-redirect`).
     pub ssl_redirect: bool,
-    /// Redirect to https in any case (`force-ssl-redirect`).
+    /// Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
     pub force_ssl_redirect: bool,
-    /// The redirect to https keeps a slash at the end (`preserve-trailing-slash`).
+    /// Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
     pub preserve_trailing_slash: bool,
-    /// The most bytes of a request's body; 0 is without limit (`proxy-body-size`).
+    /// The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
     pub proxy_body_size: u64,
-    /// Seconds to a connection with the backend (`proxy-connect-timeout`).
+    /// The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
     #[schemars(range(min = 1, max = 75))]
     pub proxy_connect_timeout: u32,
-    /// Seconds between two writes to the backend (`proxy-send-timeout`).
+    /// The timeout between two writes to the backend, in seconds (`proxy-send-timeout`).
     #[schemars(range(min = 1))]
     pub proxy_send_timeout: u32,
-    /// Seconds between two reads from the backend (`proxy-read-timeout`).
+    /// The timeout between two reads from the backend, in seconds (`proxy-read-timeout`).
     #[schemars(range(min = 1))]
     pub proxy_read_timeout: u32,
-    /// What makes another try, in the words of the annotation (`proxy-next-upstream`).
+    /// The conditions for a retry (`proxy-next-upstream`).
     #[schemars(schema_with = "retry_conditions")]
     pub proxy_next_upstream: Vec<String>,
-    /// The most tries (`proxy-next-upstream-tries`).
+    /// The maximum number of attempts (`proxy-next-upstream-tries`).
     pub proxy_next_upstream_tries: u32,
-    /// Seconds after which no try begins; 0 is without limit (`proxy-next-upstream-timeout`).
+    /// The deadline for starting a retry, in seconds; 0 means unlimited (`proxy-next-upstream-timeout`).
     pub proxy_next_upstream_timeout: u32,
-    /// Read a request's body before a backend is chosen (`proxy-request-buffering`).
+    /// Buffer the request body before selecting an endpoint (`proxy-request-buffering`).
     pub proxy_request_buffering: bool,
-    /// Read an answer ahead of a slow client (`proxy-buffering`).
+    /// Buffer the response for a slow client (`proxy-buffering`).
     pub proxy_buffering: bool,
-    /// Take endpoints one after the other, not the less loaded of two (`load-balance`).
+    /// Use round robin instead of the less loaded of two random endpoints (`load-balance`).
     pub round_robin: bool,
     /// Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
     pub service_upstream: bool,
-    /// Statuses whose answers come from the default backend (`custom-http-errors`).
+    /// Statuses for which the default backend serves an error page (`custom-http-errors`).
     #[schemars(length(max = 200), inner(range(min = 400, max = 599)))]
     pub custom_http_errors: Vec<u16>,
-    /// Clients that are let in; empty: all (`whitelist-source-range`).
+    /// Allowed clients; an empty list allows all (`whitelist-source-range`).
     #[schemars(schema_with = "networks")]
     pub allowlist_source_range: Vec<Network>,
     /// Clients that get 403 (`denylist-source-range`).
     #[schemars(schema_with = "networks")]
     pub denylist_source_range: Vec<Network>,
-    /// Each request is a span (`enable-opentelemetry`).
+    /// Record a span per request (`enable-opentelemetry`).
     pub enable_opentelemetry: bool,
-    /// A span joins the trace that the client names (`opentelemetry-trust-incoming-span`).
+    /// Continue the client's trace (`opentelemetry-trust-incoming-span`).
     pub opentelemetry_trust_incoming_span: bool,
 }
 
@@ -176,70 +176,70 @@ impl Default for RouteDefaults {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["url"]))]
 pub struct GlobalAuth {
-    /// The service that decides (`global-auth-url`).
+    /// The URL of the authentication service (`global-auth-url`).
     #[schemars(length(max = 4096), regex(pattern = URL))]
     pub url: String,
     /// GET, HEAD or POST (`global-auth-method`).
     #[schemars(extend("enum" = ["GET", "HEAD", "POST"]))]
     pub method: String,
-    /// Where a 401 leads (`global-auth-signin`).
+    /// The URL to redirect to on 401 (`global-auth-signin`).
     #[schemars(length(max = 4096), regex(pattern = "^[!-~]*$"))]
     pub signin: String,
-    /// The parameter of that URL that says where the client came from (`global-auth-signin-redirect-param`).
+    /// The query parameter that carries the original URL (`global-auth-signin-redirect-param`).
     #[schemars(length(max = 256), regex(pattern = HEADER))]
     pub signin_redirect_param: String,
-    /// Headers of the service's answer that go to the backend (`global-auth-response-headers`).
+    /// Headers to copy from the authentication response to the backend (`global-auth-response-headers`).
     #[schemars(schema_with = "header_names")]
     pub response_headers: Vec<String>,
 }
 
-/// What namespaces may do. By default none can weaken a protection or take part of another's host.
+/// Permissions and limits of namespaces. By default none can weaken security or add paths to another's host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tenancy {
-    /// Other namespaces may add paths to a host. Its certificates, TLS mode and regex mode stay its owner's.
+    /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     pub cross_namespace_paths: bool,
-    /// Where `proxy-ssl-verify: "off"` is honoured.
+    /// Namespaces that may set `proxy-ssl-verify: "off"`.
     #[schemars(schema_with = "namespaces")]
     pub unverified_backends: Namespaces,
-    /// Where `enable-global-auth: "false"` is honoured, and `auth-url` replaces the global one instead of adding to it.
+    /// Namespaces that may set `enable-global-auth: "false"`, and where `auth-url` replaces global authentication.
     #[schemars(schema_with = "namespaces")]
     pub global_auth_opt_out: Namespaces,
-    /// Where snippets and ModSecurity are ignored with a warning, and the Ingress is served without them.
+    /// Namespaces where snippets and ModSecurity are ignored with a warning instead of rejecting the Ingress.
     #[schemars(schema_with = "namespaces")]
     pub ignore_snippets: Namespaces,
     /// The headers that `custom-headers` may set (`global-allowed-response-headers`).
     #[schemars(schema_with = "header_names")]
     pub allowed_response_headers: Vec<String>,
-    /// How much each namespace may have.
+    /// The default limits per namespace.
     pub caps: Caps,
-    /// Caps of single namespaces, in place of those.
+    /// Limits for individual namespaces, which replace `caps`.
     pub namespace_caps: BTreeMap<String, Caps>,
 }
 
-/// Names of namespaces; `*` is all.
+/// Namespace names; `*` matches all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Namespaces(pub Vec<String>);
 
 impl Namespaces {
-    /// Whether a namespace is one of them.
+    /// Returns whether the list matches `namespace`.
     pub fn contains(&self, namespace: &str) -> bool {
         self.0.iter().any(|one| one == "*" || one == namespace)
     }
 }
 
-/// How much one namespace may have in the fleet; 0 is without limit. Its youngest Ingresses above a cap are refused.
+/// The limits of one namespace; 0 means unlimited. The newest Ingresses that exceed a limit are rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Caps {
-    /// Hosts.
+    /// The maximum number of hosts.
     pub hosts: u32,
-    /// Paths, over all hosts.
+    /// The maximum number of paths across all hosts.
     pub routes: u32,
-    /// Pools.
+    /// The maximum number of upstream pools.
     pub pools: u32,
-    /// Bytes of the ConfigMaps that its Ingresses name.
+    /// The maximum total size of referenced ConfigMaps, in bytes.
     pub config_map_bytes: u32,
 }
 

@@ -1,4 +1,4 @@
-//! The parts of `ProxyFleet.spec.ingress` that hold for every connection, whichever Ingress serves it.
+//! Defines the parts of `ProxyFleet.spec.ingress` that apply to every connection.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::settings_schema::{HEADER, LABEL, SUBDOMAIN, header_names, header_values, networks};
 
-/// The ports by which clients reach the fleet.
+/// The external ports of the fleet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PublicPorts {
-    /// For X-Forwarded-Port. When left out 80, or the listener's own where a command line gives that.
+    /// Used for X-Forwarded-Port. Defaults to 80, or to the port set on the command line.
     #[schemars(with = "u16", range(min = 1))]
     pub http: Option<u16>,
-    /// For X-Forwarded-Port and redirects to https. When left out 443, or the listener's own where a command line gives that.
+    /// Used for X-Forwarded-Port and HTTPS redirects. Defaults to 443, or to the port set on the command line.
     #[schemars(with = "u16", range(min = 1))]
     pub https: Option<u16>,
 }
@@ -26,23 +26,23 @@ pub struct DefaultBackend {
     /// The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
     #[schemars(length(max = 63), regex(pattern = LABEL))]
     pub service: String,
-    /// Its port; the first when left out.
+    /// The Service port. Defaults to the first TCP port.
     #[serde(default)]
     #[schemars(with = "u16", range(min = 1))]
     pub port: Option<u16>,
 }
 
-/// TLS towards clients.
+/// TLS settings for client connections.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TlsSettings {
-    /// The Secret, in the namespace of the ProxyFleet, for names without a certificate. While there is none, each proxy makes
-    /// one for itself (`--default-ssl-certificate`).
+    /// The Secret, in the namespace of the ProxyFleet, for hosts without a certificate. Without it, proxies use a
+    /// self-signed certificate (`--default-ssl-certificate`).
     #[schemars(with = "String", length(max = 253), regex(pattern = SUBDOMAIN))]
     pub default_certificate: Option<String>,
-    /// Refuse the handshake for a name that no Ingress has (`ssl-reject-handshake`).
+    /// Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
     pub reject_handshake: bool,
-    /// The versions that are spoken (`ssl-protocols`).
+    /// The allowed TLS versions (`ssl-protocols`).
     #[schemars(length(min = 1, max = 2))]
     pub versions: Vec<TlsVersion>,
     /// Offer HTTP/2 (`use-http2`).
@@ -70,13 +70,13 @@ pub enum TlsVersion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Hsts {
-    /// Answers to https tell browsers to use nothing else for the host (`hsts`).
+    /// Add Strict-Transport-Security to HTTPS responses (`hsts`).
     pub enabled: bool,
-    /// For how many seconds (`hsts-max-age`).
+    /// The max-age directive, in seconds (`hsts-max-age`).
     pub max_age: u32,
-    /// For all names below the host too (`hsts-include-subdomains`).
+    /// Add the includeSubDomains directive (`hsts-include-subdomains`).
     pub include_subdomains: bool,
-    /// Browsers may ship with that knowledge (`hsts-preload`).
+    /// Add the preload directive (`hsts-preload`).
     pub preload: bool,
 }
 
@@ -86,19 +86,19 @@ impl Default for Hsts {
     }
 }
 
-/// Proxies in front of the fleet that name the client in a header.
+/// Trusted proxies in front of the fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ForwardedSettings {
-    /// Peers whose X-Forwarded headers count; those of all others never do (`use-forwarded-headers`, `proxy-real-ip-cidr`).
+    /// The only peers whose X-Forwarded headers are trusted (`use-forwarded-headers`, `proxy-real-ip-cidr`).
     #[schemars(schema_with = "networks")]
     pub trusted_proxies: Vec<Network>,
     /// The header with the address of the client (`forwarded-for-header`).
     #[schemars(length(max = 256), regex(pattern = HEADER))]
     pub header: String,
-    /// Believe only the address, not scheme, host and port (`enable-real-ip`).
+    /// Trust only the address, not the scheme, host or port (`enable-real-ip`).
     pub address_only: bool,
-    /// Backends get the whole list of a trusted peer, not the client alone (`compute-full-forwarded-for`).
+    /// Forward a trusted peer's full address list instead of only the client (`compute-full-forwarded-for`).
     pub append: bool,
 }
 
@@ -109,24 +109,24 @@ impl Default for ForwardedSettings {
     }
 }
 
-/// Headers of all requests and answers.
+/// Header settings for all requests and responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HeaderSettings {
-    /// Pass on headers with an underscore in their names (`enable-underscores-in-headers`).
+    /// Forward headers with underscores in their names (`enable-underscores-in-headers`).
     pub allow_underscores: bool,
-    /// Set on every request to a backend; the values are plain text (`proxy-set-headers`).
+    /// Headers to set on every backend request; variables are not expanded (`proxy-set-headers`).
     #[schemars(schema_with = "header_values")]
     pub request: BTreeMap<String, String>,
-    /// Set on every answer; the values are plain text (`add-headers`).
+    /// Headers to set on every response; variables are not expanded (`add-headers`).
     #[schemars(schema_with = "header_values")]
     pub response: BTreeMap<String, String>,
-    /// Taken out of every answer (`hide-headers`).
+    /// Headers to remove from every response (`hide-headers`).
     #[schemars(schema_with = "header_names")]
     pub hide: Vec<String>,
 }
 
-/// The form of access log lines.
+/// The access log format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]
 pub enum AccessLog {
@@ -141,16 +141,16 @@ pub enum AccessLog {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tracing {
-    /// The DNS name or IPv4 address of the collector; without one no span is made (`otlp-collector-host`).
+    /// The DNS name or IPv4 address of the collector; tracing is disabled if unset (`otlp-collector-host`).
     #[schemars(with = "String", length(max = 253), regex(pattern = SUBDOMAIN))]
     pub host: Option<String>,
-    /// Its port for OTLP over plain HTTP, not that for gRPC.
+    /// The collector's port for OTLP over plain HTTP, not gRPC.
     #[schemars(range(min = 1))]
     pub port: u16,
     /// The service.name of the spans (`otel-service-name`).
     #[schemars(length(min = 1, max = 253))]
     pub service_name: String,
-    /// Of a million traces that begin here, how many are recorded (`otel-sampler`, `otel-sampler-ratio`).
+    /// The sampling rate of new traces, in parts per million (`otel-sampler`, `otel-sampler-ratio`).
     #[schemars(range(max = 1_000_000))]
     pub sampled_per_million: u32,
 }

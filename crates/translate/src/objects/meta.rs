@@ -158,7 +158,7 @@ where
 
 fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     let Some(text) = Option::<String>::deserialize(deserializer)? else { return Ok(NO_TIME) };
-    parse_timestamp(&text).ok_or_else(|| serde::de::Error::custom("not a time as in RFC 3339"))
+    parse_timestamp(&text).ok_or_else(|| serde::de::Error::custom("not an RFC 3339 timestamp"))
 }
 
 /// Reads an RFC 3339 time into seconds since 1970. Fractions are cut off; a leap second counts as the one before.

@@ -1,4 +1,4 @@
-//! ProxyFleet (`scalws.io/v1alpha1`): the types that its schema is generated from.
+//! Defines the ProxyFleet resource (`scalws.io/v1alpha1`), from which the CRD schema is generated.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,24 +14,22 @@ pub const VERSION: &str = "v1alpha1";
 /// A ProxyFleet.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ProxyFleet {
-    /// Its metadata.
+    /// The object metadata.
     pub metadata: ObjectMeta,
-    /// What it declares.
+    /// The desired state.
     pub spec: ProxyFleetSpec,
-    /// What stood in `spec.ingress` and cannot be used.
+    /// The invalid settings that were removed from `spec.ingress`.
     #[serde(skip)]
     pub bad_settings: Box<[super::BadSetting]>,
 }
 
-/// What the fleet is: the pods that may be its proxies, and the ports that they listen on. Which classes it serves is not said
-/// here but by the IngressClass or GatewayClass, whose parameters name the fleet.
+/// The pods and ports of the fleet. An IngressClass or GatewayClass selects the fleet through its parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ProxyFleetSpec {
-    /// The workload, in the namespace of the ProxyFleet, that a pod must belong to in order to get the configuration of this
-    /// fleet.
+    /// The workload, in the namespace of the ProxyFleet, whose pods may receive this fleet's configuration.
     pub workload: Workload,
-    /// The ports that the proxies listen on: one with protocol HTTP and one with protocol HTTPS. When left out, 80 and 443.
+    /// The ports that the proxies listen on: one HTTP and one HTTPS. Defaults to 80 and 443.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         with = "Vec<FleetListener>",
@@ -39,21 +37,21 @@ pub struct ProxyFleetSpec {
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"], "x-kubernetes-validations" = [
             {
                 "rule": "self.size() == 2 && self.exists_one(l, l.protocol == 'HTTP') && self.exists_one(l, l.protocol == 'HTTPS')",
-                "message": "there must be one listener with protocol HTTP and one with protocol HTTPS, and no other",
+                "message": "exactly one HTTP and one HTTPS listener are required",
             },
             {
                 "rule": "self.all(l, self.exists_one(m, m.port == l.port))",
-                "message": "every listener must have a port of its own",
+                "message": "listener ports must be unique",
             },
         ]),
     )]
     pub listeners: Option<Vec<FleetListener>>,
-    /// The Service, in the namespace of the ProxyFleet, by which the proxies are reached. Its addresses are written into the status
-    /// of the Ingresses that the fleet serves.
+    /// The Service that exposes the proxies, in the namespace of the ProxyFleet. Its addresses are published in the
+    /// status of the fleet's Ingresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", length(min = 1, max = 63), regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub service_name: Option<String>,
-    /// IP addresses or DNS names to write there instead of those of the Service.
+    /// IP addresses or DNS names to publish instead of the Service's addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 16),
@@ -64,7 +62,7 @@ pub struct ProxyFleetSpec {
         }]),
     )]
     pub addresses: Vec<String>,
-    /// What holds for all Ingresses of the fleet.
+    /// Settings for all Ingresses of the fleet.
     #[serde(default)]
     pub ingress: Box<super::IngressSettings>,
 }
@@ -72,14 +70,14 @@ pub struct ProxyFleetSpec {
 /// A workload of apps/v1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Workload {
-    /// Its kind.
+    /// The kind of the workload.
     pub kind: WorkloadKind,
-    /// Its name.
+    /// The name of the workload.
     #[schemars(
         length(min = 1, max = 253),
         extend("x-kubernetes-validations" = [{
             "rule": "self.size() <= 63 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-            "message": "must be a DNS label: at most 63 of a-z, 0-9 and '-', which neither begins nor ends it",
+            "message": "must be a DNS label: at most 63 characters of a-z, 0-9 and '-', not starting or ending with '-'",
         }]),
     )]
     pub name: String,
@@ -92,7 +90,7 @@ impl std::fmt::Display for Workload {
 }
 
 /// The kinds of apps/v1 whose pods may be proxies of a fleet.
-// The variants have no comments: a schema with one sub-schema for each is none that an API server takes.
+// Doc comments on variants would generate a non-structural schema, which the API server rejects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[allow(missing_docs, reason = "their names are those of the kinds")]
 pub enum WorkloadKind {
@@ -102,7 +100,7 @@ pub enum WorkloadKind {
 }
 
 impl WorkloadKind {
-    /// The kind as in manifests and owner references.
+    /// Returns the kind as written in manifests and owner references.
     pub fn as_str(self) -> &'static str {
         match self {
             WorkloadKind::Deployment => "Deployment",
@@ -121,17 +119,17 @@ impl std::fmt::Display for WorkloadKind {
 /// A port that the proxies listen on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FleetListener {
-    /// Its name, unique in the fleet.
+    /// The listener name, unique within the fleet.
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
-    /// The port, in the pod.
+    /// The container port.
     #[schemars(range(min = 1, max = 65535), extend("format" = "int32"))]
     pub port: u16,
-    /// What is spoken on it.
+    /// The protocol.
     pub protocol: FleetProtocol,
 }
 
-/// What is spoken on a listener of a fleet.
+/// The protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 #[allow(missing_docs, reason = "their names are those of the protocols")]
@@ -140,40 +138,40 @@ pub enum FleetProtocol {
     Https,
 }
 
-/// How the fleet is: written by the controller that leads.
+/// The observed state of the fleet, written by the leader.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProxyFleetStatus {
-    /// How many agents there are: those that are connected, and running pods of the workload that are not.
+    /// The number of connected agents plus running pods of the workload that are not connected.
     #[schemars(range(min = 0), extend("format" = "int64"))]
     pub agents: i64,
-    /// How many of them answer and have applied the generation.
+    /// The number of responsive agents that have applied the current generation.
     #[schemars(range(min = 0), extend("format" = "int64"))]
     pub current: i64,
     /// The generation of the configuration of the fleet.
     #[schemars(range(min = 0), extend("format" = "int64"))]
     pub generation: i64,
-    /// How long the slowest of them took from the publication of its last generation to its verdict, in seconds. While one
-    /// is waited for: for how long, rounded down to a power of two.
+    /// The longest time an agent took to acknowledge its last generation, in seconds. While an acknowledgment is
+    /// pending, the time so far, rounded down to a power of two.
     #[schemars(range(min = 0))]
     pub lag_seconds: f64,
-    /// How many resources are not live on some agent.
+    /// The number of resources that are not live on at least one agent.
     #[schemars(range(min = 0), extend("format" = "int64"))]
     pub not_live: i64,
-    /// The first of stuckAgents and how many more there are, for the column.
+    /// A summary of stuckAgents for the STUCK column.
     pub stuck: String,
-    /// The first 20 agents that do not serve all that is published, the worst first.
+    /// Up to 20 agents that are not serving the full current configuration, most severe first.
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub stuck_agents: Vec<StuckAgent>,
-    /// The generation of the ProxyFleet that this status speaks of.
+    /// The ProxyFleet generation that this status is based on.
     #[schemars(extend("format" = "int64"))]
     pub observed_generation: i64,
-    /// Whether the ProxyFleet is accepted, whether a class names it, and whether all its proxies serve what is published.
+    /// Whether the ProxyFleet is accepted, referenced by a class, and live on all proxies.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<FleetCondition>,
 }
 
-/// An agent that does not serve all that is published.
+/// An agent that is not serving the full current configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StuckAgent {
     /// The name of its pod.
@@ -182,7 +180,7 @@ pub struct StuckAgent {
     pub node: String,
     /// One of outdated, absent, refused, lagging and not_live.
     pub state: String,
-    /// Why, for people.
+    /// A human-readable explanation.
     pub message: String,
 }
 
@@ -190,21 +188,21 @@ pub struct StuckAgent {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FleetCondition {
-    /// Its type, such as Accepted.
+    /// The condition type, such as Accepted.
     #[serde(rename = "type")]
     pub kind: String,
     /// True, False or Unknown.
     pub status: String,
-    /// A stable word for programs.
+    /// A machine-readable reason.
     pub reason: String,
-    /// A sentence for people.
+    /// A human-readable explanation.
     #[serde(default)]
     pub message: String,
-    /// The generation of the ProxyFleet that it speaks of.
+    /// The ProxyFleet generation that this condition is based on.
     #[serde(default)]
     #[schemars(extend("format" = "int64"))]
     pub observed_generation: i64,
-    /// When the status became this one.
+    /// The time when the status last changed.
     #[schemars(extend("format" = "date-time"))]
     pub last_transition_time: String,
 }

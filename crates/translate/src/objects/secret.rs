@@ -105,11 +105,11 @@ fn headers(data: &BTreeMap<String, String>, bytes: usize) -> Result<Texts, Strin
         // A block of YAML ends with a line break.
         let (name, value) = (key.to_ascii_lowercase(), value.trim_ascii());
         let why = if text::header_name(&name).is_err() {
-            "is no name of a header"
+            "is not a valid header name"
         } else if text::header_value(value).is_err() {
-            "has a value with a control character, or of more than 8 KiB"
+            "has a value that contains a control character or exceeds 8 KiB"
         } else if !names.insert(name) {
-            "is there in two spellings"
+            "duplicates another key that differs only in case"
         } else {
             headers.insert(key.clone(), value.to_owned());
             continue;

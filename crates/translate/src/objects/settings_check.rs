@@ -46,7 +46,7 @@ pub(super) fn misplaced_settings(spec: &Value) -> Vec<BadSetting> {
         let guards = looks_like_a_guard(name) || holds_a_guard(value);
         (guards || is_like(name, "ingress") || SCHEMA["properties"].get(name).is_some()).then(|| BadSetting {
             field: format!("spec.{}", sanitize(name, 64)),
-            why: "settings stand below spec.ingress".to_owned(),
+            why: "settings belong under spec.ingress".to_owned(),
             guards,
         })
     });
@@ -98,8 +98,8 @@ fn holds_a_guard(value: &Value) -> bool {
 fn unknown(name: &str, schema: &Value) -> String {
     let mut known = schema["properties"].as_object().into_iter().flat_map(Map::keys);
     match known.find(|known| is_like(name, known)) {
-        Some(meant) => format!("there is no such setting (did you mean {meant}?)"),
-        None => "there is no such setting (see docs/reference/proxy-fleet.md)".to_owned(),
+        Some(meant) => format!("unknown setting (did you mean {meant}?)"),
+        None => "unknown setting (see docs/reference/proxy-fleet.md)".to_owned(),
     }
 }
 
@@ -133,7 +133,7 @@ fn check_type(value: &Value, schema: &Value) -> Result<(), String> {
     let count = |length: usize| u64::try_from(length).ok();
     match (schema["type"].as_str().unwrap_or_default(), value) {
         ("boolean", Value::Bool(_)) => Ok(()),
-        ("integer", _) => within(value.as_u64(), "minimum", "maximum", ", a whole number without unit or quotes"),
+        ("integer", _) => within(value.as_u64(), "minimum", "maximum", ", an integer without a unit or quotes"),
         ("string", Value::String(text)) => {
             within(count(text.chars().count()), "minLength", "maxLength", " characters long")
         }
@@ -154,7 +154,7 @@ fn check_rules(value: &Value, schema: &Value) -> Result<(), String> {
         must(Pattern::anywhere(pattern)?.is_match(text.as_bytes()), || format!("must match {pattern}"))?;
     }
     for name in listed("required").filter_map(Value::as_str) {
-        must(value.get(name).is_some(), || format!("must have a usable {name}"))?;
+        must(value.get(name).is_some(), || format!("must have a valid {name}"))?;
     }
     let named = |message: &str| listed("x-kubernetes-validations").any(|rule| rule["message"] == message);
     RULES

@@ -6,7 +6,7 @@ use super::{IngressSettings, settings_schema};
 
 /// The table in Markdown: setting, what is allowed, default, meaning, and the name in ingress-nginx.
 pub fn settings_markdown() -> String {
-    let head = "| setting | allowed | default | what it is | in ingress-nginx |\n|---|---|---|---|---|\n";
+    let head = "| setting | allowed | default | description | in ingress-nginx |\n|---|---|---|---|---|\n";
     head.to_owned() + &rows("", &settings_schema(), &json!(IngressSettings::default()))
 }
 

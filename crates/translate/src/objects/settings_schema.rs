@@ -22,15 +22,15 @@ pub(super) struct Rule {
 }
 
 const NETWORK: Rule = Rule {
-    message: "must be a network such as 10.0.0.0/8, or an IP address",
+    message: "must be a CIDR such as 10.0.0.0/8, or an IP address",
     holds: |value| value.as_str().is_some_and(|text| text.parse::<Network>().is_ok()),
 };
 const NAME: Rule = Rule {
-    message: "must be the name of a header, and none that the proxy alone writes, such as Host or Connection",
+    message: "must be a header name, excluding reserved headers such as Host and Connection",
     holds: |value| value.as_str().is_some_and(is_changeable),
 };
 const NAMES: Rule = Rule {
-    message: "each key must be the name of a header, and none that the proxy alone writes, such as Host or Connection",
+    message: "each key must be a header name, excluding reserved headers such as Host and Connection",
     holds: |value| value.as_object().is_some_and(|headers| headers.keys().all(|name| is_changeable(name))),
 };
 

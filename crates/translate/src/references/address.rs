@@ -23,11 +23,11 @@ pub(crate) fn refused(address: IpAddr, allow_loopback: bool) -> Option<&'static 
             // Oracle and Alibaba Cloud keep their metadata service outside of the link-local range.
             let metadata = [Ipv4Addr::new(192, 0, 0, 192), Ipv4Addr::new(100, 100, 100, 200)];
             if v4.is_link_local() {
-                Some("a link-local address, where metadata services are")
+                Some("a link-local address, used by metadata services")
             } else if metadata.contains(&v4) {
                 Some("the address of a metadata service")
             } else if v4.is_broadcast() || v4.octets()[0] == 0 {
-                Some("no address of a host")
+                Some("not a host address")
             } else {
                 None
             }
@@ -58,7 +58,7 @@ pub(crate) fn refused_name(name: &str) -> Option<&'static str> {
     let bare = name.strip_prefix('[').and_then(|n| n.strip_suffix(']')).unwrap_or(&name);
     match bare.parse::<IpAddr>() {
         Ok(address @ IpAddr::V4(_)) => return refused(address, false),
-        Ok(IpAddr::V6(_)) => return Some("it is no DNS name"),
+        Ok(IpAddr::V6(_)) => return Some("it is not a DNS name"),
         Err(_) => {}
     }
     // `127.1`, `0x7f.1` and `2130706433` are addresses for many resolvers.
@@ -67,10 +67,10 @@ pub(crate) fn refused_name(name: &str) -> Option<&'static str> {
             || label.strip_prefix("0x").is_some_and(|hex| hex.bytes().all(|b| b.is_ascii_hexdigit()))
     };
     if name.rsplit('.').next().is_some_and(numeric) {
-        return Some("it is neither a DNS name nor an address in its normal form");
+        return Some("it is neither a DNS name nor a canonical IP address");
     }
     if name.contains('*') || name.parse::<config::Domain>().is_err() {
-        return Some("it is no DNS name");
+        return Some("it is not a DNS name");
     }
     None
 }

@@ -87,9 +87,9 @@ pub(crate) fn default_port(
         Some(number) => shape.find(&PortRef { name: String::new(), number }).map(|found| found.port),
         None => shape.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
     };
-    let port = port.ok_or((reasons::PORT_NOT_FOUND, "has no TCP port for it"))?;
+    let port = port.ok_or((reasons::PORT_NOT_FOUND, "has no matching TCP port"))?;
     if shape.external.as_deref().and_then(address::refused_name).is_some() {
-        return Err((reasons::EXTERNAL_NAME_REFUSED, "points to a name that is refused"));
+        return Err((reasons::EXTERNAL_NAME_REFUSED, "has an external name that is not allowed"));
     }
     Ok((shape, port))
 }

@@ -60,7 +60,7 @@ pub(crate) fn read(secret: Option<&Secret>) -> CertificateState {
 fn usable(secret: &Secret) -> Result<Certificate, String> {
     let value = |key: &str| {
         let bytes = secret.data.get(key).map(SecretBytes::as_slice).filter(|bytes| !bytes.is_empty());
-        bytes.ok_or_else(|| format!("it has no {key}"))
+        bytes.ok_or_else(|| format!("{key} is missing or empty"))
     };
     let key = private_key(value("tls.key")?)?;
     // Only certificates may leave the Secret with the chain, whatever else stands in tls.crt.
@@ -71,25 +71,27 @@ fn usable(secret: &Secret) -> Result<Certificate, String> {
         .map(|block| block.der.to_vec())
         .collect();
     if chain.is_empty() {
-        return Err("tls.crt holds no certificate".to_owned());
+        return Err("tls.crt contains no certificate".to_owned());
     }
     let mut links = Vec::with_capacity(chain.len());
     for (i, der) in chain.iter().enumerate() {
-        let (rest, parsed) =
-            X509Certificate::from_der(der).map_err(|_| format!("certificate {} of tls.crt cannot be read", i + 1))?;
+        let (rest, parsed) = X509Certificate::from_der(der)
+            .map_err(|_| format!("certificate {} of tls.crt is not valid X.509", i + 1))?;
         if !rest.is_empty() {
-            return Err(format!("certificate {} of tls.crt has bytes behind it", i + 1));
+            return Err(format!("certificate {} of tls.crt has trailing data", i + 1));
         }
         links.push(Link::of(&parsed));
     }
     let leaf = links.iter().position(|link| link.public_key == key.public);
-    let leaf = leaf.ok_or("tls.key does not belong to any certificate of tls.crt")?;
+    let leaf = leaf.ok_or("tls.key does not match any certificate in tls.crt")?;
     let mut text = String::new();
     for i in order(&links, leaf) {
         text.push_str(&pem::write("CERTIFICATE", &chain[i]));
     }
     if text.len() > CHAIN_BYTES_MAX {
-        return Err(format!("tls.crt is longer than {CHAIN_BYTES_MAX} bytes; leave out what is no part of the chain"));
+        return Err(format!(
+            "tls.crt is longer than {CHAIN_BYTES_MAX} bytes; remove certificates that are not part of the chain"
+        ));
     }
     let key = pem::write(&key.label, &key.der);
     let digest = SecretDigest(blake3::hash(key.as_bytes()).to_hex().as_str().into());
@@ -111,9 +113,9 @@ struct Key {
 fn private_key(bytes: &[u8]) -> Result<Key, String> {
     let blocks = pem::parse(bytes).map_err(|why| format!("tls.key: {why}"))?;
     let mut keys = blocks.into_iter().filter(|block| block.label.ends_with("PRIVATE KEY"));
-    let block = keys.next().ok_or("tls.key holds no private key in PEM")?;
+    let block = keys.next().ok_or("tls.key contains no private key in PEM format")?;
     if keys.next().is_some() {
-        return Err("tls.key holds several private keys".to_owned());
+        return Err("tls.key contains several private keys".to_owned());
     }
     if block.encrypted || block.label == "ENCRYPTED PRIVATE KEY" {
         return Err("tls.key is encrypted; store it without a passphrase".to_owned());
@@ -122,11 +124,11 @@ fn private_key(bytes: &[u8]) -> Result<Key, String> {
         "PRIVATE KEY" => PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(block.der.as_slice())),
         "RSA PRIVATE KEY" => PrivateKeyDer::Pkcs1(PrivatePkcs1KeyDer::from(block.der.as_slice())),
         "EC PRIVATE KEY" => PrivateKeyDer::Sec1(PrivateSec1KeyDer::from(block.der.as_slice())),
-        _ => return Err("tls.key is of an unknown kind; write it as PKCS #8".to_owned()),
+        _ => return Err("tls.key has an unknown format; convert it to PKCS #8".to_owned()),
     };
     let signer = rustls::crypto::ring::sign::any_supported_type(&der)
-        .map_err(|_| "tls.key cannot be used: RSA of at least 2048 bits, P-256, P-384 and Ed25519 are supported")?;
-    let public = signer.public_key().ok_or("tls.key does not give its public key")?.to_vec();
+        .map_err(|_| "tls.key is invalid or unsupported; use RSA with at least 2048 bits, P-256, P-384 or Ed25519")?;
+    let public = signer.public_key().ok_or("failed to derive the public key from tls.key")?.to_vec();
     Ok(Key { label: block.label, der: block.der, public })
 }
 

@@ -34,13 +34,14 @@ pub(crate) struct Users {
 }
 
 /// What is said of users who can never pass.
-pub(crate) const HASHES: &str = "a hash of bcrypt (cost up to 14), apr1, md5-crypt, SHA or sha-crypt (up to a million rounds); \
-    make one with `htpasswd -B`";
+pub(crate) const HASHES: &str = "a supported hash: bcrypt (cost up to 14), apr1, md5-crypt, SHA or sha-crypt (up to \
+    a million rounds); create one with `htpasswd -B`";
 
 impl Files {
     pub(crate) fn read(secret: &Secret) -> Arc<Files> {
         let value = |key| secret.data.get(key).map(SecretBytes::as_slice).filter(|bytes| !bytes.is_empty());
-        let no_key = || "its key auth is missing or empty; put an htpasswd file there, or see auth-secret-type".into();
+        let no_key =
+            || "the key auth is missing or empty; store an htpasswd file there, or use the auth-map type".into();
         let by_key = secret.data.iter().map(|(user, hash)| (user.as_bytes(), hash.as_slice().trim_ascii()));
         Arc::new(Files {
             htpasswd: value("auth").ok_or_else(no_key).and_then(htpasswd),
@@ -98,7 +99,7 @@ fn blocks(key: &str, bytes: &[u8], label: &str, text: &mut String) -> Result<(),
     let mut blocks = pem::parse(bytes).map_err(|why| format!("{key}: {why}"))?;
     blocks.retain(|block| block.label == label);
     if blocks.is_empty() {
-        return Err(format!("{key} holds no {label} in PEM"));
+        return Err(format!("{key} contains no {label} in PEM format"));
     }
     blocks.iter().for_each(|block| text.push_str(&pem::write(label, &block.der)));
     Ok(())
@@ -106,7 +107,7 @@ fn blocks(key: &str, bytes: &[u8], label: &str, text: &mut String) -> Result<(),
 
 fn file(bytes: Vec<u8>) -> Result<SecretFile, String> {
     let fits = bytes.len() <= FILE_BYTES_MAX;
-    fits.then_some(SecretFile::new(bytes)).ok_or_else(|| format!("it holds more than {FILE_BYTES_MAX} bytes"))
+    fits.then_some(SecretFile::new(bytes)).ok_or_else(|| format!("the data exceeds {FILE_BYTES_MAX} bytes"))
 }
 
 #[cfg(test)]

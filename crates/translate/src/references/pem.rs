@@ -21,18 +21,18 @@ const DASHES: &str = "-----";
 /// # Errors
 /// When a block does not end or holds no base64: a chain must never be served cut short.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<Block>, String> {
-    let text = std::str::from_utf8(bytes).map_err(|_| "it is not text".to_owned())?;
+    let text = std::str::from_utf8(bytes).map_err(|_| "not valid UTF-8".to_owned())?;
     let mut blocks = Vec::new();
     let mut rest = text;
     while let Some(start) = rest.find(BEGIN) {
         rest = &rest[start + BEGIN.len()..];
         let number = blocks.len() + 1;
         let (label, after) =
-            rest.split_once(DASHES).ok_or_else(|| format!("block {number} has a broken first line"))?;
+            rest.split_once(DASHES).ok_or_else(|| format!("PEM block {number} has an invalid BEGIN line"))?;
         let end = format!("-----END {label}{DASHES}");
-        let (body, after) = after.split_once(&end).ok_or_else(|| format!("block {number} does not end"))?;
+        let (body, after) = after.split_once(&end).ok_or_else(|| format!("PEM block {number} has no END line"))?;
         if body.contains(BEGIN) {
-            return Err(format!("block {number} does not end before the next begins"));
+            return Err(format!("PEM block {number} has no END line before the next block"));
         }
         let mut encrypted = false;
         let mut encoded = Zeroizing::new(String::with_capacity(body.len()));
@@ -49,7 +49,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<Block>, String> {
         }
         let der = base64::engine::general_purpose::STANDARD
             .decode(encoded.as_bytes())
-            .map_err(|_| format!("block {number} is not base64"))?;
+            .map_err(|_| format!("PEM block {number} is not base64"))?;
         blocks.push(Block { label: label.to_owned(), encrypted, der: Zeroizing::new(der) });
         rest = after;
     }

@@ -125,7 +125,7 @@ impl External {
 fn either(given: &mut Given<'_>, newer: &Annotation<Networks>, older: &Annotation<Networks>) -> Option<Vec<Network>> {
     let (first, second) = (given.take(newer), given.take(older));
     if first.is_some() && second.is_some() && first != second {
-        given.ignore(older, &format!("{} says something else, and counts", newer.entry.name));
+        given.ignore(older, &format!("{} has a different value and takes precedence", newer.entry.name));
     }
     first.or(second)
 }
@@ -133,7 +133,7 @@ fn either(given: &mut Given<'_>, newer: &Annotation<Networks>, older: &Annotatio
 fn basic(given: &mut Given<'_>) -> Option<Basic> {
     given.take(&a::AUTH_TYPE)?;
     if !given.has(&a::AUTH_SECRET) {
-        given.refuse(&a::AUTH_TYPE, "there are no users; name their Secret in auth-secret");
+        given.refuse(&a::AUTH_TYPE, "no users are configured; set auth-secret");
     }
     Some(Basic {
         is_map: given.take(&a::AUTH_SECRET_TYPE).unwrap_or(false),
@@ -179,7 +179,7 @@ fn global_auth(given: &mut Given<'_>, has_its_own: bool) -> bool {
     if !wanted && given.settings.global_auth.is_some() {
         given.ignore(
             &a::ENABLE_GLOBAL_AUTH,
-            "the fleet's owner must list this namespace in spec.ingress.tenancy.globalAuthOptOut",
+            "the fleet owner must add this namespace to spec.ingress.tenancy.globalAuthOptOut",
         );
     }
     true
@@ -191,8 +191,7 @@ fn client_certificates(given: &mut Given<'_>) -> Option<ClientCertificates> {
     let depth = given.take(&a::AUTH_TLS_VERIFY_DEPTH).filter(|depth| *depth > 1);
     let subject = given.take(&a::AUTH_TLS_MATCH_CN);
     if subject.is_some() && matches!(verify, None | Some(ClientVerify::ReportOnly)) {
-        let why =
-            "anybody can write the subject of a certificate that is not verified; set auth-tls-verify-client to on";
+        let why = "the subject of an unverified certificate can be forged; set auth-tls-verify-client to on";
         given.refuse(&a::AUTH_TLS_MATCH_CN, why);
         return None;
     }

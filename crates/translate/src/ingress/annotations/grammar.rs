@@ -21,8 +21,23 @@ pub struct Class {
     pub example: &'static str,
 }
 
-/// A value, or what is wrong with the text beyond that it is not of its class; that may be empty.
-pub(super) type Read<T> = Result<T, String>;
+/// The reason an annotation value is invalid.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Invalid {
+    /// The value does not match its grammar.
+    Syntax,
+    /// The value breaks this rule. The text must not quote the value.
+    Reason(String),
+    /// This list entry is invalid.
+    Entry(String),
+    /// This list entry is not a CIDR or an IP address.
+    Cidr(String),
+    /// This variable is not supported.
+    Variable(String),
+}
+
+/// The result of parsing an annotation value.
+pub(super) type Read<T> = Result<T, Invalid>;
 
 /// A class of values, for the code.
 pub(super) trait Grammar {
@@ -58,32 +73,32 @@ macro_rules! words {
 
 classes! {
     Bool("BOOL", "true or false (also 1, t, T, TRUE, True and their opposites)", "true") -> bool = boolean;
-    Count("INT", "a whole number from 0, without unit", "10") -> u32 = |text| integer(text, 0, i32::MAX);
-    Positive("INT", "a whole number from 1, without unit", "1000") -> u32 = |text| integer(text, 1, i32::MAX);
-    Depth("INT", "a whole number from 0 to 100", "2") -> u8 = |text| integer(text, 0, 100);
-    Seconds("INT", "a whole number of seconds from 1, without unit", "120") -> u32 = |text| integer(text, 1, i32::MAX);
-    Size("SIZE", "digits and at most one of b, k, m, g (powers of 1024)", "8m") -> u64 = size;
-    Networks("CIDR", "networks or addresses with commas between them", "10.0.0.0/8, 2001:db8::1") -> Vec<Network> = networks;
+    Count("INT", "a non-negative integer without a unit", "10") -> u32 = |text| integer(text, 0, i32::MAX);
+    Positive("INT", "a positive integer without a unit", "1000") -> u32 = |text| integer(text, 1, i32::MAX);
+    Depth("INT", "an integer from 0 to 100", "2") -> u8 = |text| integer(text, 0, 100);
+    Seconds("INT", "a positive number of seconds without a unit", "120") -> u32 = |text| integer(text, 1, i32::MAX);
+    Size("SIZE", "an integer with an optional suffix b, k, m or g (powers of 1024)", "8m") -> u64 = size;
+    Networks("CIDR", "comma-separated CIDRs or IP addresses", "10.0.0.0/8, 2001:db8::1") -> Vec<Network> = networks;
     Token("NAME", "letters, digits, '-', '.', '_' and '~'", "beta") -> String = |text| token(line(text)?);
     Text("TEXT", "one line of text", "Staff") -> String = |text| line(text).map(str::to_owned);
-    Headers("HDRS", "names of headers with commas between them", "X-User, X-Email") -> Vec<String> = |text| list(text, header);
-    Tokens("LIST", "names, or *, with commas between them", "GET, X-Custom") -> String = tokens;
-    Statuses("CODES", "statuses from 400 to 599 with commas between them", "404,503") -> Vec<u16> =
+    Headers("HDRS", "comma-separated header names", "X-User, X-Email") -> Vec<String> = |text| list(text, header);
+    Tokens("LIST", "comma-separated names or *", "GET, X-Custom") -> String = tokens;
+    Statuses("CODES", "comma-separated status codes from 400 to 599", "404,503") -> Vec<u16> =
         |text| list(text, |one| integer(one, 400, 599));
     Reference("REF", "name or namespace/name, in the namespace of the Ingress", "example") -> (Option<String>, String) = reference;
     Service("SVC", "the name of a Service in the namespace of the Ingress", "errors") -> String = |text| label(line(text)?);
     HostName("HOST", "a DNS name", "app.example.com") -> String = |text| host_name(line(text)?);
-    CookieDomain("DOMAIN", "a DNS name, with or without a dot before it", ".example.com") -> String = cookie_domain;
+    CookieDomain("DOMAIN", "a DNS name with an optional leading dot", ".example.com") -> String = cookie_domain;
     CookiePath("PATH", "a path without ';'", "/app") -> String = cookie_path;
-    Hosts("HOSTS", "DNS names or *.names with commas between them, no ~expressions", "shop.example.org") -> Vec<Domain> = hosts;
-    Origins("ORIGINS", "*, or null and scheme://[*.]host[:port] with commas between them", "https://*.example.com") -> Vec<String> = origins;
-    Regex("REGEX", "a regular expression without lookaround and backreferences", "^beta-[0-9]+$") -> String = regex;
+    Hosts("HOSTS", "comma-separated DNS names or *.names, without ~regexes", "shop.example.org") -> Vec<Domain> = hosts;
+    Origins("ORIGINS", "*, or a comma-separated list of null and scheme://[*.]host[:port]", "https://*.example.com") -> Vec<String> = origins;
+    Regex("REGEX", "a regular expression without lookaround or backreferences", "^beta-[0-9]+$") -> String = regex;
     Subject("DN", "a regular expression that begins with CN=", "CN=(alice|bob)(,|$)") -> String =
         |text| regex(text).and_then(|text| only(text.starts_with("CN="), text));
     Versions("VERSIONS", "TLSv1.2, TLSv1.3 or both", "TLSv1.3") -> TlsVersions = versions;
     Conditions(
         "WORDS",
-        "off, or some of error, timeout, invalid_header, non_idempotent and http_403, 404, 429, 500, 502, 503, 504",
+        "off, or any of error, timeout, invalid_header, non_idempotent and http_403, 404, 429, 500, 502, 503, 504",
         "error timeout http_502"
     ) -> Retry = conditions;
 }
@@ -116,11 +131,11 @@ words! {
 }
 
 pub(super) fn only<T>(holds: bool, value: T) -> Read<T> {
-    if holds { Ok(value) } else { Err(String::new()) }
+    if holds { Ok(value) } else { Err(Invalid::Syntax) }
 }
 
 fn one_of<T, const N: usize>(text: &str, words: [(&str, T); N]) -> Read<T> {
-    words.into_iter().find(|(word, _)| word.eq_ignore_ascii_case(text)).map(|(_, value)| value).ok_or_else(String::new)
+    words.into_iter().find(|(word, _)| word.eq_ignore_ascii_case(text)).map(|(_, value)| value).ok_or(Invalid::Syntax)
 }
 
 /// A text without the white space that a block of YAML leaves around it.
@@ -129,14 +144,14 @@ fn trimmed(text: &str) -> &str {
 }
 
 fn bounded(text: &str, bytes_max: usize) -> Read<&str> {
-    if text.len() > bytes_max { Err(format!("it is longer than {bytes_max} bytes")) } else { Ok(text) }
+    if text.len() > bytes_max { Err(Invalid::Reason(format!("longer than {bytes_max} bytes"))) } else { Ok(text) }
 }
 
 /// One line: bounded, not empty, and without control characters (CVE-2024-7646).
 pub(super) fn line(text: &str) -> Read<&str> {
     let text = trimmed(bounded(text, VALUE_BYTES_MAX)?);
     if text.contains(char::is_control) {
-        return Err("it holds a control character".to_owned());
+        return Err(Invalid::Reason("contains a control character".to_owned()));
     }
     only(!text.is_empty(), text)
 }
@@ -144,13 +159,13 @@ pub(super) fn line(text: &str) -> Read<&str> {
 /// At least one entry. One bad entry makes the list bad: half a list means something else.
 fn entries<T>(text: &str, read: impl Fn(&str) -> Read<T>) -> Read<Vec<T>> {
     let texts = text.split(',').map(trimmed).filter(|one| !one.is_empty());
-    let values = texts.map(|one| read(one).map_err(|_| format!("because of the entry {:?}", text::sanitize(one, 64))));
+    let values = texts.map(|one| read(one).map_err(|_| Invalid::Entry(one.to_owned())));
     values.collect::<Read<Vec<T>>>().and_then(|values| only(!values.is_empty(), values))
 }
 
 fn list<T>(text: &str, read: impl Fn(&str) -> Read<T>) -> Read<Vec<T>> {
     let values = entries(bounded(text, VALUE_BYTES_MAX)?, read)?;
-    if values.len() > NAMES_MAX { Err(format!("it has more than {NAMES_MAX} entries")) } else { Ok(values) }
+    if values.len() > NAMES_MAX { Err(Invalid::Reason(format!("more than {NAMES_MAX} entries"))) } else { Ok(values) }
 }
 
 /// The words of Go's `strconv.ParseBool`, no others.
@@ -158,21 +173,21 @@ fn boolean(text: &str) -> Read<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-        _ => Err(String::new()),
+        _ => Err(Invalid::Syntax),
     }
 }
 
 /// As Go's `strconv.Atoi`, within bounds.
 fn integer<T: TryFrom<i32>>(text: &str, min: i32, max: i32) -> Read<T> {
     let number = text.parse().ok().filter(|number| (min..=max).contains(number));
-    number.and_then(|number| T::try_from(number).ok()).ok_or_else(String::new)
+    number.and_then(|number| T::try_from(number).ok()).ok_or(Invalid::Syntax)
 }
 
 fn size(text: &str) -> Read<u64> {
     let text = line(text)?;
     let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
     let factor = one_of(unit, [("", 1), ("b", 1), ("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30)])?;
-    digits.parse::<u64>().ok().and_then(|number| number.checked_mul(factor)).ok_or_else(String::new)
+    digits.parse::<u64>().ok().and_then(|number| number.checked_mul(factor)).ok_or(Invalid::Syntax)
 }
 
 fn networks(text: &str) -> Read<Vec<Network>> {
@@ -217,7 +232,7 @@ fn reference(text: &str) -> Read<(Option<String>, String)> {
 }
 
 pub(super) fn host_name(text: &str) -> Read<String> {
-    let domain: Domain = text.parse().map_err(|_| String::new())?;
+    let domain: Domain = text.parse().map_err(|_| Invalid::Syntax)?;
     only(!domain.is_wildcard(), domain.to_string())
 }
 
@@ -234,7 +249,7 @@ fn cookie_path(text: &str) -> Read<String> {
 fn hosts(text: &str) -> Read<Vec<Domain>> {
     list(&text.replace(' ', ","), |one| {
         host_name(one.strip_prefix("*.").unwrap_or(one))?;
-        one.parse().map_err(|_| String::new())
+        one.parse().map_err(|_| Invalid::Syntax)
     })
 }
 
@@ -242,7 +257,7 @@ fn origins(text: &str) -> Read<Vec<String>> {
     let origins = entries(bounded(text, 8 * VALUE_BYTES_MAX)?, |one| {
         let origin = line(one)?.to_ascii_lowercase();
         if origin != "*" && origin != "null" {
-            let (scheme, authority) = origin.split_once("://").ok_or_else(String::new)?;
+            let (scheme, authority) = origin.split_once("://").ok_or(Invalid::Syntax)?;
             only(scheme.starts_with(|c: char| c.is_ascii_lowercase()), token(scheme)?)?;
             text::sent_authority(authority.strip_prefix("*.").unwrap_or(authority))?;
         }
@@ -279,7 +294,7 @@ fn conditions(text: &str) -> Read<Retry> {
             _ => {
                 let status =
                     [403, 404, 429, 500, 502, 503, 504].into_iter().find(|status| word == format!("http_{status}"));
-                retry.on_status.push(status.ok_or_else(String::new)?);
+                retry.on_status.push(status.ok_or(Invalid::Syntax)?);
             }
         }
     }

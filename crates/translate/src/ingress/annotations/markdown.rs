@@ -27,16 +27,16 @@ pub fn reference_markdown() -> String {
     let mut out = INTRODUCTION.to_owned();
     for group in TABLE {
         let _ = write!(out, "\n## {}\n\n", group.title);
-        out.push_str("| name | grammar | default | on a bad value | meaning | difference | since |\n|---|---|---|---|---|---|---|\n");
+        out.push_str("| name | grammar | default | if invalid | description | difference | since |\n|---|---|---|---|---|---|---|\n");
         group.entries.iter().for_each(|entry| row(&mut out, &cells(entry)));
     }
-    out.push_str("\n## Grammar\n\nWords of an ENUM may be in any case. No value may hold a control character; lists may go over several lines.\n\n");
+    out.push_str("\n## Grammar\n\nENUM values are case-insensitive. Control characters are not allowed, but lists may span lines.\n\n");
     out.push_str("| class | allowed | example |\n|---|---|---|\n");
     let classes = entries().filter_map(|entry| entry.class).filter(|class| !is_spelled_out(class.name));
     for (name, class) in classes.map(|class| (class.name, class)).collect::<BTreeMap<_, _>>() {
         row(&mut out, &[name.to_owned(), class.allowed.replace('*', "\\*"), format!("`{}`", class.example)]);
     }
-    let _ = writeln!(out, "\nThe variables are {VARIABLES}. Any other makes the value a bad one.");
+    let _ = writeln!(out, "\nThe supported variables are {VARIABLES}. Any other variable makes the value invalid.");
     out
 }
 
@@ -49,18 +49,18 @@ fn cells(entry: &Entry) -> [String; 7] {
     let grammar = match entry.class {
         Some(class) if is_spelled_out(class.name) => format!("{}: {}", class.name, class.allowed),
         Some(class) => format!("[{}](#grammar)", class.name),
-        None => "not read".to_owned(),
+        None => "not parsed".to_owned(),
     };
     let (on_bad, verdict) = match entry.treatment {
         Treatment::Honoured(OnBad::Default) => ("default", ""),
         Treatment::Honoured(OnBad::Off) => ("off", ""),
         Treatment::Honoured(OnBad::Refuse) => ("refused", ""),
-        Treatment::Honoured(OnBad::Guard) => ("refused, also if empty", ""),
+        Treatment::Honoured(OnBad::Guard) => ("rejected, even if empty", ""),
         Treatment::Harmless => ("", "**Not needed**: "),
         Treatment::Ignored => ("", "**Ignored with a Warning**: "),
-        Treatment::Snippet | Treatment::Refused => ("", "**Refused**: "),
+        Treatment::Snippet | Treatment::Refused => ("", "**Rejected**: "),
     };
-    let needs = if entry.needs.is_empty() { String::new() } else { format!("; needs {}", entry.needs) };
+    let needs = if entry.needs.is_empty() { String::new() } else { format!("; requires {}", entry.needs) };
     let default = if entry.default.is_empty() { String::new() } else { format!("`{}`", entry.default) };
     let meaning = format!("{verdict}{}{needs}", entry.meaning);
     [

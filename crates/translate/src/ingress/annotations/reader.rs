@@ -67,10 +67,10 @@ impl<'a> Given<'a> {
         let why = format!("{value} cannot be used{fault}: allowed is {allowed}, for example {example:?}");
         match entry.treatment {
             Treatment::Honoured(OnBad::Default) => {
-                self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; the default is used"))
+                self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; using the default"))
             }
             Treatment::Honoured(OnBad::Off) => {
-                self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; the feature is off"))
+                self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; the feature is disabled"))
             }
             _ => self.refuse_name(entry.name, why),
         }
@@ -108,7 +108,7 @@ impl<'a> Given<'a> {
     }
 
     fn ignore_name(&mut self, name: &str, why: &str) {
-        self.warn(reasons::ANNOTATION_IGNORED, name, &format!("it has no effect: {why}"));
+        self.warn(reasons::ANNOTATION_IGNORED, name, &format!("ignored: {why}"));
     }
 
     fn full(&self, name: &str) -> String {
@@ -149,7 +149,7 @@ impl<'a> Given<'a> {
         let switched_off = text == "off" || Bool::read(text) == Ok(false);
         match entry.treatment {
             Treatment::Harmless => {
-                let what = format!("it is not needed here: {}", entry.meaning);
+                let what = format!("not needed: {}", entry.meaning);
                 self.say(Finding::note, reasons::ANNOTATION_IGNORED, &self.full(entry.name), &what);
             }
             _ if switched_off => {}
@@ -164,10 +164,10 @@ impl<'a> Given<'a> {
             Treatment::Honoured(_) if entry.name.starts_with("auth-") => {
                 self.refuse_name(
                     entry.name,
-                    format!("it protects nothing without {}; add that, or remove this", entry.needs),
+                    format!("has no effect without {}; add that annotation or remove this one", entry.needs),
                 );
             }
-            Treatment::Honoured(_) => self.ignore_name(entry.name, &format!("it needs {}", entry.needs)),
+            Treatment::Honoured(_) => self.ignore_name(entry.name, &format!("requires {}", entry.needs)),
         }
     }
 
@@ -181,16 +181,13 @@ impl<'a> Given<'a> {
         let meant = distances.filter(|(distance, _)| *distance <= 2).min_by_key(|(distance, _)| *distance);
         let hint = match meant {
             Some((_, entry)) => format!("did you mean {}?", entry.name),
-            None if spelled.contains("websocket") => "WebSocket works without any".to_owned(),
+            None if spelled.contains("websocket") => "WebSocket needs no annotation".to_owned(),
             None => "see docs/reference/annotations.md".to_owned(),
         };
         if controls_access(&spelled) || meant.is_some_and(|(_, entry)| controls_access(entry.name)) {
-            self.refuse_name(
-                name,
-                format!("there is no such annotation, and it looks like access control that would be lost ({hint})"),
-            );
+            self.refuse_name(name, format!("unknown name that resembles an access control annotation ({hint})"));
         } else {
-            self.warn(reasons::ANNOTATION_UNKNOWN, name, &format!("unknown annotation, it has no effect; {hint}"));
+            self.warn(reasons::ANNOTATION_UNKNOWN, name, &format!("unknown and ignored; {hint}"));
         }
     }
 
@@ -201,7 +198,7 @@ impl<'a> Given<'a> {
         // Charts often write an annotation under both prefixes.
         let doubled = |name: &str| name.strip_prefix(OLD_PREFIX).is_some_and(|name| self.all.contains_key(name));
         if let Some(name) = names.find(|name| is_of_a_relative(name) && !doubled(name)) {
-            let what = format!("annotations with this prefix have no effect; those that count begin with {prefix}/");
+            let what = format!("ignored because of its prefix; use {prefix}/");
             self.say(Finding::note, reasons::ANNOTATION_UNKNOWN, &config::text::sanitize(name, SHOWN_MAX), &what);
         }
     }

@@ -42,7 +42,7 @@ impl Routing {
         let rewrite = given.take(&a::REWRITE_TARGET);
         let passthrough = given.on(&a::SSL_PASSTHROUGH);
         if passthrough && access.asks_for_credentials() {
-            given.refuse(&a::SSL_PASSTHROUGH, "the proxy cannot ask for credentials in TLS that it passes through; remove this or the auth-* annotations");
+            given.refuse(&a::SSL_PASSTHROUGH, "the proxy cannot authenticate passthrough connections; remove this annotation or the auth-* annotations");
         }
         Routing {
             // Refused for its target, an Ingress still claims what its expressions match.
@@ -82,7 +82,8 @@ fn use_regex(given: &mut Given<'_>, access: &Access) -> bool {
     given.take(&a::USE_REGEX).unwrap_or_else(|| {
         let unclear = given.has(&a::USE_REGEX) && access.keeps_out();
         if unclear {
-            given.refuse(&a::USE_REGEX, "it is unclear which requests the access control is for; write true or false");
+            given
+                .refuse(&a::USE_REGEX, "cannot determine which paths the access control applies to; set true or false");
         }
         unclear
     })
@@ -98,7 +99,7 @@ fn app_root(given: &mut Given<'_>) -> Option<Template> {
         }
     }
     if path.split(['?', '#']).next().is_some_and(|path| config::normalize(path).as_deref() == Ok("/")) {
-        given.ignore(&a::APP_ROOT, "/ would redirect to itself for ever; name another path");
+        given.ignore(&a::APP_ROOT, "redirecting / to itself would loop; use another path");
         return None;
     }
     Some(target)
@@ -109,7 +110,7 @@ fn redirect(given: &mut Given<'_>, origin: &Template) -> Option<(u16, UrlTemplat
     let temporal = read(&a::TEMPORAL_REDIRECT, &a::TEMPORAL_REDIRECT_CODE, 302);
     let permanent = read(&a::PERMANENT_REDIRECT, &a::PERMANENT_REDIRECT_CODE, 301);
     if temporal.is_some() && permanent.is_some() {
-        given.ignore(&a::PERMANENT_REDIRECT, "temporal-redirect counts");
+        given.ignore(&a::PERMANENT_REDIRECT, "temporal-redirect takes precedence");
     }
     let (status, mut url) = temporal.or(permanent)?;
     if url.origin.0.is_empty() {
@@ -136,7 +137,7 @@ fn canary(given: &mut Given<'_>) -> Option<CanaryRule> {
     });
     let total = given.take(&a::CANARY_WEIGHT_TOTAL).unwrap_or(100);
     if total < 100 {
-        given.ignore(&a::CANARY_WEIGHT_TOTAL, "a total below 100 is 100, as in ingress-nginx");
+        given.ignore(&a::CANARY_WEIGHT_TOTAL, "a total below 100 is treated as 100, as in ingress-nginx");
     }
     let total = total.max(100);
     let weight = given.take(&a::CANARY_WEIGHT).unwrap_or(0).min(total);

@@ -103,280 +103,280 @@ macro_rules! table {
 }
 
 const TLS: &str = "backend-protocol HTTPS or GRPCS";
-const OWN: &str = "it holds for this Ingress alone, not for others with the same host or Service";
+const OWN: &str = "applies only to this Ingress, not to others with the same host or Service";
 
 table! {
     "Paths and hosts" {
         REWRITE_TARGET = "rewrite-target": Target, Refuse,
-            meaning: "replaces the whole path, or redirects with 302 if it is a URL; the paths become regular expressions",
-            difference: "a target that cannot be read refuses the Ingress; a query in it is honoured; a result with dot segments is 400";
+            meaning: "replaces the whole path, or redirects with 302 if it is a URL; implies use-regex",
+            difference: "an invalid target rejects the Ingress; a query in the target is applied; a result with dot segments returns 400";
         USE_REGEX = "use-regex": Bool, Default,
-            meaning: "the paths are regular expressions, and all paths of the host match by their beginning, in any case",
+            meaning: "treats paths as regular expressions; all paths of the host become case-insensitive prefix matches",
             default: "false",
-            difference: "paths of Ingresses that did not ask for it stay literal text; lookaround and backreferences are refused";
+            difference: "paths of other Ingresses remain literal; lookaround and backreferences are rejected";
         APP_ROOT = "app-root": Path, Off,
             meaning: "redirects `/` of the host with 302",
-            difference: "the oldest of a host counts, and the access control of its Ingress comes first";
+            difference: "the oldest Ingress of the host that sets it wins, and its access control runs first";
         SERVER_ALIAS = "server-alias": Hosts, Refuse,
-            meaning: "more names for the host",
-            difference: "those of all Ingresses of the host count, up to 100, but no name that another namespace owns; `~` expressions are refused";
+            meaning: "additional names for the host",
+            difference: "aliases from all Ingresses of the host apply, up to 100, except names that another namespace owns; `~` regexes are rejected";
         SSL_PASSTHROUGH = "ssl-passthrough": Bool, Refuse,
-            meaning: "TLS for the host goes to the backend as it is", default: "false",
-            difference: "needs no flag, goes to endpoints, and address lists hold; with `auth-*` it is refused";
+            meaning: "forwards the host's TLS connections to the backend without decrypting them", default: "false",
+            difference: "needs no flag, connects to endpoints and enforces allow and deny lists; rejected in combination with `auth-*`";
         DEFAULT_BACKEND = "default-backend": Service, Off,
-            meaning: "answers while the backend has no endpoint, and makes the error pages";
+            meaning: "serves error pages, and all requests while the backend has no endpoints";
         CUSTOM_HTTP_ERRORS = "custom-http-errors": Statuses, Default,
-            meaning: "answers with these statuses come from the default backend",
-            difference: "never for what access control or a limit answers";
+            meaning: "statuses for which the default backend serves an error page",
+            difference: "does not apply to responses from access control or rate limits";
         DISABLE_PROXY_INTERCEPT_ERRORS = "disable-proxy-intercept-errors": Bool, Default,
-            meaning: "error pages only for errors of the proxy itself", default: "false";
+            meaning: "serves error pages only for errors that the proxy generates", default: "false";
         UPSTREAM_VHOST = "upstream-vhost": Authority, Refuse,
-            meaning: "the Host that the backend gets";
+            meaning: "the `Host` header sent to the backend";
         X_FORWARDED_PREFIX = "x-forwarded-prefix": Key, Refuse,
             meaning: "`X-Forwarded-Prefix` of rewritten requests", needs: "rewrite-target";
     }
     "Redirects" {
         SSL_REDIRECT = "ssl-redirect": Bool, Default,
-            meaning: "redirects to https if the host has TLS", default: "true";
+            meaning: "redirects to HTTPS if the host has TLS", default: "true";
         FORCE_SSL_REDIRECT = "force-ssl-redirect": Bool, Default,
-            meaning: "redirects to https in any case", default: "false",
-            difference: "`X-Forwarded-Proto` counts only from trusted peers";
+            meaning: "redirects to HTTPS even if the host has no TLS", default: "false",
+            difference: "`X-Forwarded-Proto` is accepted only from trusted proxies";
         PRESERVE_TRAILING_SLASH = "preserve-trailing-slash": Bool, Default,
-            meaning: "the redirect to https keeps a slash at the end of the path", default: "false";
+            meaning: "keeps a trailing slash when redirecting to HTTPS", default: "false";
         PERMANENT_REDIRECT = "permanent-redirect": Url, Refuse,
             meaning: "redirects every request",
-            difference: "access control comes first; variables such as `$request_uri` are honoured";
+            difference: "access control runs first; variables such as `$request_uri` are expanded";
         PERMANENT_REDIRECT_CODE = "permanent-redirect-code": RedirectCode, Default,
-            meaning: "its status", default: "301", needs: "permanent-redirect";
+            meaning: "the redirect status", default: "301", needs: "permanent-redirect";
         TEMPORAL_REDIRECT = "temporal-redirect": Url, Refuse,
-            meaning: "redirects every request, and comes before permanent-redirect",
-            difference: "access control comes first; variables such as `$request_uri` are honoured";
+            meaning: "redirects every request; takes precedence over permanent-redirect",
+            difference: "access control runs first; variables such as `$request_uri` are expanded";
         TEMPORAL_REDIRECT_CODE = "temporal-redirect-code": RedirectCode, Default,
-            meaning: "its status", default: "302", needs: "temporal-redirect";
+            meaning: "the redirect status", default: "302", needs: "temporal-redirect";
         FROM_TO_WWW_REDIRECT = "from-to-www-redirect": Bool, Default,
-            meaning: "the twin of the host with or without `www.` redirects to it", default: "false",
-            difference: "no twin is made of a name that another namespace owns, and the location has a port only if the client wrote one";
+            meaning: "redirects the `www.` or non-`www.` variant of the host to the host", default: "false",
+            difference: "names that another namespace owns are skipped; the location has a port only if the client sent one";
         RELATIVE_REDIRECTS = "relative-redirects": Bool, Default,
-            meaning: "redirects to a path have no scheme and host", default: "false";
+            meaning: "omits the scheme and host from redirects to a path", default: "false";
         PROXY_REDIRECT_FROM = "proxy-redirect-from": Prefix, Off,
-            meaning: "what is replaced at the beginning of `Location` and `Refresh`", default: "off";
+            meaning: "the prefix to replace in `Location` and `Refresh`", default: "off";
         PROXY_REDIRECT_TO = "proxy-redirect-to": Replacement, Off,
-            meaning: "what by", needs: "proxy-redirect-from";
-        "use-port-in-redirects": Ignored, "the port of redirects is a setting of the fleet";
+            meaning: "the replacement", needs: "proxy-redirect-from";
+        "use-port-in-redirects": Ignored, "the redirect port is a fleet setting";
     }
     "Client certificates" {
         AUTH_TLS_SECRET = "auth-tls-secret": Reference, Guard,
-            meaning: "the Secret with `ca.crt`, and maybe `ca.crl`, for the whole host",
-            difference: "a Secret that cannot be used refuses this Ingress and younger ones of the host, not all; plain http is never let through; \
-                the certificates of clients must be of X.509 version 3";
+            meaning: "the Secret with `ca.crt` and optionally `ca.crl`; applies to the whole host",
+            difference: "an invalid Secret rejects only this Ingress and newer ones on the host; plain HTTP is never \
+                forwarded; client certificates must be X.509 version 3";
         AUTH_TLS_VERIFY_CLIENT = "auth-tls-verify-client": Verify, Refuse,
-            meaning: "who is let in", default: "on", needs: "auth-tls-secret";
+            meaning: "the verification mode", default: "on", needs: "auth-tls-secret";
         AUTH_TLS_VERIFY_DEPTH = "auth-tls-verify-depth": Depth, Refuse,
-            meaning: "the most certificates between client and authority", default: "1", needs: "auth-tls-secret";
+            meaning: "the maximum number of intermediate certificates", default: "1", needs: "auth-tls-secret";
         AUTH_TLS_MATCH_CN = "auth-tls-match-cn": Subject, Guard,
-            meaning: "must be found in the subject; without `(,|$)` at its end longer names pass too",
-            needs: "auth-tls-secret", difference: "refused with optional_no_ca";
+            meaning: "a regex for the subject; end it with `(,|$)` to exclude longer names",
+            needs: "auth-tls-secret", difference: "rejected with optional_no_ca";
         AUTH_TLS_PASS_CERTIFICATE_TO_UPSTREAM = "auth-tls-pass-certificate-to-upstream": Bool, Refuse,
-            meaning: "the backend gets `ssl-client-cert`", default: "false", needs: "auth-tls-secret";
-        "auth-tls-error-page": Ignored, "a client without a good certificate gets 400";
+            meaning: "sends `ssl-client-cert` to the backend", default: "false", needs: "auth-tls-secret";
+        "auth-tls-error-page": Ignored, "a client without a valid certificate gets 400";
         "ssl-ciphers": Ignored,
-            "only ciphers with forward secrecy and AEAD are spoken; the versions are a setting of the fleet";
-        "ssl-prefer-server-ciphers": Harmless, "there is no weak cipher to choose";
+            "only AEAD ciphers with forward secrecy are supported; TLS versions are a fleet setting";
+        "ssl-prefer-server-ciphers": Harmless, "no weak ciphers are offered";
     }
     "Access control" {
         ALLOWLIST_SOURCE_RANGE = "allowlist-source-range": Networks, Guard,
-            meaning: "all other clients get 403", difference: "`X-Forwarded-For` counts only from trusted peers";
+            meaning: "allowed clients; all others get 403", difference: "`X-Forwarded-For` is accepted only from trusted proxies";
         WHITELIST_SOURCE_RANGE = "whitelist-source-range": Networks, Guard,
             meaning: "the older name of allowlist-source-range",
-            difference: "`X-Forwarded-For` counts only from trusted peers";
+            difference: "`X-Forwarded-For` is accepted only from trusted proxies";
         DENYLIST_SOURCE_RANGE = "denylist-source-range": Networks, Guard,
-            meaning: "these clients get 403", difference: "it holds with `satisfy: any` too";
+            meaning: "these clients get 403", difference: "also enforced with `satisfy: any`";
         SATISFY = "satisfy": Satisfies, Default,
-            meaning: "how many of allow list, password and auth-url must agree", default: "all";
+            meaning: "whether all or any of the allow list, basic authentication and auth-url must pass", default: "all";
         AUTH_TYPE = "auth-type": AuthType, Guard,
-            meaning: "asks for a password";
+            meaning: "enables basic authentication";
         AUTH_SECRET = "auth-secret": Reference, Guard,
             meaning: "the Secret with the users: bcrypt, apr1, md5-crypt, SHA or sha-crypt", needs: "auth-type",
-            difference: "users with DES or plain passwords, bcrypt above cost 14 or sha-crypt above a million rounds never pass";
+            difference: "users with DES or plaintext passwords, bcrypt above cost 14 or sha-crypt above a million rounds cannot log in";
         AUTH_SECRET_TYPE = "auth-secret-type": IsMap, Refuse,
             meaning: "the key `auth` is an htpasswd file, or each key is a user", default: "auth-file",
             needs: "auth-type";
         AUTH_REALM = "auth-realm": Text, Refuse,
             meaning: "the realm of the challenge", needs: "auth-type";
         AUTH_URL = "auth-url": ServiceUrl, Guard,
-            meaning: "a service decides: 2xx lets in, 401 and 403 are passed on, all else is 500",
-            difference: "its certificate is verified; `$host` is asked without leaving the proxy";
+            meaning: "the external authentication service: 2xx admits the request, 401 and 403 are returned, anything else is 500",
+            difference: "the service's certificate is verified; a URL on `$host` is routed inside the proxy";
         AUTH_SIGNIN = "auth-signin": Url, Refuse,
-            meaning: "where its 401 leads", needs: "auth-url";
+            meaning: "the URL to redirect to on 401", needs: "auth-url";
         AUTH_SIGNIN_REDIRECT_PARAM = "auth-signin-redirect-param": Token, Refuse,
-            meaning: "the parameter that says where the client came from", default: "rd", needs: "auth-url";
+            meaning: "the query parameter that carries the original URL", default: "rd", needs: "auth-url";
         AUTH_RESPONSE_HEADERS = "auth-response-headers": Headers, Refuse,
-            meaning: "headers of its answer for the backend; the client's are removed", needs: "auth-url";
+            meaning: "headers to copy from the authentication response to the backend; client values are removed", needs: "auth-url";
         AUTH_METHOD = "auth-method": Method, Refuse,
-            meaning: "the method that it is asked with", default: "GET", needs: "auth-url";
+            meaning: "the method of the authentication request", default: "GET", needs: "auth-url";
         AUTH_REQUEST_REDIRECT = "auth-request-redirect": Key, Refuse,
-            meaning: "`X-Auth-Request-Redirect`, in place of path and query", needs: "auth-url";
+            meaning: "the `X-Auth-Request-Redirect` value; defaults to the path and query", needs: "auth-url";
         AUTH_PROXY_SET_HEADERS = "auth-proxy-set-headers": Reference, Refuse,
-            meaning: "a ConfigMap with more headers for it", needs: "auth-url";
+            meaning: "a ConfigMap with additional headers for the authentication request", needs: "auth-url";
         AUTH_ALWAYS_SET_COOKIE = "auth-always-set-cookie": Bool, Refuse,
-            meaning: "its cookies reach the client with every status", default: "false", needs: "auth-url";
+            meaning: "returns the authentication service's cookies with every status", default: "false", needs: "auth-url";
         ENABLE_GLOBAL_AUTH = "enable-global-auth": Bool, Default,
-            meaning: "the external authentication of the fleet holds", default: "true",
-            difference: "false counts only where the fleet's owner allows it";
-        "auth-cache-key": Ignored, "the service is asked for every request";
-        "auth-cache-duration": Ignored, "the service is asked for every request";
-        "auth-keepalive": Harmless, "connections to the service are always kept";
-        "auth-keepalive-requests": Harmless, "connections to the service are always kept";
-        "auth-keepalive-timeout": Harmless, "connections to the service are always kept";
-        "auth-keepalive-share-vars": Harmless, "connections to the service are always kept";
+            meaning: "applies the fleet's external authentication", default: "true",
+            difference: "false takes effect only where the fleet owner allows it";
+        "auth-cache-key": Ignored, "authentication responses are not cached";
+        "auth-cache-duration": Ignored, "authentication responses are not cached";
+        "auth-keepalive": Harmless, "connections to the authentication service are always reused";
+        "auth-keepalive-requests": Harmless, "connections to the authentication service are always reused";
+        "auth-keepalive-timeout": Harmless, "connections to the authentication service are always reused";
+        "auth-keepalive-share-vars": Harmless, "connections to the authentication service are always reused";
     }
     "Limits" {
         LIMIT_RPS = "limit-rps": Count, Refuse,
-            meaning: "requests a second of one address at one proxy, over all paths of the Ingress", default: "0";
+            meaning: "requests per second per client address and proxy, across all paths of the Ingress", default: "0";
         LIMIT_RPM = "limit-rpm": Count, Refuse,
-            meaning: "the same for a minute", default: "0";
+            meaning: "the same per minute", default: "0";
         LIMIT_BURST_MULTIPLIER = "limit-burst-multiplier": Positive, Default,
-            meaning: "so many times the rate pass at once", default: "5";
+            meaning: "the burst size as a multiple of the rate", default: "5";
         LIMIT_CONNECTIONS = "limit-connections": Count, Refuse,
-            meaning: "requests under way of one address at one proxy", default: "0";
+            meaning: "concurrent requests per client address and proxy", default: "0";
         LIMIT_ALLOWLIST = "limit-allowlist": Networks, Off,
-            meaning: "clients without limits";
+            meaning: "clients that are exempt from limits";
         LIMIT_WHITELIST = "limit-whitelist": Networks, Off,
             meaning: "the older name of limit-allowlist";
-        "limit-rate": Ignored, "answers are not slowed down";
-        "limit-rate-after": Ignored, "answers are not slowed down";
+        "limit-rate": Ignored, "response bandwidth is not limited";
+        "limit-rate-after": Ignored, "response bandwidth is not limited";
     }
     "Forwarding" {
         BACKEND_PROTOCOL = "backend-protocol": ProtocolAndTls, Refuse,
-            meaning: "what the backend speaks; FCGI and AUTO_HTTP are refused", default: "HTTP",
+            meaning: "the backend protocol; FCGI and AUTO_HTTP are rejected", default: "HTTP",
             difference: "with HTTPS and GRPCS the certificate of the backend is verified";
         PROXY_BODY_SIZE = "proxy-body-size": Size, Default,
-            meaning: "a larger body gets 413; 0 is without limit", default: "1m";
+            meaning: "the maximum request body size; larger requests get 413; 0 means unlimited", default: "1m";
         PROXY_REQUEST_BUFFERING = "proxy-request-buffering": Switch, Default,
-            meaning: "the body is read before a backend is chosen", default: "on",
-            difference: "only its first MiB, and never to a disk";
+            meaning: "buffers the request body before selecting an endpoint", default: "on",
+            difference: "only the first MiB is buffered, in memory";
         PROXY_BUFFERING = "proxy-buffering": Switch, Default,
-            meaning: "the answer is read ahead of a slow client", default: "off",
-            difference: "at most a MiB, and never to a disk";
+            meaning: "buffers the response for a slow client", default: "off",
+            difference: "at most 1 MiB is buffered, in memory";
         PROXY_BUFFER_SIZE = "proxy-buffer-size": Size, Default,
-            meaning: "the largest head of an answer; at least 64k, at most 1m", default: "64k";
+            meaning: "the maximum size of the response headers, from 64k to 1m", default: "64k";
         PROXY_CONNECT_TIMEOUT = "proxy-connect-timeout": Seconds, Default,
-            meaning: "to a connection; at most 75", default: "5";
+            meaning: "the connect timeout; at most 75", default: "5";
         PROXY_SEND_TIMEOUT = "proxy-send-timeout": Seconds, Default,
-            meaning: "between two writes", default: "60";
+            meaning: "the timeout between two writes", default: "60";
         PROXY_READ_TIMEOUT = "proxy-read-timeout": Seconds, Default,
-            meaning: "between two reads, of a WebSocket too", default: "60";
+            meaning: "the timeout between two reads, including on WebSockets", default: "60";
         PROXY_NEXT_UPSTREAM = "proxy-next-upstream": Conditions, Default,
-            meaning: "what makes another try", default: "error timeout",
-            difference: "a request that an endpoint has got is repeated only at another one";
+            meaning: "the conditions for a retry", default: "error timeout",
+            difference: "a request that was already sent is retried only on another endpoint";
         PROXY_NEXT_UPSTREAM_TRIES = "proxy-next-upstream-tries": Count, Default,
-            meaning: "the most tries; 0 and all above 11 are 11", default: "3";
+            meaning: "the maximum number of attempts; 0 and values above 11 mean 11", default: "3";
         PROXY_NEXT_UPSTREAM_TIMEOUT = "proxy-next-upstream-timeout": Count, Default,
-            meaning: "seconds after which no try begins; 0 is without limit", default: "0";
+            meaning: "the deadline for starting a retry, in seconds; 0 means unlimited", default: "0";
         PROXY_HTTP_VERSION = "proxy-http-version": HttpVersion, Default,
-            meaning: "the version that the backend gets", default: "1.1";
+            meaning: "the HTTP version used with the backend", default: "1.1";
         PROXY_COOKIE_DOMAIN = "proxy-cookie-domain": Pair, Off,
             meaning: "replaces the `Domain` of cookies", default: "off";
         PROXY_COOKIE_PATH = "proxy-cookie-path": Pair, Off,
-            meaning: "replaces the beginning of the `Path` of cookies", default: "off";
+            meaning: "replaces a prefix of the `Path` of cookies", default: "off";
         CUSTOM_HEADERS = "custom-headers": Reference, Refuse,
-            meaning: "a ConfigMap with headers for every answer; the fleet must allow each name";
+            meaning: "a ConfigMap with response headers; the fleet must allow each name";
         SERVICE_UPSTREAM = "service-upstream": Bool, Default,
             meaning: "sends to the cluster IP of the Service", default: "false", difference: OWN;
         MIRROR_TARGET = "mirror-target": ServiceUrl, Refuse,
-            meaning: "gets a copy of each request",
-            difference: "copies are dropped when it is slow or a body is above 4 MiB; its certificate is verified";
+            meaning: "receives a copy of each request",
+            difference: "copies are dropped if the mirror is slow or the body exceeds 4 MiB; the mirror's certificate is verified";
         MIRROR_HOST = "mirror-host": Authority, Refuse,
-            meaning: "the Host of the copy", needs: "mirror-target";
+            meaning: "the `Host` header of the copy", needs: "mirror-target";
         MIRROR_REQUEST_BODY = "mirror-request-body": Switch, Refuse,
-            meaning: "the copy has the body", default: "on", needs: "mirror-target";
-        "connection-proxy-header": Ignored, "the proxy alone writes Connection";
-        "fastcgi-index": Ignored, "FastCGI is not spoken; put an HTTP server before the application";
-        "fastcgi-params-configmap": Ignored, "FastCGI is not spoken; put an HTTP server before the application";
-        "client-body-buffer-size": Harmless, "buffers grow as they are needed";
-        "proxy-buffers-number": Harmless, "buffers grow as they are needed";
-        "proxy-busy-buffers-size": Harmless, "buffers grow as they are needed";
-        "proxy-max-temp-file-size": Harmless, "nothing is written to a disk";
-        "http2-push-preload": Harmless, "nginx and browsers have given up server push";
+            meaning: "includes the request body in the copy", default: "on", needs: "mirror-target";
+        "connection-proxy-header": Ignored, "the Connection header is reserved for the proxy";
+        "fastcgi-index": Ignored, "FastCGI is not supported; run an HTTP server in front of the application";
+        "fastcgi-params-configmap": Ignored, "FastCGI is not supported; run an HTTP server in front of the application";
+        "client-body-buffer-size": Harmless, "buffers grow on demand";
+        "proxy-buffers-number": Harmless, "buffers grow on demand";
+        "proxy-busy-buffers-size": Harmless, "buffers grow on demand";
+        "proxy-max-temp-file-size": Harmless, "responses are never buffered on disk";
+        "http2-push-preload": Harmless, "nginx and browsers have removed server push";
     }
     "TLS to the backend" {
         PROXY_SSL_SECRET = "proxy-ssl-secret": Reference, Refuse,
-            meaning: "`ca.crt` is trusted in place of the system's authorities; `tls.crt` is shown to the backend",
+            meaning: "`ca.crt` replaces the system CAs; `tls.crt` is the client certificate for the backend",
             needs: TLS, difference: OWN;
         PROXY_SSL_VERIFY = "proxy-ssl-verify": Switch, Default,
-            meaning: "verifies the backend, the service of auth-url and the mirror", default: "on", needs: TLS,
-            difference: "on by default; off counts only where the fleet's owner allows it";
+            meaning: "verifies the certificates of the backend, the auth-url service and the mirror", default: "on", needs: TLS,
+            difference: "on by default; off takes effect only where the fleet owner allows it";
         PROXY_SSL_VERIFY_DEPTH = "proxy-ssl-verify-depth": Depth, Refuse,
-            meaning: "the most certificates between backend and authority", needs: TLS;
+            meaning: "the maximum number of intermediate certificates", needs: TLS;
         PROXY_SSL_NAME = "proxy-ssl-name": HostName, Refuse,
-            meaning: "the name that is verified; else upstream-vhost, the external name, or `service.namespace.svc`",
+            meaning: "the name to verify; defaults to upstream-vhost, the external name, or `service.namespace.svc`",
             needs: TLS;
         PROXY_SSL_SERVER_NAME = "proxy-ssl-server-name": Switch, Default,
             meaning: "sends that name as SNI", default: "on", needs: TLS,
-            difference: "on by default, and honoured without proxy-ssl-secret";
+            difference: "on by default, and works without proxy-ssl-secret";
         PROXY_SSL_PROTOCOLS = "proxy-ssl-protocols": Versions, Refuse,
-            meaning: "the versions", default: "TLSv1.2 TLSv1.3", needs: TLS;
-        "proxy-ssl-ciphers": Ignored, "only ciphers with forward secrecy and AEAD are spoken";
+            meaning: "the allowed TLS versions", default: "TLSv1.2 TLSv1.3", needs: TLS;
+        "proxy-ssl-ciphers": Ignored, "only AEAD ciphers with forward secrecy are supported";
     }
     "Balancing and affinity" {
         LOAD_BALANCE = "load-balance": IsRoundRobin, Default,
-            meaning: "one endpoint after the other, or the less loaded of two", default: "ewma",
-            difference: "ewma is the default, and counts requests under way; it holds for this Ingress alone";
+            meaning: "round robin, or the less loaded of two random endpoints", default: "ewma",
+            difference: "ewma is the default and uses the number of requests in flight; applies only to this Ingress";
         UPSTREAM_HASH_BY = "upstream-hash-by": Key, Off,
-            meaning: "consistent hashing of this text",
-            difference: "it holds for this Ingress alone, and keys move once when you come from ingress-nginx";
+            meaning: "the key for consistent hashing",
+            difference: "applies only to this Ingress; keys are remapped once when you migrate from ingress-nginx";
         AFFINITY = "affinity": Cookie, Off,
-            meaning: "a cookie keeps a client at its endpoint",
-            difference: "it holds for this Ingress alone, and sessions move once when you come from ingress-nginx";
+            meaning: "enables cookie-based session affinity",
+            difference: "applies only to this Ingress; sessions are remapped once when you migrate from ingress-nginx";
         AFFINITY_MODE = "affinity-mode": IsPersistent, Default,
-            meaning: "whether sessions stay when endpoints are added", default: "balanced", needs: "affinity";
+            meaning: "whether sessions are rebalanced when endpoints are added", default: "balanced", needs: "affinity";
         AFFINITY_CANARY_BEHAVIOR = "affinity-canary-behavior": IsLegacy, Default,
-            meaning: "whether the cookie keeps a client at or away from the canary", default: "sticky";
+            meaning: "whether the affinity cookie overrides the canary rules", default: "sticky";
         SESSION_COOKIE_NAME = "session-cookie-name": Token, Default,
-            meaning: "its name", default: "INGRESSCOOKIE", needs: "affinity";
+            meaning: "the cookie name", default: "INGRESSCOOKIE", needs: "affinity";
         SESSION_COOKIE_PATH = "session-cookie-path": CookiePath, Default,
-            meaning: "its `Path`; else that of the route, and `/` for a regular expression", needs: "affinity";
+            meaning: "the cookie's `Path`; defaults to the route's path, or `/` for a regex", needs: "affinity";
         SESSION_COOKIE_DOMAIN = "session-cookie-domain": CookieDomain, Default,
-            meaning: "its `Domain`", needs: "affinity";
+            meaning: "the cookie's `Domain`", needs: "affinity";
         SESSION_COOKIE_MAX_AGE = "session-cookie-max-age": Count, Default,
-            meaning: "its `Max-Age`", needs: "affinity";
+            meaning: "the cookie's `Max-Age`", needs: "affinity";
         SESSION_COOKIE_EXPIRES = "session-cookie-expires": Count, Default,
-            meaning: "its `Expires`, in seconds from now", needs: "affinity";
+            meaning: "the cookie's `Expires`, in seconds from now", needs: "affinity";
         SESSION_COOKIE_SAMESITE = "session-cookie-samesite": Site, Default,
-            meaning: "its `SameSite`", needs: "affinity";
+            meaning: "the cookie's `SameSite`", needs: "affinity";
         SESSION_COOKIE_SECURE = "session-cookie-secure": Bool, Default,
-            meaning: "it is `Secure` without https too", default: "false", needs: "affinity";
+            meaning: "sets `Secure` on plain HTTP too", default: "false", needs: "affinity";
         SESSION_COOKIE_CHANGE_ON_FAILURE = "session-cookie-change-on-failure": Bool, Default,
-            meaning: "a failed try moves the session", default: "false", needs: "affinity",
-            difference: "without it, too, another endpoint answers while that of the session fails";
-        "session-cookie-conditional-samesite-none": Harmless, "it is for browsers from before 2020";
-        "upstream-hash-by-subset": Ignored, "a key leads to one endpoint";
-        "upstream-hash-by-subset-size": Ignored, "a key leads to one endpoint";
+            meaning: "moves the session after a failed attempt", default: "false", needs: "affinity",
+            difference: "even if false, another endpoint responds while the session's endpoint is failing";
+        "session-cookie-conditional-samesite-none": Harmless, "only browsers from before 2020 need it";
+        "upstream-hash-by-subset": Ignored, "each key maps to one endpoint";
+        "upstream-hash-by-subset-size": Ignored, "each key maps to one endpoint";
     }
     "Canary" {
         CANARY = "canary": Bool, Default,
-            meaning: "the Ingress takes some requests of the one with the same host and path", default: "false",
-            difference: "only within a namespace, and only for that path, not for all users of its Service; access control that the main lacks refuses it";
+            meaning: "receives some of the requests of the Ingress with the same host and path", default: "false",
+            difference: "applies only within a namespace and to that path, not to every user of the Service; rejected if it has access control that the main Ingress lacks";
         CANARY_BY_HEADER = "canary-by-header": Token, Off,
-            meaning: "a header that says always or never", needs: "canary";
+            meaning: "a header whose value is always or never", needs: "canary";
         CANARY_BY_HEADER_VALUE = "canary-by-header-value": Text, Off,
-            meaning: "what it must say instead", needs: "canary-by-header";
+            meaning: "a custom header value that selects the canary", needs: "canary-by-header";
         CANARY_BY_HEADER_PATTERN = "canary-by-header-pattern": Regex, Off,
-            meaning: "what must be found in it, if no value is given", needs: "canary-by-header";
+            meaning: "a regex for the header value, used if no exact value is set", needs: "canary-by-header";
         CANARY_BY_COOKIE = "canary-by-cookie": Token, Off,
-            meaning: "a cookie that says always or never", needs: "canary";
+            meaning: "a cookie whose value is always or never", needs: "canary";
         CANARY_WEIGHT = "canary-weight": Count, Default,
-            meaning: "its share of the other requests", default: "0", needs: "canary";
+            meaning: "the canary's share of the remaining requests", default: "0", needs: "canary";
         CANARY_WEIGHT_TOTAL = "canary-weight-total": Positive, Default,
-            meaning: "of so many; at least 100", default: "100", needs: "canary";
+            meaning: "the total weight; at least 100", default: "100", needs: "canary";
     }
     "CORS" {
         ENABLE_CORS = "enable-cors": Bool, Default,
-            meaning: "answers preflights, and adds the headers to every answer", default: "false",
-            difference: "only an OPTIONS with an allowed Origin and Access-Control-Request-Method is answered before authentication";
+            meaning: "handles preflight requests and adds CORS headers to every response", default: "false",
+            difference: "only an OPTIONS request with an allowed Origin and Access-Control-Request-Method skips authentication";
         CORS_ALLOW_ORIGIN = "cors-allow-origin": Origins, Off,
-            meaning: "who may read answers", default: "*", needs: "enable-cors",
-            difference: "a bad value switches CORS off, where ingress-nginx allows everybody";
+            meaning: "the allowed origins", default: "*", needs: "enable-cors",
+            difference: "an invalid value disables CORS, whereas ingress-nginx allows all origins";
         CORS_ALLOW_METHODS = "cors-allow-methods": Tokens, Default,
             meaning: "`Access-Control-Allow-Methods`", default: "GET, PUT, POST, DELETE, PATCH, OPTIONS",
             needs: "enable-cors";
@@ -393,9 +393,9 @@ table! {
     }
     "Logs and traces" {
         ENABLE_ACCESS_LOG = "enable-access-log": Bool, Default,
-            meaning: "requests have a line in the access log", default: "true";
+            meaning: "writes requests to the access log", default: "true";
         ENABLE_OPENTELEMETRY = "enable-opentelemetry": Bool, Default,
-            meaning: "each request is a span, if the fleet has a collector", default: "false",
+            meaning: "records a span per request if the fleet has a collector", default: "false",
             difference: "spans are sent by OTLP/HTTP, not gRPC";
         OPENTELEMETRY_TRUST_INCOMING_SPAN = "opentelemetry-trust-incoming-span": Bool, Default,
             meaning: "the span joins the client's trace", default: "true", needs: "enable-opentelemetry";
@@ -405,21 +405,21 @@ table! {
     }
     "Snippets and ModSecurity" {
         "configuration-snippet": Snippet,
-            "text of nginx cannot be honoured; use custom-headers, rewrite-target, a redirect or allowlist-source-range";
+            "nginx snippets are not supported; use custom-headers, rewrite-target, a redirect or allowlist-source-range";
         "server-snippet": Snippet,
-            "text of nginx cannot be honoured; write an Ingress for each location, with its redirect or allow list";
-        "auth-snippet": Snippet, "text of nginx cannot be honoured; use auth-proxy-set-headers";
+            "nginx snippets are not supported; create an Ingress for each location, with its redirect or allow list";
+        "auth-snippet": Snippet, "nginx snippets are not supported; use auth-proxy-set-headers";
         "stream-snippet": Snippet,
-            "text of nginx cannot be honoured; use ssl-passthrough, or a Service of type LoadBalancer";
-        "enable-modsecurity": Snippet, "there is no ModSecurity here; put a web application firewall before the fleet";
+            "nginx snippets are not supported; use ssl-passthrough or a Service of type LoadBalancer";
+        "enable-modsecurity": Snippet, "ModSecurity is not supported; run a web application firewall in front of the fleet";
         "enable-owasp-core-rules": Snippet,
-            "there is no ModSecurity here; put a web application firewall before the fleet";
-        "modsecurity-snippet": Snippet, "there is no ModSecurity here; put a web application firewall before the fleet";
-        "modsecurity-transaction-id": Harmless, "there is no ModSecurity here";
+            "ModSecurity is not supported; run a web application firewall in front of the fleet";
+        "modsecurity-snippet": Snippet, "ModSecurity is not supported; run a web application firewall in front of the fleet";
+        "modsecurity-transaction-id": Harmless, "ModSecurity is not supported";
     }
     "Removed from ingress-nginx" {
-        "secure-backends": Refused, "write backend-protocol: HTTPS instead";
-        "secure-verify-ca-secret": Refused, "write proxy-ssl-secret instead";
-        "lua-resty-waf": Snippet, "there is no Lua here; put a web application firewall before the fleet";
+        "secure-backends": Refused, "no longer supported; use backend-protocol: HTTPS";
+        "secure-verify-ca-secret": Refused, "no longer supported; use proxy-ssl-secret";
+        "lua-resty-waf": Snippet, "Lua is not supported; run a web application firewall in front of the fleet";
     }
 }

@@ -116,8 +116,8 @@ fn unverified(given: &mut Given<'_>) -> bool {
     let asked = given.take(&a::PROXY_SSL_VERIFY) == Some(false);
     let allowed = given.settings.tenancy.unverified_backends.contains(given.namespace);
     if asked && !allowed {
-        let why = "the certificate is verified; name its authority in proxy-ssl-secret, or have the fleet's owner list this \
-                   namespace in spec.ingress.tenancy.unverifiedBackends";
+        let why = "the certificate is still verified; put its CA in proxy-ssl-secret, or ask the fleet owner to add \
+                   this namespace to spec.ingress.tenancy.unverifiedBackends";
         given.ignore(&a::PROXY_SSL_VERIFY, why);
     }
     asked && allowed
@@ -174,7 +174,7 @@ fn retry(given: &mut Given<'_>) -> Retry {
 fn location(given: &mut Given<'_>) -> Option<Replace> {
     let from = given.take(&a::PROXY_REDIRECT_FROM)??;
     if !given.has(&a::PROXY_REDIRECT_TO) {
-        given.ignore(&a::PROXY_REDIRECT_FROM, "it needs proxy-redirect-to");
+        given.ignore(&a::PROXY_REDIRECT_FROM, "requires proxy-redirect-to");
     }
     Some(Replace { from, to: given.take(&a::PROXY_REDIRECT_TO).filter(|to| to.literal() != Some("off"))? })
 }
@@ -208,7 +208,7 @@ fn affinity(given: &mut Given<'_>) -> Option<Affinity> {
 fn mirror(given: &mut Given<'_>) -> Option<Mirror> {
     let (server, target) = given.take(&a::MIRROR_TARGET)?;
     if server.is_none() {
-        given.refuse(&a::MIRROR_TARGET, "a mirror at $host would mirror its own copies; name another host");
+        given.refuse(&a::MIRROR_TARGET, "mirroring to $host would loop; use another host");
     }
     let without_body = given.take(&a::MIRROR_REQUEST_BODY) == Some(false);
     Some(Mirror { server: server?, host: given.take(&a::MIRROR_HOST), target, without_body })

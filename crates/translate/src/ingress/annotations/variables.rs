@@ -2,7 +2,7 @@
 
 use config::{Piece, Replace, Template, UrlTemplate, text};
 
-use super::grammar::{Class, Grammar, Read, classes, host_name, line, only};
+use super::grammar::{Class, Grammar, Invalid, Read, classes, host_name, line, only};
 use crate::references::pool::{self, Server};
 
 /// The most pieces of a value; some are added later.
@@ -25,9 +25,9 @@ classes! {
     Key("VAR", "text without spaces, with variables", "$request_uri") -> Template = |text| template(line(text)?);
     Authority("AUTHORITY", "host[:port], with $host, $http_host, $service_name, $service_port, $namespace, $ingress_name", "app.internal")
         -> HostText = HostText::read;
-    Prefix("PREFIX", "off, default, or the beginning of a URL without variables", "http://backend/") -> Option<String> = prefix;
+    Prefix("PREFIX", "off, default, or a URL prefix without variables", "http://backend/") -> Option<String> = prefix;
     Replacement("TO", "text without spaces, with variables other than $1 to $9", "https://$host/") -> Template = replacement;
-    Pair("PAIR", "off, or what is replaced and what by with a space between them, no ~expression", "/ /app") -> Option<Replace> = pair;
+    Pair("PAIR", "off, or a value and its replacement separated by a space, without ~regexes", "/ /app") -> Option<Replace> = pair;
 }
 
 /// What the variables stand for that a route fixes.
@@ -108,13 +108,12 @@ fn pieces(mut text: &str, variable: impl Fn(&str) -> Option<Vec<Piece>>) -> Read
         let rest = inner.unwrap_or(after);
         let word = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
         let (name, rest) = rest.split_at(if rest.starts_with(|c: char| c.is_ascii_digit()) { 1 } else { word });
-        let meant =
-            variable(name).ok_or_else(|| format!("${} is not one of the variables", text::sanitize(name, 64)))?;
+        let meant = variable(name).ok_or_else(|| Invalid::Variable(format!("${name}")))?;
         meant.into_iter().for_each(|piece| out.push(piece));
-        text = if inner.is_some() { rest.strip_prefix('}').ok_or_else(String::new)? } else { rest };
+        text = if inner.is_some() { rest.strip_prefix('}').ok_or(Invalid::Syntax)? } else { rest };
     }
     out.push(Piece::Text(text.to_owned()));
-    if out.0.len() > PIECES_MAX { Err("it has too many variables".to_owned()) } else { Ok(out) }
+    if out.0.len() > PIECES_MAX { Err(Invalid::Reason("too many variables".to_owned())) } else { Ok(out) }
 }
 
 /// The value of a header, with variables.
@@ -128,10 +127,10 @@ fn template(text: &str) -> Read<Template> {
     for piece in &template.0 {
         let Piece::Text(text) = piece else { continue };
         if let Some(c) = text.chars().find(|c| !c.is_ascii_alphanumeric() && !"-._~:/?#[]@!&()*+,=%|^".contains(*c)) {
-            return Err(format!("{c:?} must be percent-encoded"));
+            return Err(Invalid::Reason(format!("{c:?} must be percent-encoded")));
         }
         if !text.split('%').skip(1).all(|rest| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2) {
-            return Err("a '%' is not followed by two hexadecimal digits".to_owned());
+            return Err(Invalid::Reason("a '%' is not followed by two hexadecimal digits".to_owned()));
         }
     }
     Ok(template)
@@ -159,10 +158,10 @@ fn check_authority(authority: &Template) -> Read<()> {
         Piece::Text(text) => Ok(text.as_str()),
         Piece::Host => Ok("a"),
         Piece::Port => Ok(":1"),
-        _ => Err("clients must not choose the host".to_owned()),
+        _ => Err(Invalid::Reason("the host must not be client-controlled".to_owned())),
     });
     let sample = sample.collect::<Read<String>>()?.to_ascii_lowercase();
-    text::sent_authority(&sample).map_err(|_| "its host or port is none".to_owned())
+    text::sent_authority(&sample).map_err(|_| Invalid::Reason("invalid host or port".to_owned()))
 }
 
 /// Scheme, authority and the rest; none if the text does not begin with a scheme of HTTP.
@@ -192,18 +191,18 @@ fn url(text: &str) -> Read<UrlTemplate> {
 /// No server: the host of the request itself.
 fn service_url(text: &str) -> Read<(Option<Server>, Template)> {
     let text = line(text)?;
-    let (scheme, authority, target) = absolute(only(!text.contains('#'), text)?)?.ok_or_else(String::new)?;
+    let (scheme, authority, target) = absolute(only(!text.contains('#'), text)?)?.ok_or(Invalid::Syntax)?;
     let server = match (scheme, authority.0.as_slice()) {
         (_, [Piece::Host] | [Piece::Host, Piece::Port]) => None,
         (Piece::Text(scheme), [Piece::Text(authority)]) => {
             let https = scheme == "https";
             let (host, port) = match authority.split_once(':') {
-                Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0).ok_or_else(String::new)?),
+                Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0).ok_or(Invalid::Syntax)?),
                 None => (authority.as_str(), pool::usual_port(https)),
             };
             Some(Server { https, host: host_name(host)?, port })
         }
-        _ => return Err("clients must not choose the server".to_owned()),
+        _ => return Err(Invalid::Reason("the server must not be client-controlled".to_owned())),
     };
     Ok((server, target))
 }
@@ -236,7 +235,7 @@ fn rewrite(text: &str) -> Read<Rewrite> {
         || config::normalize(&format!("/{path}")).is_err()
         || path.split('/').any(|s| s == "." || s == "..")
     {
-        return Err("no request has a fragment, dot segments or control characters".to_owned());
+        return Err(Invalid::Reason("fragments, dot segments and control characters are not allowed".to_owned()));
     }
     // The query stays by itself, so it is not put into the path as well.
     let path = template(path.strip_suffix("$is_args$args").unwrap_or(path))?;
@@ -263,5 +262,5 @@ fn replacement(text: &str) -> Read<Template> {
 fn pair(text: &str) -> Read<Option<Replace>> {
     let text = line(text)?;
     let Some((from, to)) = text.split_once(' ') else { return only(text == "off", None) };
-    Ok(Some(Replace { from: prefix(from)?.ok_or_else(String::new)?, to: replacement(to)? }))
+    Ok(Some(Replace { from: prefix(from)?.ok_or(Invalid::Syntax)?, to: replacement(to)? }))
 }

@@ -30,8 +30,8 @@ impl Work<'_> {
     pub(super) fn route(&mut self, site: Site<'_>, route: &Route, wins: bool) -> RouteAction {
         if self.room.bytes > ACTION_BYTES_MAX {
             self.lost = true;
-            let message = "its paths times its annotations and headers are more than 8 MiB, so the last paths answer 503; \
-                           use several Ingresses";
+            let message = "the generated route configuration exceeds 8 MiB, so the last paths return 503; split the \
+                           Ingress";
             self.say(Finding::warning(reasons::TOO_LARGE, "spec.rules", message));
             return RouteAction::of(Action::Respond(503));
         }

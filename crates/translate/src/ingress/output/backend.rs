@@ -23,7 +23,7 @@ impl Work<'_> {
     pub(super) fn error_backend(&mut self) -> Option<(Target, bool)> {
         let upstream = &self.parsed.annotations.upstream;
         if !upstream.error_statuses.is_empty() && upstream.error_services().next().is_none() {
-            let what = "it has no effect: nobody makes the error pages; name a Service in default-backend";
+            let what = "ignored: no backend serves error pages; set default-backend";
             self.about("custom-http-errors", Finding::warning, reasons::ANNOTATION_IGNORED, what);
         }
         let own = upstream.default_backend.as_ref().and_then(|name| self.pages("default-backend", name, None));
@@ -40,7 +40,7 @@ impl Work<'_> {
                 annotation,
                 Finding::warning,
                 reason,
-                &format!("Service {name} {why}, so it makes no error pages"),
+                &format!("Service {name} {why}, so it cannot serve error pages"),
             );
         });
         let (shape, port) = found.ok()?;
@@ -58,7 +58,7 @@ impl Work<'_> {
 
     fn find(&mut self, route: &Route) -> Result<Target, Finding> {
         let Some((name, wanted)) = &route.service else {
-            let message = "a backend that is no Service is not supported";
+            let message = "only Service backends are supported";
             return Err(Finding::warning(
                 reasons::RESOURCE_BACKEND,
                 format!("{}.resource", route.backend_field()),
@@ -73,21 +73,19 @@ impl Work<'_> {
         let port_field = || format!("{}.service.port", route.backend_field());
         let Some(found) = shape.find(wanted) else {
             let ports: Vec<String> = shape.ports.iter().map(describe).collect();
-            let message = format!("Service {name} has no TCP port {wanted} (it has: {})", ports.join(", "));
+            let message = format!("Service {name} has no TCP port {wanted} (available: {})", ports.join(", "));
             return Err(Finding::warning(reasons::PORT_NOT_FOUND, port_field(), message));
         };
         if found.by_target {
-            let message = format!(
-                "Service {name} has no port {wanted}; port {} is used, because its target port is {wanted}",
-                found.port
-            );
+            let message =
+                format!("Service {name} has no port {wanted}; using port {}, whose targetPort matches", found.port);
             self.say(Finding::note(reasons::PORT_BY_TARGET, port_field(), message));
         }
         self.refers_to(name, found.port);
         if let Some(external) = &shape.external
             && let Some(why) = address::refused_name(external)
         {
-            let message = format!("Service {name} points to {external:?}, which is refused: {why}");
+            let message = format!("Service {name} points to {external:?}, which is not allowed: {why}");
             return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
         }
         self.endpoints(name, shape, found.port, port_field);
@@ -99,12 +97,12 @@ impl Work<'_> {
             let listed: Vec<String> =
                 left_out.iter().take(3).map(|(address, why)| format!("{address} ({why})")).collect();
             let more = if left_out.len() > 3 { format!(" and {} more", left_out.len() - 3) } else { String::new() };
-            let message = format!("endpoints of Service {name} are left out: {}{more}", listed.join(", "));
+            let message = format!("endpoints of Service {name} are excluded: {}{more}", listed.join(", "));
             self.say(Finding::warning(reasons::ENDPOINT_REFUSED, field(), message));
         }
         if shape.mismatched.contains(&port) {
             let message = format!(
-                "no EndpointSlice of Service {name} has a TCP port with the name of its port {port}; it has no endpoints"
+                "port {port} of Service {name} has no endpoints: no EndpointSlice has a TCP port with the same name"
             );
             self.say(Finding::warning(reasons::ENDPOINT_PORT_MISMATCH, field(), message));
         }

@@ -59,7 +59,7 @@ impl Work<'_> {
     pub(super) fn shadows(&mut self) {
         let parsed = self.parsed;
         if parsed.shadows.is_empty() {
-            self.unused("spec.rules".to_owned(), "it has no path; write those of its main Ingress");
+            self.unused("spec.rules".to_owned(), "it has no paths; add those of the main Ingress");
         }
         let (mut answered, mut unguarded) = (BTreeSet::new(), BTreeSet::new());
         for (main, answers) in self.view.answers(&parsed.key).into_iter().flat_map(Map::iter) {
@@ -70,11 +70,10 @@ impl Work<'_> {
                 match answer {
                     Answer::Taken(resources) => self.resources.extend(resources.iter().cloned()),
                     Answer::Second(first) => {
-                        self.unused(field, &format!("the path has the canary {first} already; remove one"))
+                        self.unused(field, &format!("the path already has the canary {first}; remove one"))
                     }
-                    Answer::SameService => {
-                        self.unused(field, &format!("Ingress {main} has the same Service and port; name another"))
-                    }
+                    Answer::SameService => self
+                        .unused(field, &format!("Ingress {main} has the same Service and port; use another backend")),
                     Answer::Unguarded => drop(unguarded.insert((field, main))),
                 }
             }
@@ -88,7 +87,7 @@ impl Work<'_> {
                 };
                 let namespace = &parsed.key.namespace;
                 let why = format!(
-                    "no Ingress of namespace {namespace} forwards {what} on host {domain}; create or mend the main Ingress"
+                    "no Ingress in namespace {namespace} forwards {what} on host {domain}; create or fix the main Ingress"
                 );
                 self.unused(route.field.to_string(), &why);
             }
@@ -97,12 +96,11 @@ impl Work<'_> {
 
     fn unused(&mut self, field: String, why: &str) {
         self.lost = true;
-        self.say(Finding::warning(reasons::CANARY_UNUSED, field, format!("the canary gets no requests here: {why}")));
+        self.say(Finding::warning(reasons::CANARY_UNUSED, field, format!("the canary receives no requests: {why}")));
     }
 
     fn unguarded(&mut self, field: String, main: &NamespacedName) {
-        let why =
-            format!("its access control would be lost, since only that of Ingress {main} counts; give both the same");
+        let why = format!("only the access control of Ingress {main} is enforced; use the same annotations on both");
         if self.resources.is_empty() {
             self.barred = true;
             self.say(Finding::warning(reasons::REJECTED, field, format!("the canary is not served: {why}")));

@@ -22,10 +22,10 @@ impl Work<'_> {
             Some(wildcard) => format!("{wildcard}, which covers it,"),
             None => "it".to_owned(),
         };
-        let what = if domain.is_any() { "the catch-all of all hosts".to_owned() } else { format!("host {domain}") };
+        let what = if domain.is_any() { "the catch-all host".to_owned() } else { format!("host {domain}") };
         let message = format!(
-            "{what} belongs to namespace {}, because Ingress {} claims {by} and is older or comes first by name; \
-             use another host, or move this Ingress to that namespace",
+            "{what} belongs to namespace {}, because Ingress {} claims {by} and is older or sorts first by name; use \
+             another host, or move this Ingress to that namespace",
             host.namespace(),
             host.owner.ingress
         );
@@ -44,28 +44,28 @@ impl Work<'_> {
         if own.is_some_and(|own| !own.is_empty() && chosen.is_none_or(|chosen| *own != chosen.certificates)) {
             let message = match chosen.and_then(|chosen| chosen.source.as_ref()) {
                 _ if site.guest => format!(
-                    "the certificate is not used: host {domain} has those of its owner, Ingress {}",
+                    "the certificate is not used: host {domain} uses the certificates of its owner, Ingress {}",
                     site.host.owner.ingress
                 ),
                 Some(source) if self.parsed.has_rule(site.claim) || !site.host.has_rule => {
                     format!("host {domain} is served with the certificate of the older Ingress {source}")
                 }
                 _ => format!(
-                    "the certificate is not used for {domain}: other Ingresses have the rules for that host; name it in one of them"
+                    "the certificate is not used for {domain}: other Ingresses define the rules for that host; reference it in one of them"
                 ),
             };
             self.say(Finding::warning(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
         }
         if let Some(wildcard) = chosen.and_then(|chosen| chosen.inherited.as_ref()) {
             let message = format!(
-                "plain http of {domain} is redirected, because {wildcard} has TLS; set ssl-redirect to false to keep it"
+                "HTTP requests for {domain} are redirected to HTTPS because {wildcard} has TLS; set ssl-redirect to false to disable this"
             );
             self.say(Finding::note(reasons::REDIRECTED, "spec.tls", message));
         }
         if chosen.is_none() && self.redirects_blindly() {
             let message = format!(
-                "force-ssl-redirect holds for {domain}, which has no TLS here; behind a load balancer that ends TLS it redirects \
-                 for ever, until that is in spec.ingress.forwarded.trustedProxies of the ProxyFleet"
+                "force-ssl-redirect applies to {domain}, which has no TLS; a load balancer that terminates TLS \
+                 causes a redirect loop unless it is in spec.ingress.forwarded.trustedProxies of the ProxyFleet"
             );
             self.say(Finding::note(reasons::REDIRECTED, "spec.tls", message));
         }
@@ -112,11 +112,11 @@ impl Work<'_> {
             .filter(|_| route.fault.is_none())?;
         let other = &winner.claimant.ingress;
         if *other == self.parsed.key {
-            (winner.number != route.number).then(|| "is given twice; the first one is used".to_owned())
+            (winner.number != route.number).then(|| "is defined twice; the first one is used".to_owned())
         } else if site.guest && *other.namespace == *site.host.namespace() {
             Some(format!("is taken by Ingress {other}, whose namespace owns the host"))
         } else {
-            Some(format!("is taken by Ingress {other}, which is older or comes first by name"))
+            Some(format!("is taken by Ingress {other}, which is older or sorts first by name"))
         }
     }
 
@@ -133,11 +133,11 @@ impl Work<'_> {
         if let Some((above, other)) = site.host.modes().guarded_above(&path).find(|(_, other)| comes_first(other)) {
             let (above, other) = (shorten(above), &other.ingress);
             return Some(format!(
-                "is below {above:?} of Ingress {other}, which has access control or is refused; use another path"
+                "is below {above:?} of Ingress {other}, which has access control or is rejected; use another path"
             ));
         }
         let takes_challenges = path.starts_with(ACME) || (path != "/" && ACME.starts_with(&path));
         takes_challenges
-            .then(|| format!("would take the ACME challenges of its owner, Ingress {owner}; use another path"))
+            .then(|| format!("would intercept the ACME challenges of its owner, Ingress {owner}; use another path"))
     }
 }

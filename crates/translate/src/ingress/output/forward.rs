@@ -82,8 +82,7 @@ impl<'a> Work<'a> {
         let prefix = &self.parsed.annotations.routing.forwarded_prefix;
         let Some(Rewrite::Forward { path, query }) = rewrite else {
             if prefix.is_some() && route.kind != PathKind::Default {
-                let what =
-                    format!("it has no effect on {:?}, which is its own rewrite-target", shorten(route.written()));
+                let what = format!("ignored for {:?}, which equals its rewrite-target", shorten(route.written()));
                 self.about("x-forwarded-prefix", Finding::warning, reasons::ANNOTATION_IGNORED, &what);
             }
             return;
@@ -95,8 +94,8 @@ impl<'a> Work<'a> {
         if !keeps_some && !route.written().contains(['(', '$']) {
             let written = shorten(route.written());
             let what = format!(
-                "all that begins with {written:?} goes to one and the same path; to keep the rest, write the path {:?} and \
-                 end the target with /$2",
+                "every path that starts with {written:?} is rewritten to the same path; to keep the suffix, use the \
+                 path {:?} and end the target with /$2",
                 format!("{}(/|$)(.*)", written.trim_end_matches('/'))
             );
             self.about("rewrite-target", Finding::note, reasons::PATH_REPLACED, &what);

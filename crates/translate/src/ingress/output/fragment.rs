@@ -80,14 +80,14 @@ impl Work<'_> {
         let mut matches = order::matches(route, at);
         let mut fault = route.fault.as_ref().map(|why| {
             format!(
-                "no request can match it: {}; what is below {:?} answers 503 where no other path claims it",
+                "no request can match this path: {}; unmatched paths below {:?} return 503",
                 shorten(why),
                 shorten(&route.path)
             )
         });
         for one in &mut matches {
             if let Err(why) = config::check_match(one) {
-                fault = Some(format!("{}; what is below it answers 503", shorten(&why)));
+                fault = Some(format!("{}; paths below it return 503", shorten(&why)));
                 // The nearest path above it that can be claimed, with the same key.
                 one.path = PathMatch::Prefix(claimable(&route.path));
             }
@@ -98,17 +98,14 @@ impl Work<'_> {
                 matches.clear();
                 (
                     reasons::PATH_INVALID,
-                    format!(
-                        "{:?} is too long, or no request can match it; write another path",
-                        shorten(route.written())
-                    ),
+                    format!("{:?} is too long, or no request can match it; use another path", shorten(route.written())),
                 )
             }
             Some(message) => (reasons::PATH_INVALID, message),
             None if route.expression.is_some() && at.mode.is_none() => {
                 let (host, owner) = (&site.key.domain, site.host.namespace());
                 let message = format!(
-                    "it answers 503: only namespace {owner} can put its host {host} into regex mode; remove use-regex and rewrite-target"
+                    "the path returns 503: only namespace {owner} can enable regex mode on host {host}; remove use-regex and rewrite-target"
                 );
                 (reasons::PATH_CONFLICT, message)
             }
@@ -127,9 +124,9 @@ impl Work<'_> {
         let guarded = self.parsed.annotations.access.keeps_out() || self.refusals().next().is_some();
         let fenced = guarded && at.mode.is_some() && !at.guest;
         let message = format!(
-            "{:?} is matched as text{}; set the annotation use-regex to \"true\" if it is a regular expression, or write a plain prefix",
+            "{:?} is matched literally{}; set the annotation use-regex to \"true\" if it is a regular expression, or use a plain prefix",
             shorten(route.written()),
-            if fenced { ", and other paths that begin like it answer 503" } else { "" }
+            if fenced { ", and other paths with the same literal prefix return 503" } else { "" }
         );
         self.say(Finding::warning(reasons::PATH_LITERAL, format!("{}.path", route.field), message));
         fenced.then(|| order::fence(route, at))
@@ -167,7 +164,7 @@ impl Work<'_> {
         self.lost = true;
         self.answers.iter_mut().for_each(|(_, answers)| answers.retain(|(_, name), _| name != site.name));
         let message = format!(
-            "too many or too long paths on this host, so all of them answer 503; use several Ingresses ({})",
+            "the paths of this host exceed the size limit ({}), so all of them return 503; split the Ingress",
             shorten(&why)
         );
         self.say(Finding::warning(reasons::TOO_LARGE, site.claim.field.to_string(), message.clone()));

@@ -148,9 +148,9 @@ impl<'a> Work<'a> {
     /// What follows when it, or a route of it, is not served.
     fn consequence(&self) -> &'static str {
         if self.parsed.annotations.routing.canary.is_some() {
-            "the canary gets no requests"
+            "the canary receives no requests until this is fixed"
         } else {
-            "its paths answer 503"
+            "the Ingress returns 503 until this is fixed"
         }
     }
 
@@ -189,7 +189,7 @@ impl<'a> Work<'a> {
             (false, false) => Served::Full,
         };
         if self.more > 0 {
-            let message = format!("{} more findings are not listed; mend the listed ones first", self.more);
+            let message = format!("{} more findings are not listed; fix the listed ones first", self.more);
             self.findings.push(Finding::warning(reasons::MORE, "", message));
         }
         // Loud ones first; within them the order in which they were found, which is that of the fields.

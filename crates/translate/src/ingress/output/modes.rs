@@ -29,7 +29,7 @@ impl Work<'_> {
         }
         let why = self.against_passthrough(site).or_else(|| self.against_client_auth(site));
         let why = why.filter(|_| self.parsed.has_rule(site.claim))?;
-        let message = format!("not served on host {}, where its paths answer 503: {why}", site.name);
+        let message = format!("the Ingress returns 503 on host {}: {why}", site.name);
         (self.lost, self.barred) = (true, true);
         self.say(Finding::warning(reasons::TLS_MODE_CONFLICT, site.claim.field.to_string(), message.clone()));
         Some(Disabled { code: reasons::TLS_MODE_CONFLICT.to_owned(), message })
@@ -41,21 +41,21 @@ impl Work<'_> {
             (Some(passing), _) if *passing == self.parsed.key => return None,
             (Some(passing), _) if annotations.routing.passthrough || annotations.access.keeps_out() => {
                 format!(
-                    "ssl-passthrough of Ingress {passing} takes all its TLS, past this Ingress and its access control; use another host"
+                    "ssl-passthrough of Ingress {passing} takes all TLS connections, bypassing this Ingress and its access control; use another host"
                 )
             }
             _ if !annotations.routing.passthrough => return None,
             _ if site.guest => format!(
-                "ssl-passthrough is for the owner of the host, Ingress {}; use another host",
+                "ssl-passthrough is reserved for the owner of the host, Ingress {}; use another host",
                 site.host.owner.ingress
             ),
             (_, Some(guarded)) if site.claim.root().is_some() => {
                 format!(
-                    "ssl-passthrough would lead past the older Ingress {guarded}, which has access control or is refused; use another host"
+                    "ssl-passthrough would bypass the older Ingress {guarded}, which has access control or is rejected; use another host"
                 )
             }
             _ => {
-                "ssl-passthrough needs a named host, and the path / or a default backend; write such a rule".to_owned()
+                "ssl-passthrough requires a named host with the path / or a default backend; add such a rule".to_owned()
             }
         };
         Some(why)
@@ -67,8 +67,8 @@ impl Work<'_> {
             site.host.modes().broken_client_auth.as_ref().filter(|broken| broken.created < self.parsed.created)
         {
             return Some(format!(
-                "the older Ingress {} asks for client certificates for the whole host, and that cannot be honoured; mend its \
-                 auth-tls-secret",
+                "the older Ingress {} requires client certificates for the whole host, but its configuration is \
+                 invalid; fix its auth-tls-secret",
                 older.ingress
             ));
         }
@@ -79,8 +79,8 @@ impl Work<'_> {
             None => &site.host.owner.ingress,
         };
         Some(format!(
-            "client certificates hold for a whole host, and Ingress {decides}, which decides them, says otherwise; give both the \
-             same auth-tls-secret and other auth-tls-* annotations, or use another host"
+            "client certificate settings apply to the whole host and conflict with those of Ingress {decides}; use \
+             the same auth-tls-secret and other auth-tls-* annotations on both, or use another host"
         ))
     }
 
@@ -114,22 +114,22 @@ impl Work<'_> {
             && site.claim.routes.iter().any(|route| route.expression.is_none() && route.kind != PathKind::Default)
         {
             let message = format!(
-                "Ingress {} has use-regex or rewrite-target, so all paths of host {name} match by their beginning and in any case, \
-                 whatever their pathType, and the longest text comes first",
+                "Ingress {} has use-regex or rewrite-target, so all paths of host {name} are case-insensitive prefix \
+                 matches regardless of pathType, longest first",
                 mode.cause
             );
             self.say(Finding::note(reasons::REGEX_MODE, field(), message));
         }
         if let Some((source, ..)) = modes.client_auth.as_ref().filter(|_| self.referents.client_auth.is_none()) {
             let message = format!(
-                "all paths of host {name} ask for client certificates, because of auth-tls-secret of Ingress {source}"
+                "all paths of host {name} request client certificates because Ingress {source} sets auth-tls-secret"
             );
             self.say(Finding::note(reasons::CLIENT_CERTIFICATES, field(), message));
         }
         if let Some(source) = modes.broken_client_auth.as_ref().map(|claimant| &claimant.ingress) {
             let message = format!(
-                "host {name} is served without client certificates, because auth-tls-secret of Ingress {source} cannot be honoured; \
-                 mend that, and repeat it here if these paths need it"
+                "host {name} is served without client certificates because auth-tls-secret of Ingress {source} \
+                 cannot be applied; fix it, and also set it here if these paths need it"
             );
             self.say(Finding::warning(reasons::CLIENT_CERTIFICATES, field(), message));
         }
@@ -142,12 +142,12 @@ impl Work<'_> {
     fn tell_passthrough(&mut self, site: Site<'_>, passing: &NamespacedName) {
         let root = site.claim.root().filter(|_| *passing == self.parsed.key);
         if root.is_some() && self.parsed.annotations.access.limits.is_some() {
-            let what = "the limit-* annotations hold for plain http alone, since requests within TLS are not seen; limit in the backend";
+            let what = "the limit-* annotations apply only to plain HTTP, because the proxy cannot see encrypted requests; enforce limits in the backend";
             self.about("ssl-passthrough", Finding::warning, reasons::PASSTHROUGH, what);
         }
         for route in site.claim.routes.iter().filter(|route| root.is_none_or(|root| root.service != route.service)) {
             let message = format!(
-                "path {:?} has no effect over TLS: ssl-passthrough of Ingress {passing} sends all of host {} to the backend of /; use another host for it",
+                "path {:?} has no effect over TLS: ssl-passthrough of Ingress {passing} sends all connections for host {} to the backend of /; use another host",
                 shorten(route.written()),
                 site.name
             );
@@ -164,7 +164,7 @@ impl Work<'_> {
             None => &site.host.owner.ingress,
         };
         let what =
-            format!("it has no effect: Ingress {decides} decides where / of host {} leads; remove it here", site.name);
+            format!("ignored: Ingress {decides} controls the path / of host {}; remove this annotation", site.name);
         self.about("app-root", Finding::warning, reasons::PATH_CONFLICT, &what);
     }
 }

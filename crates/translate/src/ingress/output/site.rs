@@ -80,7 +80,7 @@ impl Work<'_> {
                 return;
             }
             Some(AliasState::Granted(granted, _)) => {
-                format!("Ingress {} has it for host {}", granted.claimant.ingress, granted.host.domain)
+                format!("Ingress {} already uses it for host {}", granted.claimant.ingress, granted.host.domain)
             }
             // Charts ask for the twin whether or not it has a rule.
             Some(AliasState::Taken(by)) if purpose == Purpose::Twin && by.namespace == self.parsed.key.namespace => {
@@ -89,12 +89,12 @@ impl Work<'_> {
             }
             Some(AliasState::Taken(by)) => format!("Ingress {by} claims it as a host"),
             None if site.guest => {
-                format!("only namespace {}, which owns the host, gives it names", site.host.namespace())
+                format!("only namespace {}, which owns the host, can add aliases", site.host.namespace())
             }
-            None => format!("a host has at most {NAMES_MAX} further names, and only with a rule of its own"),
+            None => format!("a host needs its own rule to have aliases, and can have at most {NAMES_MAX}"),
         };
         self.lost = true;
-        let what = format!("{name} does not lead to {}: {why}; remove it, or use another name", site.name);
+        let what = format!("{name} is not routed to {}: {why}; remove it, or use another name", site.name);
         self.about(annotation, Finding::warning, reasons::HOST_CONFLICT, &what);
     }
 }

@@ -20,7 +20,7 @@ impl Parsed {
             return;
         };
         let why = format!(
-            "it makes a regular expression of {}.path, {:?}, and {why}; write a valid one without lookaround and backreferences",
+            "{}.path {:?}: {why}; use a valid regex without lookaround or backreferences",
             route.field,
             shorten(&route.path)
         );
@@ -41,10 +41,10 @@ impl Parsed {
             self.domains.iter().filter(|(domain, claim)| matches!(claim.field, Field::Host(_)) && !domain.is_any());
         let hosts: Vec<Domain> = ruled.map(|(domain, _)| domain.clone()).collect();
         if routing.from_to_www && (hosts.is_empty() || hosts.iter().any(|host| twin(host).is_none())) {
-            self.ignore(prefix, "from-to-www-redirect", "only an exact host has a twin; write a rule with one");
+            self.ignore(prefix, "from-to-www-redirect", "ignored: requires a rule with an exact host");
         }
         if !routing.aliases.is_empty() && hosts.is_empty() {
-            self.ignore(prefix, "server-alias", "there is no host to give more names to; write a rule with one");
+            self.ignore(prefix, "server-alias", "ignored: requires a rule with a host");
         }
         // One too many, so that it is told.
         let mut aliases = routing

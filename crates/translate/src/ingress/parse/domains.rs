@@ -98,8 +98,8 @@ pub(super) fn domains(ingress: &Ingress, routing: &Routing, findings: &mut Vec<F
     }
     if let Some(field) = too_large {
         let message = format!(
-            "rules without host, times hosts that stand only in spec.tls, are more than {COPIES_MAX} paths; this host and \
-             those after it are not served; write rules for them"
+            "applying the rules without a host to the hosts listed only in spec.tls exceeds {COPIES_MAX} paths; this \
+             host and later ones are not served; add rules for them"
         );
         findings.push(Finding::warning(reasons::TOO_LARGE, field.to_string(), message));
     }

@@ -45,7 +45,7 @@ impl Expressions {
             built.map_err(|why| why.replace(&format!(" {text:?}"), ""))?;
         }
         if self.bytes > FRAGMENT_PATTERN_BYTES_MAX {
-            return Err("all expressions of the Ingress together are too large".to_owned());
+            return Err("the regexes of the Ingress exceed their combined memory limit".to_owned());
         }
         Ok(text)
     }
