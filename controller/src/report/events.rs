@@ -32,10 +32,7 @@ impl Report {
                 Severity::Warning => EventType::Warning,
                 Severity::Note => EventType::Normal,
             };
-            let message = match finding.field.as_str() {
-                "" => finding.message.clone(),
-                field => format!("{field}: {}", finding.message),
-            };
+            let message = finding.to_string();
             events.push(Event { kind, reason: finding.reason.to_owned(), message });
         }
         if self.faults.contains(object) {

@@ -31,13 +31,13 @@ pub(crate) fn log_draft(reference: &ObjectId, old: Option<&Draft>, new: Option<&
         return;
     };
     let first = draft.findings.iter().find(|f| f.severity == Severity::Warning);
-    let (reason, field, message) = first.map_or(("", "", ""), |f| (f.reason, f.field.as_str(), f.message.as_str()));
+    let (reason, message) = first.map(|finding| (finding.reason, finding.to_string())).unwrap_or_default();
     match draft.served {
         Served::Full if first.is_none() => tracing::info!(object = %reference, "object accepted"),
         Served::Full | Served::Partly => {
-            tracing::warn!(object = %reference, reason, field, why = message, "object partly served")
+            tracing::warn!(object = %reference, reason, why = message, "object partly served")
         }
-        Served::Refused => tracing::warn!(object = %reference, reason, field, why = message, "object rejected"),
+        Served::Refused => tracing::warn!(object = %reference, reason, why = message, "object rejected"),
     }
 }
 

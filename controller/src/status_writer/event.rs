@@ -22,7 +22,7 @@ impl EventId {
     /// Returns the ID of an Event about this version of an object.
     pub(super) fn of(stored: &Stored, event: &Event) -> EventId {
         // Annotation edits do not bump the generation, but each new error needs its own Event.
-        let detail = if event.message.starts_with("metadata.annotations") { &*event.message } else { "" };
+        let detail = if event.message.starts_with("annotation ") { &*event.message } else { "" };
         let is_warning = event.kind == EventType::Warning;
         let text = format!("{} {} {is_warning} {} {detail}", stored.uid, stored.generation, event.reason);
         let mut id = [0; 8];
@@ -94,7 +94,7 @@ mod tests {
         for other in [id("v", 1, "A", ""), id("u", 2, "A", ""), id("u", 1, "B", "")] {
             assert_ne!(id("u", 1, "A", ""), other);
         }
-        assert_ne!(id("u", 1, "A", "metadata.annotations[a]: no"), id("u", 1, "A", "metadata.annotations[b]: no"));
+        assert_ne!(id("u", 1, "A", "annotation a: no"), id("u", 1, "A", "annotation b: no"));
     }
 
     #[test]

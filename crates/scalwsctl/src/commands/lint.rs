@@ -100,11 +100,7 @@ pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
         .map(|finding| Event {
             kind: if finding.severity == Severity::Warning { EventType::Warning } else { EventType::Normal },
             reason: finding.reason.to_owned(),
-            message: if finding.field.is_empty() {
-                finding.message.clone()
-            } else {
-                format!("{}: {}", finding.field, finding.message)
-            },
+            message: finding.to_string(),
         })
         .collect();
     let has_event = events.iter().any(|e| e.kind == EventType::Warning && e.reason == "Rejected");

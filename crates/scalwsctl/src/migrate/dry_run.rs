@@ -166,11 +166,8 @@ fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
         Severity::Warning if finding.reason == reasons::PATH_CONFLICT && shares_a_host => Compatibility::Refused,
         Severity::Warning => Compatibility::Differs,
     };
-    let Some(annotation) = finding.field.strip_prefix("metadata.annotations[").and_then(|rest| rest.strip_suffix(']'))
-    else {
+    let Some(annotation) = finding.annotation() else {
         return Remark::new(result, finding.reason, &finding.message);
     };
-    // The remark's topic already names the annotation, so strip it from the message.
-    let message = finding.message.split_once(&format!("{annotation}: ")).map_or(&*finding.message, |(_, rest)| rest);
-    Remark::new(result, annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation), message)
+    Remark::new(result, annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation), &finding.message)
 }

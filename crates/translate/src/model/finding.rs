@@ -22,7 +22,27 @@ pub struct Finding {
     pub message: String,
 }
 
+/// Formats the field and the message as users see them. A known annotation is named without its prefix.
+impl std::fmt::Display for Finding {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Finding { field, message, .. } = self;
+        match self.annotation().and_then(|key| key.split_once('/')) {
+            Some((prefix, name)) if self.reason == reasons::ANNOTATION_UNKNOWN => {
+                write!(f, "annotation {prefix}/{name}: {message}")
+            }
+            Some((_, name)) => write!(f, "annotation {name}: {message}"),
+            None if field.is_empty() => f.write_str(message),
+            None => write!(f, "{field}: {message}"),
+        }
+    }
+}
+
 impl Finding {
+    /// Returns the key of the annotation that the finding is about, including its prefix.
+    pub fn annotation(&self) -> Option<&str> {
+        self.field.strip_prefix("metadata.annotations[")?.strip_suffix(']')
+    }
+
     pub(crate) fn warning(reason: &'static str, field: impl Into<String>, message: impl Into<String>) -> Finding {
         Finding { severity: Severity::Warning, reason, field: field.into(), message: message.into() }
     }

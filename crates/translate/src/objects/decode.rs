@@ -16,7 +16,7 @@ use super::{GatewayObjectSpec, NamespacedName, Object, ObjectMeta, ProxyFleet, S
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// A kind that is not read. It is ignored.
-    #[error("{api_version} {kind} is not read")]
+    #[error("{api_version} {kind} is not supported")]
     UnknownKind {
         /// Its API group and version.
         api_version: String,

@@ -242,7 +242,7 @@ fn findings(translation: &Translation) -> Vec<String> {
     let all = translation.drafts.iter().flat_map(|(object, draft)| {
         draft.findings.iter().map(move |finding| {
             let severity = if finding.severity == Severity::Warning { "Warning" } else { "Note" };
-            format!("{object} {severity} {}: {}: {}", finding.reason, finding.field, finding.message)
+            format!("{object} {severity} {}: {finding}", finding.reason)
         })
     });
     all.collect()

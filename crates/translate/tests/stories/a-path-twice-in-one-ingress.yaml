@@ -6,4 +6,4 @@ expect:
   hosts:
     h.x.io: {owner: demo, certificates: [], routes: [prefix / -> demo/a:80, prefix / -> demo/b:80]}
   served: {Ingress/demo/p: Partly}
-  findings: ["Ingress/demo/p Warning PathConflict: spec.rules[1].http.paths[0]: ... given twice"]
+  findings: ["Ingress/demo/p Warning PathConflict: spec.rules[1].http.paths[0]: ... defined twice"]

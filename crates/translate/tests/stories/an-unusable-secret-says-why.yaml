@@ -10,5 +10,5 @@ ingresses:
 expect:
   served: {Ingress/demo/p: Full}
   findings:
-  - "Ingress/demo/p Warning CertificateInvalid: spec.tls[0].secretName: ... no tls.key"
+  - "Ingress/demo/p Warning CertificateInvalid: spec.tls[0].secretName: ... tls.key is missing"
   - "Ingress/demo/p Warning CertificateInvalid: spec.tls[1].secretName: ... no private key"

@@ -46,8 +46,8 @@ stories:
       actions: {h.x.io prefix /a: *whole}
       served: {Ingress/demo/main: Full, Ingress/demo/b: Partly, Ingress/demo/c: Refused, Ingress/demo/d: Refused}
       findings:
-      - Ingress/demo/b Warning ServiceNotFound ... the canary gets no requests
-      - Ingress/demo/c Warning Rejected ... the canary gets no requests
+      - Ingress/demo/b Warning ServiceNotFound ... the canary receives no requests
+      - Ingress/demo/c Warning Rejected ... the canary receives no requests
       - Ingress/demo/d Warning Rejected ... access control
   the same allow list is not the same where the main has a way around it:
     ingresses:

@@ -10,4 +10,4 @@ expect:
   external: {"demo/ext:80": "ext.example.net:443", "demo/named:8080": "api.example.net:8080", "demo/bare:9000": "bare.example.net:9000"}
   members: {}
   served: {Ingress/demo/p: Partly}
-  findings: ["Ingress/demo/p Warning ExternalNameRefused: ... \"localhost\", which is refused"]
+  findings: ["Ingress/demo/p Warning ExternalNameRefused: ... \"localhost\", which is not allowed"]

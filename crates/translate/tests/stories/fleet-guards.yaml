@@ -7,9 +7,9 @@ expect:
   hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> disabled, prefix /b -> disabled]}}
   resources: {listener/tcp/80: {protocol: http}, listener/tcp/443: {protocol: tls}}
   findings:
-  - Ingress/demo/a Warning Rejected ... of ProxyFleet scalws/default controls access
-  - Ingress/demo/b Warning Rejected ... of ProxyFleet scalws/default controls access
-  - ProxyFleet/scalws/default Warning SettingInvalid ... every Ingress of the fleet answers 503
+  - Ingress/demo/a Warning Rejected ... of ProxyFleet scalws/default is invalid
+  - Ingress/demo/b Warning Rejected ... of ProxyFleet scalws/default is invalid
+  - ProxyFleet/scalws/default Warning SettingInvalid ... every Ingress of the fleet returns 503
 stories:
   one bad entry of a list: {fleet: {blockedSources: [10.0.0.0/8, 10.0.0.0/33], defaultBackend: {service: pages}}}
   a text for a list: {fleet: {defaults: {allowlistSourceRange: 10.0.0.0/8}}}

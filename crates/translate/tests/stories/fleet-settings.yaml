@@ -73,7 +73,7 @@ stories:
       - ProxyFleet/scalws/default Warning SettingInvalid ... 200 must be one of [301,302,303,307,308]
       - ProxyFleet/scalws/default Warning SettingInvalid ... "8m" must be 0 to
       - ProxyFleet/scalws/default Warning SettingInvalid ... did you mean maxAge?
-      - ProxyFleet/scalws/default Warning SettingInvalid ... the proxy alone writes
+      - ProxyFleet/scalws/default Warning SettingInvalid ... reserved headers
       - ProxyFleet/scalws/default Warning SettingInvalid ... spec.ingress.headers.response.X-A
       - ProxyFleet/scalws/default Warning SettingInvalid ... "TLSv1.1" must be one of
       - ProxyFleet/scalws/default Warning SettingInvalid ... spec.ingress.ofANewerVersion

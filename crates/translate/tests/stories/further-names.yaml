@@ -28,9 +28,9 @@ stories:
     expect:
       hosts: {h.x.io: {owner: demo, certificates: []}, one.x.io: &theirs {owner: other, certificates: []}, two.x.io: *theirs, "*.y.io": *theirs}
       findings:
-      - "Ingress/demo/a Warning HostConflict: ... one.x.io does not lead to h.x.io: Ingress other/new"
-      - "Ingress/demo/a Warning HostConflict: ... two.x.io does not lead to h.x.io: Ingress other/old"
-      - "Ingress/demo/a Warning HostConflict: ... a.y.io does not lead to h.x.io: Ingress other/old"
+      - "Ingress/demo/a Warning HostConflict: ... one.x.io is not routed to h.x.io: Ingress other/new"
+      - "Ingress/demo/a Warning HostConflict: ... two.x.io is not routed to h.x.io: Ingress other/old"
+      - "Ingress/demo/a Warning HostConflict: ... a.y.io is not routed to h.x.io: Ingress other/old"
   A twin in spec.tls redirects under its certificate, is held against others, and outlives an ACME solver:
     ingresses:
     - name: demo/a

@@ -20,7 +20,7 @@ stories:
       actions: &closed {h.x.io prefix /a: disabled, h.x.io prefix /b: disabled}
       findings:
       - Ingress/demo/answer Warning Rejected ... X-Other of ConfigMap demo/map is not allowed
-      - Ingress/demo/auth Warning Rejected ... X-Other of ConfigMap demo/map cannot be used
+      - Ingress/demo/auth Warning Rejected ... X-Other of ConfigMap demo/map is invalid
   a line break:
     configMaps: {demo/map: {Server: "a\nb: c"}}
     expect:
@@ -28,10 +28,10 @@ stories:
       findings: [Ingress/demo/answer Warning Rejected ... "Server" has a value, Ingress/demo/auth Warning Rejected ... demo/map]
   a header that frames the message:
     configMaps: {demo/map: {Content-Length: "0"}}
-    expect: {findings: [Ingress/demo/answer Warning Rejected ... proxy alone, Ingress/demo/auth Warning Rejected ... proxy alone]}
+    expect: {findings: [Ingress/demo/answer Warning Rejected ... reserved for the proxy, Ingress/demo/auth Warning Rejected ... reserved for the proxy]}
   one name twice:
     configMaps: {demo/map: {Server: a, server: b}}
-    expect: {findings: [Ingress/demo/answer Warning Rejected ... two spellings, Ingress/demo/auth Warning Rejected]}
+    expect: {findings: [Ingress/demo/answer Warning Rejected ... differs only in case, Ingress/demo/auth Warning Rejected]}
   no ConfigMap:
     expect:
       actions: *closed

@@ -24,7 +24,7 @@ stories:
           fay:$2b$05$abcdefghijklmnopqrstuu/LVz6MZlItEy42I2juLihZ66HnQx/cy
     expect:
       users: ["ann:$apr1$abcdefgh$0123456789abcdefghijkl\nfay:$2b$05$abcdefghijklmnopqrstuu/LVz6MZlItEy42I2juLihZ66HnQx/cy\n"]
-      findings: ["Ingress/demo/a Warning AnnotationInvalid ... 4 of the users of Secret demo/users"]
+      findings: ["Ingress/demo/a Warning AnnotationInvalid ... 4 of the users in Secret demo/users"]
   each key is a user:
     secrets: {demo/users: {ann: "{SHA}piGucRdTwGb7+i3S1svNik60+fw=\n", bob: open-sesame}}
     ingresses: [{name: demo/a, annotations: {auth-type: basic, auth-secret: users, auth-secret-type: auth-map}, default: "web:80"}]
@@ -40,7 +40,7 @@ stories:
       findings: ["Ingress/demo/a Warning Rejected ... Secret demo/users does not exist"]
   another key:
     secrets: {demo/users: {htpasswd: "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw="}}
-    expect: {actions: *closed, findings: ["Ingress/demo/a Warning Rejected ... demo/users cannot be used: its key auth"]}
+    expect: {actions: *closed, findings: ["Ingress/demo/a Warning Rejected ... demo/users is invalid: the key auth"]}
   nobody can pass:
     secrets: {demo/users: {auth: "ann:open-sesame"}}
     expect: {actions: *closed, findings: ["Ingress/demo/a Warning Rejected ... no user has"]}

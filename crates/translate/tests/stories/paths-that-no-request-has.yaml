@@ -35,12 +35,12 @@ expect:
       - prefix / -> 503
   served: {Ingress/demo/p: Partly}
   findings:
-  - 'Ingress/demo/p Warning PathInvalid: spec.rules[0].http.paths[0].path: ... write "/b"; what is below "/dots" answers 503'
+  - 'Ingress/demo/p Warning PathInvalid: spec.rules[0].http.paths[0].path: ... write "/b"; unmatched paths below "/dots" return 503'
   - 'Ingress/demo/p Warning PathInvalid: spec.rules[1].http.paths[0].path: ... write "/dot/b"'
   - 'Ingress/demo/p Warning PathInvalid: spec.rules[2].http.paths[0].path: ... write "/b"'
-  - "Ingress/demo/p Warning PathInvalid: spec.rules[3].http.paths[0].path: ... claim the part before it, or write %3F"
-  - "Ingress/demo/p Warning PathInvalid: spec.rules[4].http.paths[0].path: ... no request holds '#'"
+  - "Ingress/demo/p Warning PathInvalid: spec.rules[3].http.paths[0].path: ... remove the query, or write %3F"
+  - "Ingress/demo/p Warning PathInvalid: spec.rules[4].http.paths[0].path: ... '#' starts the URL fragment"
   - "Ingress/demo/p Warning PathInvalid: spec.rules[5].http.paths[0].path: ... above the root"
-  - "Ingress/demo/p Warning PathInvalid: spec.rules[6].http.paths[0].path: ... dots that servers read differently"
+  - "Ingress/demo/p Warning PathInvalid: spec.rules[6].http.paths[0].path: ... ambiguous dot segments"
   - "Ingress/demo/p Warning PathInvalid: spec.rules[7].http.paths[0].path: ... control character"
-  - "Ingress/demo/p Warning PathInvalid: spec.rules[8].http.paths[0].path: ... ends before '?'"
+  - "Ingress/demo/p Warning PathInvalid: spec.rules[8].http.paths[0].path: ... '?' starts the query"

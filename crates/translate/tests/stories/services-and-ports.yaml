@@ -26,7 +26,7 @@ expect:
   backends: {"demo/web:80": ["10.0.0.1:8080"]}
   served: {Ingress/demo/p: Partly}
   findings:
-  - "Ingress/demo/p Warning PortNotFound: spec.rules[3].http.paths[0].backend.service.port: ... it has: http 80"
+  - "Ingress/demo/p Warning PortNotFound: spec.rules[3].http.paths[0].backend.service.port: ... available: http 80"
   - "Ingress/demo/p Warning ServiceNotFound: spec.rules[4].http.paths[0].backend.service.name: ... demo/gone"
   - "Ingress/demo/p Warning PortNotFound: spec.rules[5].http.paths[0].backend.service.port: ... not TCP"
-  - "Ingress/demo/p Note PortByTarget: spec.rules[2].http.paths[0].backend.service.port: ... port 80 is used"
+  - "Ingress/demo/p Note PortByTarget: spec.rules[2].http.paths[0].backend.service.port: ... using port 80"

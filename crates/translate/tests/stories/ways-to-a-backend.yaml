@@ -41,13 +41,13 @@ stories:
       needs: {Ingress/demo/a: [host/..., host/..., fragment/..., pool/demo/web/80/tls-..., certificate/demo/trust]}
   a broken pair:
     secrets: {demo/trust: {ca.crt: CERTIFICATE, tls.key: KEY}}
-    expect: {findings: [Ingress/demo/a Warning Rejected ... no tls.crt]}
+    expect: {findings: [Ingress/demo/a Warning Rejected ... tls.crt is missing]}
   a broken authority:
     secrets: {demo/trust: {ca.crt: "-----BEGIN CERTIFICATE-----\neA==\n-----END CERTIFICATE-----"}}
-    expect: {findings: [Ingress/demo/a Warning Rejected ... certificate 1 of ca.crt]}
+    expect: {findings: [Ingress/demo/a Warning Rejected ... certificate 1 is not a valid X.509]}
   a broken revocation list:
     secrets: {demo/trust: {ca.crt: CERTIFICATE, ca.crl: "-----BEGIN X509 CRL-----\neA==\n-----END X509 CRL-----"}}
-    expect: {findings: [Ingress/demo/a Warning Rejected ... ca.crl cannot be read]}
+    expect: {findings: [Ingress/demo/a Warning Rejected ... not a valid version 2 CRL]}
   nothing of use:
     secrets: {demo/trust: {ca.pem: CERTIFICATE}}
     expect: {findings: [Ingress/demo/a Warning Rejected ... it needs ca.crt]}

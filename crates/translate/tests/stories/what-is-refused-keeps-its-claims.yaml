@@ -13,5 +13,5 @@ expect:
   members: {"demo/b:80": ["10.0.0.2:8080"]}
   served: {Ingress/demo/admin: Refused, Ingress/demo/open: Full, Ingress/zz/t: Partly}
   findings:
-  - "Ingress/demo/admin Warning Rejected: metadata.annotations[nginx.ingress.kubernetes.io/auth-url]: ... points back at the proxy"
+  - "Ingress/demo/admin Warning Rejected: annotation auth-url: ... points back at the proxy"
   - "Ingress/zz/t Warning HostConflict: ... demo/admin"

@@ -191,7 +191,13 @@ fn size(text: &str) -> Read<u64> {
 }
 
 fn networks(text: &str) -> Read<Vec<Network>> {
-    let mut networks = entries(bounded(text, NETWORKS_BYTES_MAX)?, str::parse::<Network>)?;
+    let mut networks =
+        entries(bounded(text, NETWORKS_BYTES_MAX)?, |one| one.parse::<Network>().map_err(Invalid::Reason)).map_err(
+            |error| match error {
+                Invalid::Entry(entry) => Invalid::Cidr(entry),
+                other => other,
+            },
+        )?;
     networks.sort_unstable();
     networks.dedup();
     Ok(networks)
@@ -204,7 +210,7 @@ fn token(text: &str) -> Read<String> {
 
 fn header(text: &str) -> Read<String> {
     let name = token(text)?.to_ascii_lowercase();
-    text::changeable_header(&name).map(|()| name)
+    text::changeable_header(&name).map(|()| name).map_err(Invalid::Reason)
 }
 
 /// The list as it is written, on one line: it is sent as it is.
@@ -259,7 +265,7 @@ fn origins(text: &str) -> Read<Vec<String>> {
         if origin != "*" && origin != "null" {
             let (scheme, authority) = origin.split_once("://").ok_or(Invalid::Syntax)?;
             only(scheme.starts_with(|c: char| c.is_ascii_lowercase()), token(scheme)?)?;
-            text::sent_authority(authority.strip_prefix("*.").unwrap_or(authority))?;
+            text::sent_authority(authority.strip_prefix("*.").unwrap_or(authority)).map_err(Invalid::Reason)?;
         }
         Ok(origin)
     })?;
@@ -268,7 +274,9 @@ fn origins(text: &str) -> Read<Vec<String>> {
 
 fn regex(text: &str) -> Read<String> {
     let text = line(text)?;
-    Pattern::anywhere(text).map(|_| text.to_owned())
+    Pattern::anywhere(text)
+        .map(|_| text.to_owned())
+        .map_err(|why| Invalid::Reason(why.replace(&format!(" {text:?}"), "")))
 }
 
 /// Older versions may stand beside these; they are never spoken (RFC 8996).

@@ -11,15 +11,15 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated from crates/translate/src/annotations/table.rs. Change that, then run `cargo xtask docs`. -->
 
-Every annotation of ingress-nginx 1.15, and what it does here. All names begin with `nginx.ingress.kubernetes.io/`. Where no difference is
-given, the meaning is that of ingress-nginx. The owner of a fleet can change [the prefix and many defaults](proxy-fleet.md).
-`scalwsctl migrate` says which of this concerns your Ingresses.
+This page lists every ingress-nginx 1.15 annotation. All names start with `nginx.ingress.kubernetes.io/`. Unless a difference is
+listed, the behavior matches ingress-nginx. The fleet owner can change [the prefix and many defaults](proxy-fleet.md).
+`scalwsctl migrate` reports what affects your Ingresses.
 
-- **Refused** means: the Ingress keeps its hosts and paths, they answer 503, and an Event `Rejected` says why. No older version of it is served.
-- A bad value refuses the Ingress if it is about who gets in or where requests go. Otherwise the default is used, with a Warning.
-- An empty value is as none, unless the table says otherwise.
-- An annotation without the one that it needs has no effect, with a Warning; one that begins with `auth-` refuses.
-- An unknown name has no effect, with a Warning; one that looks like access control refuses.
+- A **rejected** Ingress keeps its hosts and paths, which return 503, and gets a `Rejected` Event. Its previous version is not served.
+- An invalid value rejects the Ingress if it affects access control or routing. Otherwise the default applies, with a Warning.
+- An empty value is treated as unset, unless noted.
+- An annotation whose prerequisite is missing is ignored with a Warning. If it starts with `auth-`, the Ingress is rejected.
+- An unknown annotation is ignored with a Warning. If it resembles access control, the Ingress is rejected.
 ";
 
 /// `docs/reference/annotations.md`.

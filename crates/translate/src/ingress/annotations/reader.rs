@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Refusal;
-use super::grammar::{Bool, Grammar, NAMES_MAX, Reference};
+use super::grammar::{Bool, Class, Grammar, Invalid, NAMES_MAX, Reference};
 use super::table::{Annotation, Entry, OnBad, Treatment, entries, entry};
 use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, IngressSettings, NamespacedName, Texts};
@@ -58,13 +58,10 @@ impl<'a> Given<'a> {
         let entry = &annotation.entry;
         let text = self.text(entry)?;
         self.taken.push(entry.name);
-        let fault = match G::read(text) {
+        let why = match G::read(text) {
             Ok(value) => return Some(value),
-            Err(fault) if fault.is_empty() => fault,
-            Err(fault) => format!(" ({})", config::text::sanitize(&fault, 2 * SHOWN_MAX)),
+            Err(error) => describe(&error, text, G::CLASS),
         };
-        let (value, allowed, example) = (shown(text), G::CLASS.allowed, G::CLASS.example);
-        let why = format!("{value} cannot be used{fault}: allowed is {allowed}, for example {example:?}");
         match entry.treatment {
             Treatment::Honoured(OnBad::Default) => {
                 self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; using the default"))
@@ -127,7 +124,7 @@ impl<'a> Given<'a> {
 
     fn say(&mut self, make: fn(&'static str, String, String) -> Finding, reason: &'static str, full: &str, what: &str) {
         if self.findings.len() < FINDINGS_MAX {
-            self.findings.push(make(reason, format!("metadata.annotations[{full}]"), format!("{full}: {what}")));
+            self.findings.push(make(reason, format!("metadata.annotations[{full}]"), what.to_owned()));
         }
     }
 
@@ -221,4 +218,16 @@ fn shown(text: &str) -> String {
     let short: String = kept.chars().take(SHOWN_MAX).collect();
     let whole = short.len() == kept.len() && front.len() == text.len();
     format!("{:?}", format!("{before}{short}{}", if whole { "" } else { "…" }))
+}
+
+/// Describes an invalid value. Quotes either the value or its offending part, never both.
+fn describe(error: &Invalid, text: &str, Class { allowed, example, .. }: Class) -> String {
+    let (subject, problem) = match error {
+        Invalid::Cidr(entry) => return format!("{} is not a valid CIDR", shown(entry)),
+        Invalid::Entry(entry) => (entry.as_str(), "is not a valid entry".to_owned()),
+        Invalid::Variable(name) => (name.as_str(), "is not a supported variable".to_owned()),
+        Invalid::Reason(reason) => (text, format!("is invalid ({})", config::text::sanitize(reason, 2 * SHOWN_MAX))),
+        Invalid::Syntax => (text, "is invalid".to_owned()),
+    };
+    format!("{} {problem}; expected {allowed}, for example {example:?}", shown(subject))
 }

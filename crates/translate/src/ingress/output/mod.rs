@@ -93,11 +93,9 @@ pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<Outp
         && work.rules.is_some()
     {
         for Refusal { annotation, why } in work.refusals() {
-            let (field, cause) = match annotation.as_str() {
-                "" => ("spec".to_owned(), "its fleet".to_owned()),
-                name => (format!("metadata.annotations[{name}]"), format!("the annotation {name}")),
-            };
-            let message = format!("not served because of {cause}: {why}; {}", work.consequence());
+            let field =
+                if annotation.is_empty() { "spec".to_owned() } else { format!("metadata.annotations[{annotation}]") };
+            let message = format!("{why}; {}", work.consequence());
             work.findings.push(Finding::warning(reasons::REJECTED, field, message));
         }
         for (domain, claim) in parsed.domains.iter() {
@@ -163,7 +161,7 @@ impl<'a> Work<'a> {
         what: &str,
     ) {
         let prefix = self.rules.map_or("", |rules| &rules.settings.annotations_prefix);
-        self.say(make(reason, format!("metadata.annotations[{prefix}/{name}]"), format!("{prefix}/{name}: {what}")));
+        self.say(make(reason, format!("metadata.annotations[{prefix}/{name}]"), what.to_owned()));
     }
 
     fn say(&mut self, finding: Finding) {

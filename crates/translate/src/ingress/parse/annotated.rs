@@ -71,7 +71,7 @@ impl Parsed {
 
     fn ignore(&mut self, prefix: &str, name: &str, why: &str) {
         let field = format!("metadata.annotations[{prefix}/{name}]");
-        self.findings.push(Finding::warning(reasons::ANNOTATION_IGNORED, field, format!("{prefix}/{name}: {why}")));
+        self.findings.push(Finding::warning(reasons::ANNOTATION_IGNORED, field, why.to_owned()));
     }
 }
 

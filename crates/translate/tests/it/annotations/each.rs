@@ -65,7 +65,6 @@ fn a_bad_value_is_named_once_with_the_way_out_and_leads_to_what_the_table_says()
     let plain = scene.with(&Annotations::new());
     let mut tried = 0;
     for (entry, on_bad) in honoured() {
-        let class = entry.class.unwrap();
         let without = scene.with(&context(entry));
         let empty = ["", " \n"].iter().filter(|_| on_bad == OnBad::Guard);
         for value in almost(entry).iter().chain(&BAD_FOR_ALL).chain(empty) {
@@ -74,10 +73,7 @@ fn a_bad_value_is_named_once_with_the_way_out_and_leads_to_what_the_table_says()
             let mut warnings = outcome.warnings();
             warnings.retain(|finding| finding.field.ends_with(&format!("/{}]", entry.name)));
             let [finding] = warnings[..] else { panic!("{annotations:?}: not one warning but {warnings:?}") };
-            let shown = format!("{:?}", value.lines().next().unwrap_or_default());
-            for part in [entry.name, shown.trim_end_matches('"'), class.allowed, class.example] {
-                assert!(finding.message.contains(part), "{annotations:?}: {part:?} is not in {:?}", finding.message);
-            }
+            assert_names_annotation_and_value_once(&finding.to_string(), entry, value);
             let refuses = matches!(on_bad, OnBad::Refuse | OnBad::Guard);
             assert_eq!(
                 (outcome.is_disabled(), finding.reason == reasons::REJECTED),
@@ -169,4 +165,43 @@ fn credentials_in_a_bad_url_are_not_repeated() {
             "{url}"
         );
     }
+}
+
+/// Asserts that `message` has the name once, the value or its offending part once, and the expected format.
+fn assert_names_annotation_and_value_once(message: &str, entry: &Entry, value: &str) {
+    let class = entry.class.unwrap();
+    let rest = message.strip_prefix(&format!("annotation {}: \"", entry.name)).expect(message);
+    let (quoted, rest) = rest.split_once("\" is ").expect(message);
+    let quoted = quoted.trim_end_matches('…');
+    let first_line = format!("{:?}", value.split_inclusive('\n').next().unwrap_or_default());
+    let is_part = rest.starts_with("not a ") && !quoted.is_empty() && first_line.contains(quoted);
+    assert!(is_part || first_line == format!("\"{quoted}\""), "{value:?} is not in {message:?}");
+    let format = format!("; expected {}, for example {:?}", class.allowed, class.example);
+    assert!(rest.contains(&format) || rest.starts_with("not a valid CIDR;"), "no format in {message:?}");
+    let rest = rest.replace(&format, "");
+    let repeats = rest.contains(entry.name) || rest.contains('"') || (quoted.len() > 2 && rest.contains(quoted));
+    assert!(!repeats, "the name or value is repeated in {message:?}");
+}
+
+#[test]
+fn every_finding_names_its_annotation_once() {
+    let mut scene = Scene::generous();
+    for entry in entries() {
+        for finding in scene.with(&one(entry.name, "missing")).draft.findings {
+            if finding.field.ends_with(&format!("/{}]", entry.name)) {
+                assert_eq!(finding.to_string().matches(entry.name).count(), 1, "{finding}");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_invalid_allow_list_reports_the_entry_and_the_consequence() {
+    let outcome = Scene::generous().with(&one("whitelist-source-range", "192.0.2.0/24, 10.0.0.0/33"));
+    assert_eq!(
+        outcome.warnings().iter().map(ToString::to_string).collect::<Vec<_>>(),
+        [
+            r#"annotation whitelist-source-range: "10.0.0.0/33" is not a valid CIDR; the Ingress returns 503 until this is fixed"#
+        ]
+    );
 }

@@ -94,8 +94,12 @@ impl World {
 
     /// Makes every bad value the same bad value, and all free text the same word. Says whether there was any.
     fn tame(&mut self, outcome: &Outcome) -> bool {
-        let complaints: Vec<_> =
-            outcome.draft.findings.iter().filter(|finding| finding.message.contains(": allowed is ")).collect();
+        let complaints: Vec<_> = outcome
+            .draft
+            .findings
+            .iter()
+            .filter(|finding| ["; expected ", "not a valid CIDR"].iter().any(|part| finding.message.contains(part)))
+            .collect();
         let mut any = false;
         // The good entries of a bad list of aliases are claimed.
         for (name, value) in self.annotations.iter_mut().filter(|(name, _)| *name != "server-alias") {

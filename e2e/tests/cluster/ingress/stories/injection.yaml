@@ -174,7 +174,7 @@
   ingresses: {a: {}, b: {at: h.test/b, auth-type: basic, auth-secret: users}}
   each: [{auth-type: basicx}, {auth-secret-type: xauth-file}, {backend-protocol: HTTPSS}, {limit-rps: 0abc}]
   requests: *refused
-  findings: [b Rejected*allowed is*for example]
+  findings: [b Rejected*expected*for example]
 
 - story: A space within a value is not overlooked.
   of: [hazard 5]

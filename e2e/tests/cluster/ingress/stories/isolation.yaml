@@ -66,7 +66,7 @@
   of: [bug 103 https://github.com/traefik/traefik/issues/12588]
   ingresses: {a: {enable-websockets: true, proxy-buffers-size: 8k}}
   requests: / => a
-  findings: [a AnnotationUnknown*WebSocket works, a AnnotationUnknown*did you mean proxy-buffer-size]
+  findings: [a AnnotationUnknown*WebSocket needs no, a AnnotationUnknown*did you mean proxy-buffer-size]
 
 - story: Values that stop nginx for everybody are harmless, get their default, or refuse their own Ingress.
   of: [hazard 2]
@@ -108,11 +108,11 @@
   - affinity: ip
   - custom-http-errors: 200
   requests: *served
-  findings: [b AnnotationInvalid*allowed is*for example]
+  findings: [b AnnotationInvalid*expected*for example]
   then:
   - each: [{denylist-source-range: 10.0.0.0/33}, {backend-protocol: FCGI}, {ssl-passthrough: "on"}, {custom-headers: a/b/c}]
     requests: *refused
-    findings: [b Rejected*allowed is*for example]
+    findings: [b Rejected*expected*for example]
 
 - story: Two hundred paths on a host, five thousand networks, and an annotation of a megabyte.
   of: [seed 6]

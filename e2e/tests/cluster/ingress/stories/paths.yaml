@@ -22,7 +22,7 @@
   of: [bug 24 https://github.com/kubernetes/ingress-nginx/issues/11397]
   ingresses: {a: {at: h.test/foo}, b: {at: "~h.test/[a-z0-9_.-]{3,40}", use-regex: true}}
   requests: /foo /foo/x /else => b
-  findings: [a Normal RegexMode*shop/b*longest text]
+  findings: [a Normal RegexMode*shop/b*longest first]
 
 - story: What matches in another case is rewritten too.
   of: [bug 25 https://github.com/kubernetes/ingress-nginx/issues/2799]
