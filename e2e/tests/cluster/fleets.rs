@@ -100,7 +100,7 @@ fn apply(plane: &ControlPlane, object: &Value) -> Result<String> {
 fn wrong() -> Vec<(Value, &'static str)> {
     let (http, https) = (listener("http", 80, "HTTP"), listener("https", 443, "HTTPS"));
     let of = |listeners: Value| fleet("wrong", workload(), Some(listeners));
-    let one_of_each = "there must be one listener with protocol HTTP and one with protocol HTTPS, and no other";
+    let one_of_each = "exactly one HTTP and one HTTPS listener are required";
     let with = |settings| with_settings("wrong", settings);
     let long = "a".repeat(64);
     vec![
@@ -108,7 +108,7 @@ fn wrong() -> Vec<(Value, &'static str)> {
         (of(json!([])), one_of_each),
         (of(json!([http, listener("more", 81, "HTTP")])), one_of_each),
         (of(json!([http, https, listener("more", 444, "HTTPS")])), one_of_each),
-        (of(json!([http, listener("https", 80, "HTTPS")])), "every listener must have a port of its own"),
+        (of(json!([http, listener("https", 80, "HTTPS")])), "listener ports must be unique"),
         (of(json!([http, listener("http", 443, "HTTPS")])), "Duplicate value"),
         (of(json!([http, listener("https", 70_000, "HTTPS")])), "spec.listeners[1].port"),
         (of(json!([http, listener("https", 443, "TCP")])), "spec.listeners[1].protocol"),
@@ -116,15 +116,15 @@ fn wrong() -> Vec<(Value, &'static str)> {
         (fleet("wrong", json!({ "kind": "DaemonSet", "name": long }), None), "must be a DNS label"),
         (fleet("wrong", json!({ "kind": "Pod", "name": "edge" }), None), "spec.workload.kind"),
         (fleet("wrong", json!({ "kind": "DaemonSet" }), None), "spec.workload.name"),
-        (with(json!({ "blockedSources": ["10.0.0.0/33"] })), "must be a network"),
+        (with(json!({ "blockedSources": ["10.0.0.0/33"] })), "must be a CIDR"),
         (with(json!({ "blockedSource": ["10.0.0.0/8"] })), "unknown field"),
         (with(json!({ "redirectCode": 200 })), "spec.ingress.redirectCode"),
         (with(json!({ "publicPorts": { "https": 70_000 } })), "spec.ingress.publicPorts.https"),
         (with(json!({ "defaults": { "proxyBodySize": "8m" } })), "spec.ingress.defaults.proxyBodySize"),
         (with(json!({ "globalAuth": { "method": "GET" } })), "spec.ingress.globalAuth.url"),
         (with(json!({ "tls": { "versions": ["TLSv1.1"] } })), "spec.ingress.tls.versions"),
-        (with(json!({ "headers": { "request": { "Host": "a" } } })), "the proxy alone writes"),
-        (with(json!({ "headers": { "hide": ["Content-Length"] } })), "the proxy alone writes"),
+        (with(json!({ "headers": { "request": { "Host": "a" } } })), "excluding reserved headers"),
+        (with(json!({ "headers": { "hide": ["Content-Length"] } })), "excluding reserved headers"),
         (with(json!({ "headers": { "response": { "X-A": "a\nb" } } })), "spec.ingress.headers.response"),
         (
             with(json!({ "tenancy": { "namespaceCaps": { "a": { "hosts": -1 } } } })),

@@ -291,8 +291,8 @@ mod tests {
     fn what_cannot_be_served_says_why() {
         let (c, other) = (chain(&["h.x.io"]), chain(&["h.x.io"]));
         let key = c.key.serialize_pem();
-        assert!(why_not(&c.leaf, &other.key.serialize_pem()).contains("does not belong"));
-        assert!(why_not(&c.leaf[..c.leaf.len() - 30], &key).contains("does not end"));
+        assert!(why_not(&c.leaf, &other.key.serialize_pem()).contains("does not match"));
+        assert!(why_not(&c.leaf[..c.leaf.len() - 30], &key).contains("no END line"));
         assert!(why_not("", &key).contains("no tls.crt"));
         assert!(why_not(&key, &key).contains("no certificate"));
         assert!(why_not(&c.leaf, &c.leaf).contains("no private key"));

@@ -1,4 +1,4 @@
-story: IngressClass nginx exists by itself only while the world has none of that name.
+story: The built-in IngressClass nginx exists only while the cluster has no class of that name.
 services: {demo/web: [10.0.0.1]}
 objects:
 - {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: nginx}, spec: {controller: k8s.io/ingress-nginx}}

@@ -1,4 +1,4 @@
-story: A host that stands only in spec.tls is claimed; rules without host and the default backend hold for it.
+story: A host listed only in spec.tls is claimed; rules without a host and the default backend apply to it.
 services: {demo/web: [10.0.0.1], other/x: [10.0.0.2]}
 certificates: {demo/site: [h.x.io, only.x.io]}
 ingresses:

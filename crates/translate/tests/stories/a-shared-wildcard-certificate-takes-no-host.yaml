@@ -1,4 +1,4 @@
-story: A wildcard in spec.tls beside rules claims nothing, and a name there does not hide the wildcard rule above it.
+story: A wildcard in spec.tls of an Ingress with rules claims nothing, and a name there does not shadow a wildcard rule.
 services: {a/web: [10.0.0.1], b/web: [10.0.0.2]}
 certificates: {a/star: ["*.x.io", "*.y.io"], b/star: ["*.x.io"]}
 ingresses:

@@ -1,4 +1,4 @@
-story: A host without TLS under a wildcard with TLS of the same namespace uses that, and says so; another namespace's does not count.
+story: A host without TLS inherits it from a wildcard in the same namespace, with a note, but never from another namespace.
 services: {demo/web: [10.0.0.1], other/web: [10.0.0.2]}
 certificates: {demo/star: ["*.x.io"]}
 ingresses:

@@ -1,4 +1,4 @@
-story: What annotations make a route do.
+story: Annotations determine the action of a route.
 services: {demo/web: [10.0.0.1], demo/pages: [10.0.0.2], scalws/pages: [10.0.0.3]}
 stories:
   the redirect to https leads to the public port:
@@ -40,7 +40,7 @@ stories:
         "* prefix /": {action: {forward: {}}}
         i.x.io ...: &found {action: {redirectTo: {status: 302}}}
         j.x.io prefix /: *found
-  times, tries, Host and recording stay with their Ingress:
+  timeouts, retries, Host and logging apply per Ingress:
     ingresses:
     - name: demo/a
       annotations:
@@ -94,7 +94,7 @@ stories:
         h.x.io prefix /b: {action: {forward: {options: {errorPages: {pool: scalws/pages/80/, onlyOwn: true, whenEmpty: null}}}}}
         h.x.io prefix /c: &plain {action: {forward: {options: null}}}
       findings: [Ingress/demo/a Warning ServiceNotFound]
-  nobody makes the error pages:
+  no backend serves the error pages:
     ingresses:
     - {name: demo/a, annotations: {default-backend: none}, rules: [h.x.io /a Prefix web:80]}
     - {name: demo/b, annotations: {custom-http-errors: 404}, rules: [h.x.io /b Prefix web:80]}

@@ -1,4 +1,4 @@
-story: The solver of an ACME challenge carries an allow-list of the whole world; it is served, and never redirected.
+story: An ACME solver whose allow list covers all addresses is served and never redirected.
 services: {demo/web: [10.0.0.1], demo/solver: [10.0.0.2]}
 ingresses:
 - {name: demo/site, created: 1, tls: [{hosts: [o.x.io], secretName: not-yet}], rules: [o.x.io / Prefix web:80]}

@@ -1,4 +1,4 @@
-story: Annotations that only change behaviour are ignored with a warning, as unknown ones are; those of others without a word.
+story: Unsupported and unknown annotations are ignored with a warning; those of other controllers are ignored silently.
 services: {demo/web: [10.0.0.1]}
 ingresses:
 - name: demo/p

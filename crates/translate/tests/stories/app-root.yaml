@@ -1,6 +1,6 @@
 services: {demo/a: [10.0.0.1]}
 stories:
-  The oldest leads from /, before every path and behind its own access control:
+  The oldest app-root wins, before other paths and after its own access control:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Exact a:80]}
     - {name: demo/b, created: 2, annotations: {app-root: /b, force-ssl-redirect: "true", allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io]}

@@ -1,7 +1,7 @@
 story: A canary takes some requests of one route of its namespace, and nothing else.
 services: {demo/main: [10.0.0.1], demo/next: [10.0.0.2], other/next: [10.0.0.3]}
 stories:
-  the split is of the route, not of either Service, and is live with the main fragment:
+  the split belongs to the route, not the Service, and is part of the main fragment:
     ingresses:
     - &canary {name: demo/canary, created: 1, annotations: {canary: true, canary-weight: 1, canary-weight-total: 1000}, rules: [h.x.io /a/ Prefix next:80]}
     - &main {name: demo/main, created: 5, rules: [h.x.io /a Prefix main:80, h.x.io /a Exact main:80, i.x.io /a Prefix main:80]}
@@ -62,7 +62,7 @@ stories:
   it outlives the Service of the main:
     ingresses: [*canary, {name: demo/main, rules: [h.x.io /a Prefix none:80]}]
     expect: {actions: {h.x.io prefix /a: *split}, findings: [Ingress/demo/main Warning ServiceNotFound]}
-  all but balancing is that of the main:
+  all settings except load balancing come from the main Ingress:
     ingresses:
     - name: demo/main
       annotations: {rewrite-target: /$1, backend-protocol: GRPC, allowlist-source-range: 10.0.0.0/8, auth-url: "http://auth.x.io/"}

@@ -1,4 +1,4 @@
-story: The field names the class, else the annotation, else the default class counts; classes of others are none of our business.
+story: The class comes from the field, then the annotation, then the default class; other controllers' classes are ignored.
 services: {demo/web: [10.0.0.1]}
 objects:
 - {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: foreign}, spec: {controller: example.com/other}}

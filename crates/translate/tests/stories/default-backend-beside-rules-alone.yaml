@@ -1,4 +1,4 @@
-story: Where nobody asks for all hosts, the default backend beside rules gets them; a path of the host comes before it.
+story: Without another catch-all, the default backend of an Ingress with rules serves all hosts; paths take precedence.
 services: {demo/a: [10.0.0.1], demo/d: [10.0.0.2]}
 ingresses:
 - {name: demo/a, rules: [h.x.io / Prefix a:80], default: "d:80"}

@@ -1,4 +1,4 @@
-story: Beside rules a default backend fills what its own hosts leave open, and yields the other hosts to whoever asks for them.
+story: The default backend of an Ingress with rules serves unmatched paths of its hosts, and yields to an explicit catch-all.
 services: {demo/a: [10.0.0.1], demo/d: [10.0.0.2], other/c: [10.0.0.3]}
 ingresses:
 - {name: demo/a, created: 1, rules: [h.x.io /a Prefix a:80, bare.x.io], default: "d:80"}

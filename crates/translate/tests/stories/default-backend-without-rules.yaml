@@ -1,4 +1,4 @@
-story: A default backend without rules takes every host that nobody names; the oldest has it.
+story: The oldest default backend without rules serves all unclaimed hosts.
 services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2], other/c: [10.0.0.3]}
 ingresses:
 - {name: demo/a, created: 1, default: "a:80"}

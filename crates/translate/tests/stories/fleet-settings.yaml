@@ -1,8 +1,8 @@
-story: What the settings of a fleet come to, and what a bad one leads to.
+story: Fleet settings reach the configuration, and invalid ones are reported.
 services: {demo/web: [10.0.0.1], scalws/pages: [10.0.0.3]}
 ingresses: [{name: demo/a, rules: [h.x.io /a Prefix web:80]}]
 stories:
-  by default there is HSTS, and nobody is believed:
+  by default HSTS is on and no proxy is trusted:
     expect:
       resources:
         listener/tcp/443: {options: {hsts: max-age=31536000; includeSubDomains, forwarded: null, proxyProtocol: null}}
@@ -34,7 +34,7 @@ stories:
             responseHeaders: {remove: [server], set: [[x-b, b]]}
             accessLog: ingressNginx
             traces: {pool: scalws/otel.example.net/4318/dns, serviceName: scalws, sampledPerMillion: 5}
-  what the fleet names and is not there breaks no handshake and no route:
+  missing referenced objects break no handshake or route:
     certificates: {demo/all: ["*.x.io"]}
     fleet: {tls: {defaultCertificate: all}, defaultBackend: {service: web}}
     expect:
@@ -56,7 +56,7 @@ stories:
     expect:
       hosts: {"*": {owner: demo, certificates: [], routes: [prefix / -> demo/web:80, prefix / -> scalws/pages:80]}}
       resources: {host/tcp/443/*: {tls: {terminate: {fallback: refuse}}}}
-  a bad setting is left out, and all else holds:
+  an invalid setting is ignored and the others apply:
     fleet:
       redirectCode: 200
       defaults: {proxyBodySize: 8m, forceSslRedirect: true}

@@ -1,4 +1,4 @@
-story: The parameters of a class name the fleet; hosts of two fleets do not meet; a fleet that does not exist refuses.
+story: Class parameters select the fleet; hosts of different fleets do not conflict; a missing fleet rejects the Ingress.
 services: {demo/web: [10.0.0.1], other/web: [10.0.0.2]}
 objects:
 - apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-story: ConfigMaps give headers to answers and to the authentication service; one that cannot refuses the Ingress.
+story: ConfigMaps supply response and authentication headers; an invalid one rejects the Ingress.
 services: {demo/web: [10.0.0.1]}
 fleet: {tenancy: {allowedResponseHeaders: [x-frame-OPTIONS, Server]}}
 ingresses:

@@ -1,4 +1,4 @@
-story: Loopback endpoints get traffic when the settings say so; metadata addresses never do.
+story: Loopback endpoints get traffic if the settings allow it; metadata addresses never do.
 loopback: true
 services: {demo/web: [127.0.0.1, 169.254.169.254]}
 ingresses:

@@ -1,4 +1,4 @@
-story: Of two Ingresses of one namespace the oldest has a path; a stranger gets nothing of the host.
+story: Within a namespace the oldest Ingress wins a path; another namespace gets nothing on the host.
 services: {demo/old: [10.0.0.1], demo/new: [10.0.0.2], zz/thief: [10.0.0.3]}
 ingresses:
 - {name: demo/new, created: 2, rules: [h.x.io / Prefix new:80]}

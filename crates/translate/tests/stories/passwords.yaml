@@ -1,10 +1,10 @@
-story: Users come from a Secret and travel as a secret file. Without a user who can pass, the Ingress is not served.
+story: Users come from a Secret and are sent as a secret file. Without a valid user, the Ingress is rejected.
 services: {demo/web: [10.0.0.1]}
 ingresses:
 - {name: demo/a, annotations: {auth-type: basic, auth-secret: users, auth-realm: Staff}, rules: [h.x.io /a Prefix web:80]}
 - {name: demo/open, rules: [h.x.io / Prefix web:80]}
 stories:
-  only users and hashes leave the Secret, and the neighbour asks for nothing:
+  only users and hashes leave the Secret, and other Ingresses stay public:
     secrets: {demo/users: {auth: "# staff\r\nann:{SHA}piGucRdTwGb7+i3S1svNik60+fw=:Ann\r\n\n", password: open-sesame}}
     expect:
       users: ["ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw=\n"]
@@ -41,6 +41,6 @@ stories:
   another key:
     secrets: {demo/users: {htpasswd: "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw="}}
     expect: {actions: *closed, findings: ["Ingress/demo/a Warning Rejected ... demo/users is invalid: the key auth"]}
-  nobody can pass:
+  no valid user:
     secrets: {demo/users: {auth: "ann:open-sesame"}}
     expect: {actions: *closed, findings: ["Ingress/demo/a Warning Rejected ... no user has"]}

@@ -1,4 +1,4 @@
-story: An Ingress has one policy for all that it serves; those of the fleet stand beside it.
+story: An Ingress has one policy for all its routes, in addition to the fleet's policies.
 services: {demo/web: [10.0.0.1]}
 stories:
   all hosts, redirects and the default backend share one policy:
@@ -37,7 +37,7 @@ stories:
         policy/demo/a/access: {satisfy: any, allow: [10.0.0.0/8], external: {pool: null}}
         policy/scalws/default/fleet-auth: {external: {pool: scalws/sso.x.io/443/dns-tls}}
         pool/scalws/sso.x.io/443/dns-tls: {tls: {serverName: sso.x.io, insecureSkipVerify: null}}
-  a namespace that may opts out:
+  a permitted namespace opts out:
     fleet: {globalAuth: {url: "http://sso.x.io/"}, tenancy: {globalAuthOptOut: [demo]}}
     ingresses: [{name: demo/a, annotations: {enable-global-auth: false}, rules: [h.x.io /a Prefix web:80]}]
     expect: {actions: {h.x.io prefix /a: {policies: null}}}

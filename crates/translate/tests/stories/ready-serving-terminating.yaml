@@ -1,4 +1,4 @@
-story: Ready ones get traffic, and not given means ready; draining ones only when nothing is ready; starting and broken ones never.
+story: Ready endpoints get traffic, and unset means ready; terminating ones only if none is ready; others never.
 objects:
 - {apiVersion: v1, kind: Service, metadata: {namespace: demo, name: mix}, spec: {ports: [{name: http, port: 80}]}}
 - {apiVersion: v1, kind: Service, metadata: {namespace: demo, name: drain}, spec: {ports: [{name: http, port: 80}]}}

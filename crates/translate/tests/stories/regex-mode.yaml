@@ -1,6 +1,6 @@
 services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2], other/c: [10.0.0.3]}
 stories:
-  The longer text comes first, then the greater; neighbours stay text and are told:
+  Paths are ordered by length, then descending; other Ingresses stay literal and get a note:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80, h.x.io /a.b Prefix a:80, "h.x.io /@ Prefix a:80", g.x.io /a Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: ['h.x.io /\w{3,40} Exact b:80', h.x.io /b.* Prefix b:80]}
@@ -36,7 +36,7 @@ stories:
           - regex (?i)/p -> demo/b:80
           - regex (?i)/ -> demo/b:80
       findings: [Ingress/demo/a Note RegexMode, Ingress/demo/late Note RegexMode, "Ingress/demo/late Warning PathConflict: ... demo/a"]
-  Lookaround refuses the Ingress, whose beginning leaves longer paths alone:
+  Lookaround rejects the Ingress, and its literal prefix does not shadow longer paths:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80, h.x.io /app/api Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: ["h.x.io /App/(?!api|x)(.*) Prefix b:80"]}
@@ -52,14 +52,14 @@ stories:
       hosts:
         h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/x/y/.* -> demo/a:80", "regex (?i)/x/ -> disabled", "regex (?i)/(.*) -> demo/a:80"]}
       findings: ["Ingress/demo/b Warning Rejected: ... rewrite-target"]
-  Another namespace changes no mode, and what only looks like an expression is told the way out:
+  Another namespace cannot enable regex mode, and a literal that resembles a regex gets a warning:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io /a/.* ImplementationSpecific a:80]}
     - {name: other/c, created: 2, annotations: {use-regex: "true"}, rules: [h.x.io /c.* Prefix c:80]}
     expect:
       hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a/.* -> demo/a:80]}}
       findings: ["Ingress/demo/a Warning PathLiteral: ... use-regex", Ingress/other/c Warning HostConflict]
-  A protected expression that relied on the mode of its neighbour opens no hole:
+  A protected regex that relied on another Ingress's regex mode fails closed:
     ingresses:
     - {name: demo/a, created: 1, annotations: {use-regex: "true"}, rules: [h.x.io /(.*) Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /ad/.* Prefix b:80]}

@@ -1,4 +1,4 @@
-story: Ports by name and number; the port of the pods is accepted with a note; what is missing answers 503 and keeps its path.
+story: Ports match by name or number, or by target port with a note; a missing backend keeps its path and returns 503.
 services: {demo/web: [10.0.0.1]}
 objects:
 - {apiVersion: v1, kind: Service, metadata: {namespace: demo, name: udp}, spec: {ports: [{port: 53, protocol: UDP}]}}

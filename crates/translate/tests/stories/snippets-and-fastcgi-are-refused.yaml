@@ -1,4 +1,4 @@
-story: What cannot be honoured and must not be ignored is refused with its paths kept.
+story: An unsupported annotation that is unsafe to ignore rejects the Ingress, which keeps its paths.
 services: {demo/web: [10.0.0.1]}
 ingresses:
 - {name: demo/snippet, annotations: {nginx.ingress.kubernetes.io/configuration-snippet: "deny all;"}, rules: [s.x.io / Prefix web:80]}

@@ -1,4 +1,4 @@
-story: Gateways and routes are told that they are not served; nothing else of the Gateway API is spoken of, and Ingresses go on.
+story: Gateways and routes are reported as unsupported; other Gateway API kinds and Ingresses are unaffected.
 services: {demo/web: [10.0.0.1]}
 objects:
 - apiVersion: gateway.networking.k8s.io/v1

@@ -1,4 +1,4 @@
-story: Under its own wildcard a namespace has any host, however young, and it wins over an older stranger younger than the wildcard.
+story: A wildcard's namespace wins any host under it against other namespaces whose claims are newer than the wildcard.
 services: {own/w: [10.0.0.1], own/e: [10.0.0.2], other/x: [10.0.0.3]}
 ingresses:
 - {name: own/wild, created: 1, rules: ["*.x.io / Prefix w:80"]}

@@ -1,4 +1,4 @@
-story: Refusing an Ingress never makes its host laxer; the redirect and the certificate that it brings stay.
+story: Rejecting an Ingress never weakens its host; its redirect and certificate remain.
 services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2]}
 certificates: {demo/site: [h.x.io]}
 ingresses:

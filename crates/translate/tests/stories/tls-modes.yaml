@@ -2,7 +2,7 @@ services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2]}
 certificates: {demo/site: [h.x.io, g.x.io], demo/second: [h.x.io]}
 secrets: {demo/ca: {ca.crt: CERTIFICATE}}
 stories:
-  Client certificates hold for neighbours and aliases, and plain http is closed but for ACME:
+  Client certificates apply to the whole host and its aliases, and plain HTTP is closed except for ACME:
     ingresses:
     - {name: demo/a, created: 1, annotations: {server-alias: g.x.io}, rules: [h.x.io /a Prefix a:80], default: a:80}
     - {name: demo/b, created: 2, annotations: {auth-tls-secret: demo/ca}, rules: [h.x.io /b Prefix b:80]}
@@ -18,7 +18,7 @@ stories:
         h.x.io exact /.well-known/acme-challenge/t: {tlsOnly: null}
         "* prefix /": null
       findings: ["Ingress/demo/a Note ClientCertificates: ... demo/b"]
-  A younger Ingress that asks otherwise is refused on that host:
+  A newer Ingress with conflicting settings is rejected on that host:
     ingresses:
     - {name: demo/a, created: 1, annotations: {auth-tls-secret: demo/ca}, rules: [h.x.io / Prefix a:80]}
     - {name: demo/b, created: 2, annotations: &lax {auth-tls-secret: demo/ca, auth-tls-verify-client: optional}, rules: [h.x.io /b Prefix b:80]}
@@ -28,7 +28,7 @@ stories:
       actions: {g.x.io prefix /: {tlsOnly: null}}
       served: {Ingress/demo/a: Full, Ingress/demo/b: Refused, Ingress/demo/c: Partly}
       findings: ["Ingress/demo/b Warning Rejected: ... demo/a", "Ingress/demo/c Warning TlsModeConflict: ... demo/a"]
-  Authorities that are missing refuse one and warn all:
+  A missing CA bundle rejects one Ingress and warns the others:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {auth-tls-secret: demo/gone}, rules: [h.x.io /b Prefix b:80]}
@@ -52,7 +52,7 @@ stories:
       resources:
         host/tcp/443/h.x.io: {tls: {passthrough: {pool: demo/a/80/raw, policies: [scalws/default/fleet-blocked, demo/a/access]}}}
       findings: ["Ingress/demo/a Warning Passthrough: ... /api", "Ingress/demo/b Warning Rejected: ... ssl-passthrough of Ingress demo/a"]
-  Passthrough that cannot be is never terminated into a backend:
+  Rejected passthrough never falls back to TLS termination:
     ingresses:
     - {name: demo/a, created: 1, annotations: {denylist-source-range: 10.0.0.0/8}, rules: [h.x.io /a Prefix a:80]}
     - {name: demo/late, created: 2, annotations: &pass {ssl-passthrough: "true"}, rules: [h.x.io / Prefix b:80]}

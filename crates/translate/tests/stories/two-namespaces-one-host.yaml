@@ -1,4 +1,4 @@
-story: The oldest namespace owns a host with its certificate; the other is told so.
+story: The oldest namespace owns a host and its certificate; the other gets a warning.
 services: {dev/api: [10.0.0.1], platform/org: [10.0.0.2]}
 certificates: {dev/site: [api.x.io], platform/site2: [api.x.io]}
 ingresses:

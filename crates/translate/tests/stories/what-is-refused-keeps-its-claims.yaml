@@ -1,4 +1,4 @@
-story: An Ingress whose access control cannot be honoured is not served, but its paths answer 503 and its host stays its own.
+story: An Ingress with invalid access control is rejected, but keeps its host, and its paths return 503.
 services: {demo/a: [10.0.0.1], demo/b: [10.0.0.2], zz/t: [10.0.0.3]}
 ingresses:
 - name: demo/admin

@@ -110,7 +110,10 @@
   requests: *served
   findings: [b AnnotationInvalid*expected*for example]
   then:
-  - each: [{denylist-source-range: 10.0.0.0/33}, {backend-protocol: FCGI}, {ssl-passthrough: "on"}, {custom-headers: a/b/c}]
+  - each: [{denylist-source-range: 10.0.0.0/33}]
+    requests: *refused
+    findings: [b Rejected*10.0.0.0/33*is not a valid CIDR]
+  - each: [{backend-protocol: FCGI}, {ssl-passthrough: "on"}, {custom-headers: a/b/c}]
     requests: *refused
     findings: [b Rejected*expected*for example]
 

@@ -1,4 +1,4 @@
-story: Endpoints at loopback and metadata addresses are left out, and that is said.
+story: Endpoints at loopback and metadata addresses are excluded and reported.
 services: {demo/web: [127.0.0.1, 169.254.169.254, 10.0.0.1]}
 ingresses:
 - {name: demo/p, rules: [h.x.io / Prefix web:80]}

@@ -1,4 +1,4 @@
-story: A path that no request can have is told with the way out; the prefix above it answers 503 where nothing else claims it.
+story: An unmatchable path is reported with a fix; its valid prefix returns 503 unless another route matches.
 services: {demo/a: [10.0.0.1]}
 ingresses:
 - name: demo/p

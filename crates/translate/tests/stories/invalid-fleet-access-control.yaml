@@ -1,4 +1,4 @@
-story: A setting that was to keep somebody out and cannot be used closes every Ingress; the listeners stay.
+story: An invalid access control setting makes every Ingress fail closed; the listeners remain.
 services: {demo/web: [10.0.0.1], scalws/pages: [10.0.0.3]}
 ingresses:
 - {name: demo/a, rules: [h.x.io /a Prefix web:80]}
@@ -12,12 +12,12 @@ expect:
   - ProxyFleet/scalws/default Warning SettingInvalid ... every Ingress of the fleet returns 503
 stories:
   one bad entry of a list: {fleet: {blockedSources: [10.0.0.0/8, 10.0.0.0/33], defaultBackend: {service: pages}}}
-  a text for a list: {fleet: {defaults: {allowlistSourceRange: 10.0.0.0/8}}}
+  a string instead of a list: {fleet: {defaults: {allowlistSourceRange: 10.0.0.0/8}}}
   a mistyped name: {fleet: {blockedSource: [10.0.0.0/8]}}
   the name that it had in ingress-nginx: {fleet: {block-cidrs: 10.0.0.0/8}}
   a list in the wrong place: {fleet: {default: {denylistSourceRange: [10.0.0.0/8]}}}
   authentication without a service: {fleet: {globalAuth: {method: GET}}}
-  authentication with a variable that there is not: {fleet: {globalAuth: {url: "http://auth.example.net/$nosuch"}}}
+  authentication with an unknown variable: {fleet: {globalAuth: {url: "http://auth.example.net/$nosuch"}}}
   a prefix under which no annotation would be read: {fleet: {annotationsPrefix: example.com/}}
   a load balancer that would count as the client: {fleet: {forwarded: {trustedProxies: [lb]}}}
   all settings under a mistyped name:

@@ -1,4 +1,4 @@
-story: A resource backend keeps its path and answers 503.
+story: A resource backend keeps its path and returns 503.
 objects:
 - apiVersion: networking.k8s.io/v1
   kind: Ingress

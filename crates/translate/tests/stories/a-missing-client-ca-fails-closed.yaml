@@ -1,4 +1,4 @@
-story: Without the Secret of auth-tls-secret, Ingresses that came to the host later are closed, and older ones go on.
+story: If the Secret of auth-tls-secret is missing, newer Ingresses on the host fail closed and older ones keep serving.
 services: {demo/web: [10.0.0.1]}
 ingresses:
 - {name: demo/a, created: 1, rules: [h.x.io /aaa Prefix web:80]}

@@ -1,8 +1,8 @@
-story: How an Ingress speaks to a Service holds for that Ingress alone.
+story: Upstream settings apply only to the Ingress that sets them.
 services: {demo/web: [10.0.0.1]}
 ingresses: [{name: demo/a, annotations: {backend-protocol: HTTPS, proxy-ssl-secret: demo/trust}, rules: [h.x.io / Prefix web:80]}]
 stories:
-  three pools draw on one set:
+  three pools share one member set:
     ingresses:
     - {name: demo/a, rules: [h.x.io /a Prefix web:80]}
     - {name: demo/b, annotations: {backend-protocol: GRPC}, rules: [h.x.io /b Prefix web:80]}
@@ -25,16 +25,16 @@ stories:
         pool/demo/far/1/...: {tls: {serverName: a.y.io}}
         pool/demo/far/2/...: {tls: {serverName: b.y.io}}
         pool/demo/far/3/...: {tls: {serverName: far.y.io}}
-  who does not verify shares no pool with who does:
+  verified and unverified backends share no pool:
     fleet: {tenancy: {unverifiedBackends: [demo]}}
     ingresses:
     - {name: demo/a, annotations: {backend-protocol: HTTPS}, rules: [h.x.io /a Prefix web:80]}
     - {name: demo/b, annotations: {backend-protocol: HTTPS, proxy-ssl-verify: "off"}, rules: [h.x.io /b Prefix web:80]}
     expect: {resources: {pool/...: {tls: {insecureSkipVerify: null}}, pool/demo/...: {tls: {insecureSkipVerify: true}}}}
-  authorities alone:
+  only a CA bundle:
     secrets: {demo/trust: {ca.crt: CERTIFICATE}}
     expect: {resources: {pool/...: {tls: {caBundle: "...", clientCertificate: null}}}}
-  a certificate to show:
+  a client certificate:
     secrets: {demo/trust: {ca.crt: "", tls.crt: CERTIFICATE, tls.key: KEY}}
     expect:
       resources: {pool/...: {tls: {caBundle: null, clientCertificate: demo/trust}}}
@@ -42,13 +42,13 @@ stories:
   a broken pair:
     secrets: {demo/trust: {ca.crt: CERTIFICATE, tls.key: KEY}}
     expect: {findings: [Ingress/demo/a Warning Rejected ... tls.crt is missing]}
-  a broken authority:
+  an invalid CA bundle:
     secrets: {demo/trust: {ca.crt: "-----BEGIN CERTIFICATE-----\neA==\n-----END CERTIFICATE-----"}}
     expect: {findings: [Ingress/demo/a Warning Rejected ... certificate 1 is not a valid X.509]}
   a broken revocation list:
     secrets: {demo/trust: {ca.crt: CERTIFICATE, ca.crl: "-----BEGIN X509 CRL-----\neA==\n-----END X509 CRL-----"}}
     expect: {findings: [Ingress/demo/a Warning Rejected ... not a valid version 2 CRL]}
-  nothing of use:
+  no usable keys:
     secrets: {demo/trust: {ca.pem: CERTIFICATE}}
     expect: {findings: [Ingress/demo/a Warning Rejected ... it needs ca.crt]}
   the cluster IP, where there is one that may be reached:

@@ -1,4 +1,4 @@
-story: A slice without the name of the Service's port gives no endpoints, and that is said; an only port without name meets the only port.
+story: A slice without the Service port's name yields no endpoints and is reported; a single unnamed port matches the only port.
 objects:
 - {apiVersion: v1, kind: Service, metadata: {namespace: demo, name: named}, spec: {ports: [{name: http, port: 80}]}}
 - {apiVersion: v1, kind: Service, metadata: {namespace: demo, name: bare}, spec: {ports: [{port: 80}]}}

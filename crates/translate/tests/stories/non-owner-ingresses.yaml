@@ -3,7 +3,7 @@ services: {demo/a: [10.0.0.1], guest/g: [10.0.0.2], third/t: [10.0.0.3]}
 certificates: {guest/site: [h.x.io]}
 secrets: {guest/ca: {ca.crt: CERTIFICATE}}
 stories:
-  A guest adds paths, but none of the owner, none below a protected one and none for ACME:
+  A non-owner adds paths, except the owner's, those below a protected path and those for ACME:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80]}
     - name: guest/g
@@ -20,7 +20,7 @@ stories:
       - "Ingress/guest/g Warning PathConflict: spec.rules[2] ... of Ingress demo/admin"
       - "Ingress/guest/g Warning PathConflict: spec.rules[3] ... ACME"
       - "Ingress/third/t Warning PathConflict: ... of Ingress guest/g"
-  A guest decides nothing about the host:
+  A non-owner cannot change host settings:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io /a Prefix a:80]}
     - {name: guest/g, created: 2, annotations: {app-root: /g, server-alias: g.x.io, use-regex: "true"}, tls: [{secretName: site}], rules: [h.x.io /ggg.* Prefix g:80]}
@@ -37,7 +37,7 @@ stories:
       - "Ingress/guest/g Warning CertificateConflict: ... demo/a"
       - "Ingress/guest/m Warning Rejected: ... demo/a"
       - "Ingress/guest/p Warning Rejected: ... demo/a"
-  No length of an expression lifts a guest above the owner:
+  A long regex does not rank a non-owner above the owner:
     ingresses:
     - {name: demo/a, created: 1, annotations: &regex {use-regex: "true"}, rules: [h.x.io / Prefix a:80, h.x.io /api Prefix a:80]}
     - {name: guest/g, created: 2, annotations: *regex, rules: [h.x.io /.*.*.*.* Prefix g:80, h.x.io /api/.* Prefix g:80, h.x.io /g/.* Prefix g:80, h.x.io /g/.*/x Prefix g:80]}
@@ -53,7 +53,7 @@ stories:
           - regex (?i)/g/.* -> guest/g:80
           - regex (?i)/ -> demo/a:80
           - regex (?i)/.*.*.*.* -> guest/g:80
-  No guest hides a wildcard:
+  A non-owner cannot shadow a wildcard:
     ingresses:
     - {name: demo/a, created: 1, rules: ["*.x.io / Prefix a:80"]}
     - {name: guest/g, created: 2, rules: [h.x.io /g Prefix g:80]}

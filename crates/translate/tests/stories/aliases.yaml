@@ -1,7 +1,7 @@
 services: {demo/a: [10.0.0.1], other/c: [10.0.0.3]}
 certificates: {demo/site: [h.x.io, www.h.x.io, one.x.io]}
 stories:
-  The aliases of all Ingresses serve the whole host, with what is refused:
+  Aliases from all Ingresses serve the whole host, including rejected routes:
     ingresses:
     - {name: demo/a, created: 1, annotations: {server-alias: one.x.io}, rules: [h.x.io / Prefix a:80]}
     - {name: demo/b, created: 2, annotations: {server-alias: "*.y.io", server-snippet: x}, rules: [h.x.io /admin Prefix a:80]}
@@ -31,7 +31,7 @@ stories:
       - "Ingress/demo/a Warning HostConflict: ... one.x.io is not routed to h.x.io: Ingress other/new"
       - "Ingress/demo/a Warning HostConflict: ... two.x.io is not routed to h.x.io: Ingress other/old"
       - "Ingress/demo/a Warning HostConflict: ... a.y.io is not routed to h.x.io: Ingress other/old"
-  A twin in spec.tls redirects under its certificate, is held against others, and outlives an ACME solver:
+  A www variant in spec.tls redirects with its certificate, stays claimed, and outlives an ACME solver:
     ingresses:
     - name: demo/a
       created: 1
@@ -47,7 +47,7 @@ stories:
       actions:
         www.h.x.io prefix /: {action: {redirectTo: {status: 308, url: {origin: [scheme, {text: "://h.x.io"}, port], target: [target]}}}}
       findings: [Ingress/other/c Warning HostConflict]
-  A twin with a rule is a host, and a wildcard has none:
+  A www variant with a rule is a host, and a wildcard has no variant:
     ingresses:
     - {name: demo/a, annotations: {from-to-www-redirect: "true"}, rules: [www.h.x.io, "*.y.io"]}
     - {name: demo/b, rules: [h.x.io / Prefix a:80]}

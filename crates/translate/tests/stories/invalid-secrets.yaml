@@ -1,4 +1,4 @@
-story: A Secret without a key, or of nothing, is named with its fault and never with its value.
+story: An invalid Secret is reported with the cause and never with its value.
 services: {demo/web: [10.0.0.1]}
 objects:
 - {apiVersion: v1, kind: Secret, metadata: {namespace: demo, name: nokey}, data: {tls.crt: eA==}}
