@@ -20,7 +20,8 @@ use proxy_api::Digest;
 use proxy_api::admin::NotLive;
 use push::Version;
 use serde_json::{Value, json};
-use tokio::net::UnixStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream, UnixStream};
 use translate::{FleetName, Settings};
 
 /// The timeout for any awaited condition.
@@ -31,6 +32,7 @@ struct Controller {
     publisher: Publisher,
     worker: WorkerHandle,
     socket: PathBuf,
+    api: Api,
     sessions: std::sync::atomic::AtomicU64,
 }
 
@@ -73,8 +75,8 @@ impl Controller {
             page: false,
             confirm_command: "scalwsctl confirm --state S".to_owned(),
         };
-        tokio::spawn(admin::serve(admin::bind(&socket).unwrap(), api));
-        Controller { dir, publisher, worker: handle, socket, sessions: 0.into() }
+        tokio::spawn(admin::serve(admin::bind(&socket).unwrap(), api.clone()));
+        Controller { dir, publisher, worker: handle, socket, api, sessions: 0.into() }
     }
 
     async fn call(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
@@ -616,4 +618,27 @@ async fn a_rejection_without_an_object_still_counts_as_not_live() {
     controller.record("other", AgentEvent::Rejected(rejection));
     let (_, response) = controller.wait(&[], 10_000).await;
     assert_eq!(response["troubles"][0]["ref"], "ProxyFleet/scalws/default", "it still serves b: {response}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn access_rules_cover_the_api_the_page_and_unknown_paths() {
+    let controller = served(&two_ingresses()).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(admin::serve_status(listener, true, Api { page: true, ..controller.api.clone() }));
+    for (request, local, foreign) in [
+        ("GET /healthz", "200", "200"),
+        ("GET /", "200", "403"),
+        ("GET /v1/overview", "200", "403"),
+        ("GET /v1/hosts/a.example", "403", "403"),
+        ("GET /%64ebug/config", "404", "403"),
+        ("POST /v1/confirm", "403", "403"),
+    ] {
+        for (host, code) in [("localhost", local), ("example.com", foreign)] {
+            let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), String::new());
+            stream.write_all(format!("{request} HTTP/1.0\r\nhost: {host}\r\n\r\n").as_bytes()).await.unwrap();
+            stream.read_to_string(&mut response).await.unwrap();
+            assert_eq!(response.split(' ').nth(1), Some(code), "{request} for {host}");
+        }
+    }
 }

@@ -11,6 +11,7 @@ use agent::volume::is_in_memory;
 use anyhow::{Context, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use e2e::http_client::unix_get;
 use e2e::machine::trace::{Act, Trace};
 use e2e::process::{ChildGuard, Options, STOP, TIMEOUT, program, send};
 use e2e::shop::{Shop, ingress_tls, tls_secret};
@@ -143,9 +144,10 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
         .stdin(Stdio::null())
         .stderr(fs::File::create(at("log"))?);
     let mut controller = ChildGuard::spawn(&mut command)?;
-    let status = folder.path().join("state/status/objects.json");
+    let (socket, runtime) = (folder.path().join("c.sock"), tokio::runtime::Handle::current());
     let all = until(TIMEOUT, "the controller says what it serves, and has an authority", || {
-        let served = fs::read_to_string(&status).is_ok_and(|text| text.contains("Ingress/shop/private"));
+        let status = tokio::task::block_in_place(|| runtime.block_on(unix_get(&socket, "/v1/status")));
+        let served = status.is_ok_and(|reply| String::from_utf8_lossy(&reply.body).contains("Ingress/shop/private"));
         Ok(served && api.with(|server| server.object("secrets", "scalws", "ca").is_some()))
     });
     send(i32::try_from(controller.0.id())?, Signal::TERM)?;
