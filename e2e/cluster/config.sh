@@ -1,7 +1,7 @@
-# Sourced by the other scripts: what can be set from the environment.
+# Settings that the environment can override. The other scripts source this file.
 # shellcheck shell=bash
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-: "${BIN:=$here/../../target/cluster/current/bin}" # where `cargo xtask cluster build` put the programs
+: "${BIN:=$here/../../target/cluster/current/bin}" # the binaries from `cargo xtask cluster build`
 : "${NODE:=1}"                       # how many nodes; 0: control plane only (no containerd, kubelet, kube-proxy)
 : "${KCM:=1}"                        # 0: no controller manager
 : "${SCHED:=$((NODE > 0))}"          # 0: no scheduler
@@ -15,5 +15,5 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 : "${POD_NET:=10.244}"               # node-1 has .0.0/24, node-2 .1.0/24 ...
 : "${ANYIP:=198.51.100.0/24 2001:db8::/64}" # any process may bind these: load balancer addresses, fake endpoints
 : "${APISERVER_ARGS:=}" "${KCM_ARGS:=}"
-: "${LIFELINE:=0}"                   # 1: the cluster ends when stdin of up.sh does, so with whoever holds its other end
+: "${LIFELINE:=0}"                   # 1: stop the cluster when the stdin of up.sh closes
 node_ip() { echo "$NODE_NET.$((9 + $1))"; }

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Faults. NAME: etcd, kube-apiserver, kube-controller-manager, kube-scheduler, containerd, kubelet, kube-proxy (ON=2: that of node-2)
+# Injects a fault. NAME: etcd, kube-apiserver, kube-controller-manager, kube-scheduler, containerd, kubelet, kube-proxy (ON=2: on node-2)
 #   ctl.sh STATE_DIR stop|start|restart|hang|resume NAME
-#     stop kills it (KILL), and it stays down until start; restart kills it and lets it come back; hang and resume: SIGSTOP, SIGCONT
+#     stop: SIGKILL and keep it down until start; restart: SIGKILL only; hang and resume: SIGSTOP and SIGCONT
 #   ctl.sh STATE_DIR lose|unplug|plug N
-#     node N (2 and up): ends at once with all its pods; its cable to the others out; in again
+#     kills node N (2 and up) with all its pods, disconnects its network, or reconnects it
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 state=$1 what=$2 name=$3
@@ -11,7 +11,7 @@ signal() { "$here/enter.sh" "$state" sh -c "kill -$1 \$(cat /run/$name.pid)"; }
 case $what in
 stop)
   "$here/enter.sh" "$state" touch "/run/$name.hold"
-  # It may be just about to start again, so until it is gone; "no such process" is what is wanted.
+  # The process may be restarting, so repeat until it is gone.
   while signal KILL 2>/dev/null; do sleep 0.05; done
   ;;
 start) "$here/enter.sh" "$state" rm -f "/run/$name.hold" ;;

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command inside the cluster's namespaces: enter.sh STATE_DIR COMMAND...
 # ON=2: on node-2 (default node-1). NET_ONLY=1: only the network namespace; the command keeps the host's files and processes
-# (right for a test runner, and for whatever you want to end by its pid: the other way forks).
+# (use this for commands that you kill by PID, because entering the PID namespace forks).
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/config.sh"
 state=$(cd "${1:?usage: enter.sh STATE_DIR COMMAND...}" && pwd)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Gives every node the images of a release, with the trees that the Containerfile makes, of programs that are built already.
-#   images.sh STATE_DIR FOLDER TAG     FOLDER: where scalws-controller, scalws-agent and scalwsd are. IMAGE_ENV as for image.sh
+# Packs existing binaries into images with the Containerfile's layout, and loads them on every node.
+#   images.sh STATE_DIR DIR TAG     DIR holds scalws-controller, scalws-agent and scalwsd. IMAGE_ENV: see image.sh
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 state=$1 folder=$2 tag=$3

@@ -13,7 +13,7 @@ exec 3<&0 </dev/null
 # --- mounts: private, and gone with the namespace
 mount --make-rprivate /
 mount -t proc proc /proc
-mount --make-rshared /                # kubelet wants propagation from here on, to its containers
+mount --make-rshared /                # kubelet needs mount propagation to its containers
 mount -t tmpfs -o mode=755 tmpfs /run # sockets, CNI state, pid files
 mkdir -p /run/lock
 hostname "$name"
@@ -36,7 +36,7 @@ echo "$hostpid" >"$state/pid$suffix"
 for _ in $(seq 100); do ip link show node0 >/dev/null 2>&1 && break; sleep 0.05; done
 ip addr add "$ip/24" dev node0
 ip link set node0 up
-ip route add default dev node0 # leads nowhere, but programs that look for a default route find one
+ip route add default dev node0 # unused, but some components require a default route
 for j in $(seq "$NODE"); do
   [ "$j" = "$i" ] || ip route add "$POD_NET.$((j - 1)).0/24" via "$(node_ip "$j")"
 done
@@ -46,11 +46,11 @@ done
 echo 1 >/proc/sys/net/ipv4/ip_forward
 echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
 echo 1 >/proc/sys/net/ipv6/ip_nonlocal_bind
-# Without this a pod that reaches a pod of the same bridge through a Service gets the answer from the wrong address.
+# Without this, Service traffic between pods on one bridge gets responses from the wrong address.
 echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables 2>/dev/null || true
 
 pki=$state/pki
-start() { # start NAME COMMAND...: runs it, again and again; not while /run/NAME.hold exists (see ctl.sh)
+start() { # start NAME COMMAND...: restarts it whenever it exits, unless /run/NAME.hold exists (see ctl.sh)
   local name=$1
   shift
   while :; do
@@ -98,7 +98,7 @@ if [ "$NODE" -gt 0 ]; then
   mount -t tmpfs tmpfs /var/lib/kubelet
   mount -t tmpfs tmpfs /var/log/pods
   mount -t tmpfs tmpfs /var/log/containers
-  # kubelet wants these values and would set them for the whole host; show it that they are so.
+  # kubelet would set these sysctls for the whole host, so make them appear to be set already.
   mkdir /run/sysctl
   for kv in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1; do
     f=/run/sysctl/${kv//[\/=]/_}
@@ -113,7 +113,7 @@ if [ "$NODE" -gt 0 ]; then
   fill kube-proxy.yaml /run/kube-proxy.yaml
   fill 10-bridge.conflist /run/cni/net.d/10-bridge.conflist
   start containerd containerd --config /run/containerd.toml
-  until [ -S /run/containerd/containerd.sock ]; do sleep 0.05; done # kubelet gives up at once without it
+  until [ -S /run/containerd/containerd.sock ]; do sleep 0.05; done # kubelet exits if the socket is missing
   start kubelet "$BIN/kubelet" --config /run/kubelet.yaml --kubeconfig "$pki/kubelet-$i.kubeconfig" \
     --hostname-override "$name" --node-ip "$ip" --root-dir /var/lib/kubelet
   start kube-proxy "$BIN/kube-proxy" --config /run/kube-proxy.yaml --hostname-override "$name"

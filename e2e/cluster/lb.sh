@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Gives Services of type LoadBalancer an address out of a range, as a cloud would: lb.sh [PREFIX [FIRST]]
-# Needs kubectl and KUBECONFIG; runs until it is ended. Default addresses: 198.51.100.100, .101, ...
+# Needs kubectl and KUBECONFIG, and runs until killed. Default addresses: 198.51.100.100, .101, ...
 # kube-proxy serves such an address by itself (ipMode VIP); the range must be routed to the node (AnyIP in up.sh does that).
 set -uo pipefail
 prefix=${1:-198.51.100.} first=${2:-100}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Starts a cluster, each node inside namespaces of its own (network, mount, pid); waits until it is ready.
 #   up.sh STATE_DIR          settings: see config.sh
-# Running already: does nothing; with another number of nodes: an error. KEEP=1 keeps the etcd data of the last run. Imported
+# Does nothing if it is already running, and fails if the number of nodes differs. KEEP=1 keeps the previous etcd data. Imported
 # images are always kept.
 # Afterwards: enter.sh STATE_DIR kubectl get nodes
 set -euo pipefail
@@ -21,10 +21,10 @@ fi
 for program in etcd kube-apiserver kubectl; do
   [ -x "$BIN/$program" ] || { echo "$program is not in $BIN; \`cargo xtask cluster build\` builds it" >&2; exit 1; }
 done
-# What ends the cluster when it ends; the commands below read nothing.
+# The cluster stops when descriptor 3 reaches EOF.
 if [ "$LIFELINE" = 1 ]; then exec 3<&0; else exec 3</dev/null; fi
 exec </dev/null
-"$here/down.sh" "$state" # what an unclean end left behind
+"$here/down.sh" "$state" # clean up after a crash
 [ "${KEEP:-0}" = 1 ] || rm -rf "$state/etcd"
 mkdir -p "$state/log"
 mkdir -p "$state/etcd"
@@ -39,7 +39,7 @@ for i in $(seq $nodes); do ips+=("$(node_ip "$i")"); done
 cp "$state/pki/admin.kubeconfig" "$state/kubeconfig"
 say "keys and certificates"
 
-ended() { [ -s "$state/pid" ] && [ ! -e "/proc/$(cat "$state/pid")" ]; } # whether node-1 is gone again
+ended() { [ -s "$state/pid" ] && [ ! -e "/proc/$(cat "$state/pid")" ]; } # whether node-1 has exited
 wait_for() { # wait_for SECONDS WHAT COMMAND...
   local end=$((SECONDS + $1)) what=$2
   shift 2
@@ -64,7 +64,7 @@ for i in $(seq $nodes); do
   disown
   [ "$i" = 1 ] && pid=$state/pid || pid=$state/pid-$i
   wait_for 10 "namespaces of node-$i" test -s "$pid"
-  if [ "$i" != 1 ]; then # a cable to node-1's bridge
+  if [ "$i" != 1 ]; then # connect the node to node-1's bridge
     NET_ONLY=1 run ip link add "n$i" type veth peer name node0 netns "$(cat "$pid")"
     NET_ONLY=1 run ip link set "n$i" master node0 up
   fi

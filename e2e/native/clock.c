@@ -1,6 +1,5 @@
-/* The time of day that a program sees, moved by so many seconds as a file says, which is read at each look. Loaded before the C
- * library (LD_PRELOAD). The variable names a folder; the file in it has the name of the program. Clocks that measure how much time
- * has passed are left alone, as when an administrator or NTP sets the clock. */
+/* An LD_PRELOAD shim that offsets the wall clock by the seconds in $SCALWS_TEST_CLOCKS/<binary name>, read on every call.
+ * Monotonic clocks are unchanged, as when NTP steps the clock. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -12,7 +11,7 @@
 #include <unistd.h>
 
 static long long moved(void) {
-    /* What was read last holds while there is no descriptor to read it with. */
+    /* Keep the last offset if no file descriptor is available. */
     static long long last;
     char path[512], text[32];
     const char *folder = getenv("SCALWS_TEST_CLOCKS");

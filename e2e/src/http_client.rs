@@ -92,7 +92,7 @@ impl Connection {
             let body = body.collect().await?.to_bytes();
             anyhow::Ok(Reply { status: head.status, headers: head.headers, body })
         };
-        tokio::time::timeout(TIMEOUT, exchange).await.with_context(|| format!("no answer for {host}{path}"))?
+        tokio::time::timeout(TIMEOUT, exchange).await.with_context(|| format!("no response for {host}{path}"))?
     }
 }
 

@@ -53,10 +53,14 @@ impl Operator {
         let (errors, answer) = (stderr(&output), String::from_utf8(output.stdout)?);
         let message = format!("{}\n{answer}", errors.trim_end());
         eprintln!("$ scalwsctl {line}\n{}", message.split_inclusive('\n').take(40).collect::<String>());
-        ensure!(output.status.code() == Some(code), "`{line}` ends with {}, not {code}:\n{message}", output.status);
+        ensure!(
+            output.status.code() == Some(code),
+            "`{line}` exited with {}, expected {code}:\n{message}",
+            output.status
+        );
         ensure!(!message.contains(|c: char| c.is_control() && c != '\n'), "`{line}` steers the terminal: {message:?}");
         for wanted in wanted {
-            ensure!(message.contains(wanted), "`{line}` does not say {wanted:?}:\n{message}");
+            ensure!(message.contains(wanted), "`{line}` did not print {wanted:?}:\n{message}");
         }
         Ok(answer)
     }
@@ -64,11 +68,11 @@ impl Operator {
     /// Runs a `dump` command and returns the archive's files. `wanted` pairs a file name suffix with required text.
     pub fn dump(&self, line: &str, wanted: &[(&str, &str)]) -> Result<Vec<Artifact>> {
         let bundle = self.home().join(self.run(line, 0, &[])?.trim_end());
-        let folder = tempfile::tempdir()?;
-        let unpacked = Command::new("tar").arg("-xzf").arg(&bundle).current_dir(&folder).output()?;
+        let dir = tempfile::tempdir()?;
+        let unpacked = Command::new("tar").arg("-xzf").arg(&bundle).current_dir(&dir).output()?;
         ensure!(unpacked.status.success(), "tar: {}", stderr(&unpacked));
         std::fs::remove_file(bundle)?;
-        let seen = files(folder.path())?;
+        let seen = files(dir.path())?;
         for (end, text) in wanted {
             let named = seen.iter().filter(|(name, _)| name.ends_with(end));
             let texts: Vec<_> = named.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();

@@ -26,8 +26,8 @@ pub fn program(name: &str) -> Result<PathBuf> {
         Some(directory) => PathBuf::from(directory).join(name),
         None => std::env::current_exe()?,
     };
-    let folders = this.ancestors().skip(1).take(2);
-    let found = folders.map(|folder| folder.join(name)).find(|path| path.is_file());
+    let dirs = this.ancestors().skip(1).take(2);
+    let found = dirs.map(|dir| dir.join(name)).find(|path| path.is_file());
     found.with_context(|| format!("{name} not found next to {}; run the tests with `cargo xtask test`", this.display()))
 }
 
@@ -139,11 +139,11 @@ impl Up {
     /// Starts `up` and waits until it has bound its ports. The error includes its output.
     pub fn start(manifests: &Path, state: &Path, options: &Options) -> Result<Up> {
         let first = match &options.programs {
-            Some(folder) => folder.join("scalwsctl"),
+            Some(dir) => dir.join("scalwsctl"),
             None => program("scalwsctl")?,
         };
         let mut words = options.within.iter().map(Into::into).chain([first.into_os_string()]);
-        let mut command = Command::new(words.next().context("no program")?);
+        let mut command = Command::new(words.next().context("empty command line")?);
         command.args(words).args(["up", "--verbose"]).arg(manifests).arg("--state").arg(state);
         command.args(["--http", &options.http.to_string(), "--https", &options.https.to_string()]);
         command.args(["--replicas", &options.replicas.to_string()]).args(&options.more);

@@ -53,7 +53,7 @@ impl Secrets {
         let der = key.secret_der();
         let before = der.windows(BEFORE_SCALAR.len()).position(|window| window == BEFORE_SCALAR);
         let at = before.with_context(|| format!("{name} is no key on P-256"))? + BEFORE_SCALAR.len();
-        let scalar = der.get(at..at + 32).context("a key that ends early")?;
+        let scalar = der.get(at..at + 32).context("truncated key")?;
         self.add(name, scalar);
         // The PEM text itself can be encoded again, for example in a Secret.
         let text = BASE64_STANDARD.encode(der);
@@ -124,9 +124,9 @@ impl Search<'_> {
 }
 
 /// Reads all files under a directory.
-pub fn files(folder: &Path) -> Result<Vec<Artifact>> {
+pub fn files(dir: &Path) -> Result<Vec<Artifact>> {
     let mut seen = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
+    for entry in fs::read_dir(dir).with_context(|| dir.display().to_string())? {
         let path = entry?.path();
         if path.is_dir() {
             seen.extend(files(&path)?);

@@ -12,7 +12,7 @@ use crate::process::{Options, Up};
 /// A copy of the example.
 #[derive(Debug)]
 pub struct Shop {
-    folder: TempDir,
+    dir: TempDir,
     /// Reserves the two endpoint subnets against tests in other processes.
     _reservation: TcpListener,
 }
@@ -26,7 +26,7 @@ impl Shop {
         };
         let (second, third, _reservation) =
             (std::process::id()..).take(1_000).find_map(reserve).context("no free subnet in 127.0.0.0/8")?;
-        let shop = Shop { folder: tempfile::tempdir()?, _reservation };
+        let shop = Shop { dir: tempfile::tempdir()?, _reservation };
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop");
         fs::create_dir(shop.manifests())?;
         copy(&example, &shop.manifests(), &|text| {
@@ -46,12 +46,12 @@ impl Shop {
 
     /// Returns the manifest directory.
     pub fn manifests(&self) -> PathBuf {
-        self.folder.path().join("manifests")
+        self.dir.path().join("manifests")
     }
 
     /// Returns the state directory.
     pub fn state(&self) -> PathBuf {
-        self.folder.path().join("state")
+        self.dir.path().join("state")
     }
 
     /// Reads a manifest file.

@@ -39,7 +39,7 @@ pub struct Entry {
 /// An incremental reader of the audit log.
 #[derive(Debug)]
 pub struct Audit {
-    folder: TempDir,
+    dir: TempDir,
     read: u64,
     entries: Vec<Entry>,
 }
@@ -47,20 +47,20 @@ pub struct Audit {
 impl Audit {
     /// Returns a reader and the control plane settings that enable its log.
     pub fn new() -> Result<(Audit, Settings)> {
-        let folder = tempfile::tempdir()?;
-        fs::write(folder.path().join("policy"), POLICY)?;
-        let at = folder.path().display();
+        let dir = tempfile::tempdir()?;
+        fs::write(dir.path().join("policy"), POLICY)?;
+        let at = dir.path().display();
         let api_server = vec![
             format!("--audit-policy-file={at}/policy"),
             format!("--audit-log-path={at}/log"),
             "--audit-log-maxsize=1000".to_owned(),
         ];
-        Ok((Audit { folder, read: 0, entries: Vec::new() }, Settings { api_server, ..Settings::default() }))
+        Ok((Audit { dir, read: 0, entries: Vec::new() }, Settings { api_server, ..Settings::default() }))
     }
 
     /// Returns all entries written so far.
     pub fn entries(&mut self) -> Result<&[Entry]> {
-        let mut log = BufReader::new(File::open(self.folder.path().join("log"))?);
+        let mut log = BufReader::new(File::open(self.dir.path().join("log"))?);
         log.seek(SeekFrom::Start(self.read))?;
         let mut line = Vec::new();
         while log.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {

@@ -194,7 +194,7 @@ impl ControlPlane {
     pub fn images(&self, tag: &str, variables: &str) -> Result<()> {
         let programs = program("scalwsd")?;
         let mut make = script("images.sh", &self.programs, self.state.path());
-        make.env("IMAGE_ENV", variables).arg(programs.parent().context("no folder")?).arg(tag);
+        make.env("IMAGE_ENV", variables).arg(programs.parent().context("no parent directory")?).arg(tag);
         let output = make.output()?;
         ensure!(output.status.success(), "images of {tag}: {}", describe(&output));
         Ok(())
@@ -290,7 +290,7 @@ impl ControlPlane {
     pub fn end(mut self) -> Result<()> {
         let first = PathBuf::from(format!("/proc/{}", self.pid));
         self.lifeline = None;
-        until(GONE, "the control plane ends with the test that holds it", || Ok(!first.exists()))
+        until(GONE, "the control plane exits", || Ok(!first.exists()))
     }
 
     fn control(&self, what: &str, which: &str) -> Result<()> {

@@ -22,14 +22,14 @@ use crate::process::{ChildGuard, program};
 const MOUNT: &str = "mount -t tmpfs tmpfs /run && mkdir -p /run/secrets/kubernetes.io/serviceaccount && \
     mount --bind \"$1\" /run/secrets/kubernetes.io/serviceaccount && shift && exec \"$@\"";
 
-const AUTHORITY: &str = "authority";
+const CA_DIR: &str = "authority";
 
 /// A controller process, killed on drop.
 #[derive(Debug)]
 pub struct Pod {
     runtime: Handle,
     child: ChildGuard,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Pod {
@@ -55,54 +55,54 @@ impl Pod {
         log: Option<&str>,
     ) -> Result<Pod> {
         let filter = log;
-        let folder = tempfile::tempdir()?;
-        let authority = folder.path().join(AUTHORITY);
-        ca_dir::create(&authority, "test", SystemTime::now(), Duration::from_secs(24 * 3600))?;
-        let account = folder.path().join("account");
+        let dir = tempfile::tempdir()?;
+        let ca_dir = dir.path().join(CA_DIR);
+        ca_dir::create(&ca_dir, "test", SystemTime::now(), Duration::from_secs(24 * 3600))?;
+        let account = dir.path().join("account");
         fs::create_dir(&account)?;
         fs::copy(plane.keys().join("ca.crt"), account.join("ca.crt"))?;
         fs::write(account.join("namespace"), "scalws")?;
         fs::write(account.join("token"), token)?;
-        let log = fs::File::create(folder.path().join("log"))?;
+        let log = fs::File::create(dir.path().join("log"))?;
         let mut command = Command::new("unshare");
         command.args(["--mount", "--", "sh", "-c", MOUNT, "sh"]).arg(account);
         command.arg(program("scalws-controller")?).args(["--source", "cluster", "--log", "json"]);
         if !arguments.contains(&"--ca-secret") {
-            command.arg("--ca-dir").arg(&authority);
+            command.arg("--ca-dir").arg(&ca_dir);
         }
-        command.arg("--state").arg(folder.path().join("state"));
-        command.arg("--socket").arg(folder.path().join("c.sock"));
+        command.arg("--state").arg(dir.path().join("state"));
+        command.arg("--socket").arg(dir.path().join("c.sock"));
         if !arguments.contains(&"--listen") {
             command.args(["--listen", "127.0.0.1"]);
         }
         command.args(["--lease-duration", "3s", "--renew-deadline", "2s", "--retry-period", "500ms"]);
-        command.args(arguments).env_remove("KUBECONFIG").env("HOME", folder.path());
+        command.args(arguments).env_remove("KUBECONFIG").env("HOME", dir.path());
         command.env("KUBERNETES_SERVICE_HOST", api.ip().to_string());
         command.env("KUBERNETES_SERVICE_PORT", api.port().to_string());
         command.envs(filter.map(|filter| ("SCALWS_LOG", filter)));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         let child = ChildGuard::spawn(&mut command)?;
-        Ok(Pod { runtime: runtime.clone(), folder, child })
+        Ok(Pod { runtime: runtime.clone(), dir, child })
     }
 
     /// Returns the path of the admin socket.
     pub fn socket(&self) -> PathBuf {
-        self.folder.path().join("c.sock")
+        self.dir.path().join("c.sock")
     }
 
     /// Returns the state directory.
     pub fn state(&self) -> PathBuf {
-        self.folder.path().join("state")
+        self.dir.path().join("state")
     }
 
     /// Returns the CA certificate in PEM.
-    pub fn trust(&self) -> Result<String> {
-        Ok(fs::read_to_string(self.folder.path().join(AUTHORITY).join(ca_dir::CERTIFICATE))?)
+    pub fn ca_bundle(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.dir.path().join(CA_DIR).join(ca_dir::CERTIFICATE))?)
     }
 
     /// Replaces the service account token, as a kubelet does.
     pub fn set_token(&self, token: &str) -> Result<()> {
-        let account = self.folder.path().join("account");
+        let account = self.dir.path().join("account");
         fs::write(account.join("token.new"), token)?;
         Ok(fs::rename(account.join("token.new"), account.join("token"))?)
     }
@@ -138,7 +138,7 @@ impl Pod {
 
     /// Returns the log.
     pub fn log(&self) -> String {
-        fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+        fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
     }
 
     /// Waits for a condition and returns how long that took. A timeout reports `/readyz` and the log.

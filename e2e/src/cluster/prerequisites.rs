@@ -22,25 +22,25 @@ pub(super) fn programs(nodes: bool) -> Result<PathBuf, String> {
         holds_containers()?;
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let missing = |tool: &&str| !std::env::split_paths(&path).any(|folder| folder.join(tool).is_file());
+    let missing = |tool: &&str| !std::env::split_paths(&path).any(|dir| dir.join(tool).is_file());
     let tools = TOOLS.into_iter().chain(NODE_TOOLS.into_iter().filter(|_| nodes));
     let missing: Vec<_> = tools.filter(missing).collect();
     // Helm is built last.
-    match folder_with(if nodes { "helm" } else { "kube-apiserver" }) {
+    match dir_with(if nodes { "helm" } else { "kube-apiserver" }) {
         Some(programs) if missing.is_empty() => Ok(programs),
         _ => {
-            let lacks = if missing.is_empty() { "its programs are not built".to_owned() } else { missing.join(", ") };
+            let lacks = if missing.is_empty() { "the Kubernetes binaries".to_owned() } else { missing.join(", ") };
             let more = if nodes { "" } else { " --control-plane" };
-            Err(format!("missing: {lacks}; `cargo xtask cluster build{more}` says how to get it"))
+            Err(format!("missing: {lacks}; run `cargo xtask cluster build{more}`"))
         }
     }
 }
 
 /// Looks for `cluster/current/bin/PROGRAM` in the ancestors of the test binary.
-fn folder_with(program: &str) -> Option<PathBuf> {
+fn dir_with(program: &str) -> Option<PathBuf> {
     let this = std::env::current_exe().unwrap_or_default();
-    let mut folders = this.ancestors().map(|folder| folder.join("cluster/current/bin"));
-    folders.find(|folder| folder.join(program).is_file())
+    let mut dirs = this.ancestors().map(|dir| dir.join("cluster/current/bin"));
+    dirs.find(|dir| dir.join(program).is_file())
 }
 
 /// Checks for overlayfs and writable cgroups.
@@ -52,7 +52,7 @@ fn holds_containers() -> Result<(), String> {
     }
     let groups = Path::new("/sys/fs/cgroup");
     // The `memory` hierarchy exists only in cgroup v1.
-    let group = [groups.join("memory"), groups.to_owned()].into_iter().find(|folder| folder.is_dir());
+    let group = [groups.join("memory"), groups.to_owned()].into_iter().find(|dir| dir.is_dir());
     let probe = group.unwrap_or_default().join(format!("scalws-probe-{}", std::process::id()));
     let made = std::fs::create_dir(&probe).and_then(|()| std::fs::remove_dir(&probe));
     made.map_err(|error| format!("no control group can be made here: {}: {error}", probe.display()))
@@ -60,7 +60,7 @@ fn holds_containers() -> Result<(), String> {
 
 /// Runs `helm` without a cluster. The inner result is its stdout or stderr; the outer one fails if it is not built.
 pub fn helm(arguments: &[&str]) -> anyhow::Result<Result<String, String>> {
-    let programs = folder_with("helm").context("helm is not built; `cargo xtask cluster build` builds it")?;
+    let programs = dir_with("helm").context("helm is not built; `cargo xtask cluster build` builds it")?;
     let home = tempfile::tempdir()?;
     let output = Command::new(programs.join("helm")).args(arguments).env("HOME", home.path()).output()?;
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();

@@ -120,7 +120,7 @@ impl Link {
             let [ip, words @ ..] = network.within();
             let mut command = Command::new(ip);
             command.args(words).arg(&end).arg(DEVICE).stdin(Stdio::from(OwnedFd::from(theirs)));
-            link.ends.push(command.spawn().context("the end of a link")?);
+            link.ends.push(command.spawn().context("failed to start the TUN forwarder")?);
             link.sockets.push(ours);
         }
         for (from, to) in [(0, 1), (1, 0)] {

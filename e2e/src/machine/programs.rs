@@ -18,10 +18,10 @@ impl Programs {
     pub fn new(scripts: &[(&str, &str)]) -> Result<Programs> {
         let first = program("scalwsctl")?;
         // `up` finds its children next to its resolved path, so it needs a hard link on the same file system.
-        let folder = TempDir::with_prefix_in("e2e-", first.parent().context("no folder")?)?;
-        fs::hard_link(&first, folder.path().join("scalwsctl"))?;
+        let dir = TempDir::with_prefix_in("e2e-", first.parent().context("no parent directory")?)?;
+        fs::hard_link(&first, dir.path().join("scalwsctl"))?;
         for name in ["scalws-controller", "scalws-agent", "scalwsd"] {
-            let (built, here) = (program(name)?, folder.path().join(name));
+            let (built, here) = (program(name)?, dir.path().join(name));
             match scripts.iter().find(|(of, _)| *of == name) {
                 None => symlink(built, here)?,
                 Some((_, lines)) => {
@@ -31,7 +31,7 @@ impl Programs {
                 }
             }
         }
-        Ok(Programs(folder))
+        Ok(Programs(dir))
     }
 
     /// Returns the directory.
@@ -40,7 +40,7 @@ impl Programs {
     }
 
     /// Returns the directory as a value for `Options::programs`.
-    pub fn folder(&self) -> Option<PathBuf> {
+    pub fn dir(&self) -> Option<PathBuf> {
         Some(self.path().to_owned())
     }
 }

@@ -36,7 +36,7 @@ impl Trace {
     pub fn new(what: &str) -> Result<Option<Trace>> {
         let trace = Trace(TempDir::with_prefix_in("trace-", "/dev/shm")?);
         let mut words = trace.within().into_iter();
-        let tried = Command::new(words.next().context("no program")?).args(words).arg("true").output();
+        let tried = Command::new(words.next().context("empty command line")?).args(words).arg("true").output();
         let why = match tried {
             Err(error) => format!("strace: {error}"),
             Ok(output) if !output.status.success() => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
@@ -56,7 +56,7 @@ impl Trace {
     /// Waits for all traced processes to exit and returns their file operations. An unsupported call is an error.
     pub fn end(self) -> Result<Vec<(PathBuf, Act)>> {
         let mut texts = Vec::new();
-        until(TIMEOUT, "every process that is traced has ended", || {
+        until(TIMEOUT, "every traced process exits", || {
             texts.clear();
             for entry in fs::read_dir(self.0.path())? {
                 texts.push(fs::read_to_string(entry?.path())?);
@@ -108,14 +108,14 @@ fn act(line: &str, call: &str, arguments: &str, result: &str) -> Result<Option<(
             Ok(Some((path, Act::Change(line.to_owned()))))
         }
         // No binary uses the other calls; parse them here if that changes.
-        _ => bail!("bytes were written in a way that is not followed"),
+        _ => bail!("unsupported system call"),
     }
 }
 
 /// Returns the path that `strace -y` prints after the first descriptor.
 fn path(text: &str) -> Result<PathBuf> {
     let (_, rest) = text.split_once('<').context("no descriptor")?;
-    Ok(as_path(&bytes(rest.split_once('>').context("no end")?.0)))
+    Ok(as_path(&bytes(rest.split_once('>').context("unterminated path")?.0)))
 }
 
 fn as_path(bytes: &[u8]) -> PathBuf {

@@ -48,7 +48,12 @@ impl StreamControl for Linked {
 
 impl AgentGroup {
     /// Starts one agent per join token file.
-    pub fn start(runtime: &Handle, controllers: u8, trust: &Path, tokens: &[std::path::PathBuf]) -> Result<AgentGroup> {
+    pub fn start(
+        runtime: &Handle,
+        controllers: u8,
+        ca_file: &Path,
+        tokens: &[std::path::PathBuf],
+    ) -> Result<AgentGroup> {
         let progress: Arc<Progress> = Arc::default();
         let mut tasks = Vec::new();
         for (number, token) in tokens.iter().enumerate() {
@@ -58,7 +63,7 @@ impl AgentGroup {
                 hosts,
                 enroll_port: ENROLL,
                 push_port: PUSH,
-                trust: trust.to_owned(),
+                ca_file: ca_file.to_owned(),
                 token: token.clone(),
             });
             let (hand_over, mut opened) = mpsc::channel(1);
@@ -87,7 +92,7 @@ impl AgentGroup {
     }
 
     /// Returns the number of agents.
-    #[allow(clippy::len_without_is_empty, reason = "a crowd of nobody is of no use")]
+    #[allow(clippy::len_without_is_empty, reason = "no caller needs it")]
     pub fn len(&self) -> usize {
         self.agents
     }

@@ -27,13 +27,13 @@ const END: Duration = Duration::from_secs(15);
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
     /// The CA directory.
-    pub authority: PathBuf,
+    pub ca_dir: PathBuf,
     /// The kubeconfig template. Each replica replaces the server with its relay.
     pub kubeconfig: PathBuf,
     /// The server address in `kubeconfig`.
     pub api: SocketAddr,
     /// The directory for state and logs.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The lease duration, renew deadline and retry period.
     pub times: [String; 3],
     /// Extra arguments.
@@ -92,24 +92,24 @@ impl Replica {
             api: Relay::start(runtime, to_api, config.api)?,
             agents: [relay(ENROLL)?, relay(PUSH)?],
         };
-        fs::create_dir_all(replica.folder())?;
-        config.kubeconfig_through(to_api, &replica.folder().join("kubeconfig"))?;
+        fs::create_dir_all(replica.dir())?;
+        config.kubeconfig_through(to_api, &replica.dir().join("kubeconfig"))?;
         replica.start_again()?;
         Ok(replica)
     }
 
-    fn folder(&self) -> PathBuf {
-        self.config.folder.join(format!("controller-{}", self.number))
+    fn dir(&self) -> PathBuf {
+        self.config.dir.join(format!("controller-{}", self.number))
     }
 
     /// Returns the path of the admin socket.
     pub fn socket(&self) -> PathBuf {
-        self.folder().join("c.sock")
+        self.dir().join("c.sock")
     }
 
     /// Returns the path of the log.
     pub fn log(&self) -> PathBuf {
-        self.folder().join("log")
+        self.dir().join("log")
     }
 
     /// Starts the process, which must be stopped.
@@ -118,8 +118,8 @@ impl Replica {
         let log = fs::OpenOptions::new().create(true).append(true).open(self.log())?;
         let [lease, deadline, retry] = &self.config.times;
         let mut command = Command::new(program("scalws-controller")?);
-        command.args(["--source", "cluster", "--kubeconfig"]).arg(self.folder().join("kubeconfig"));
-        command.arg("--ca-dir").arg(&self.config.authority).arg("--state").arg(self.folder().join("state"));
+        command.args(["--source", "cluster", "--kubeconfig"]).arg(self.dir().join("kubeconfig"));
+        command.arg("--ca-dir").arg(&self.config.ca_dir).arg("--state").arg(self.dir().join("state"));
         command.arg("--socket").arg(self.socket()).args([
             "--http",
             &super::HTTP.to_string(),
@@ -170,7 +170,7 @@ impl Replica {
         self.send(Signal::TERM)?;
         let mut child = self.child.take().context("it does not run")?;
         let status = child.wait(END).with_context(|| self.logs())?;
-        ensure!(status.success(), "it ended with {status:?}\n{}", self.logs());
+        ensure!(status.success(), "the controller exited with {status:?}\n{}", self.logs());
         Ok(())
     }
 

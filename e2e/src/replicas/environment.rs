@@ -26,11 +26,11 @@ pub struct Environment {
     /// The settings shared by all controller replicas.
     pub config: ReplicaConfig,
     /// The CA certificate file.
-    pub trust: PathBuf,
+    pub ca_file: PathBuf,
     /// One join token file per agent.
     pub tokens: Vec<PathBuf>,
     /// The directory for state and logs.
-    pub folder: TempDir,
+    pub dir: TempDir,
     /// The cluster.
     pub plane: ControlPlane,
 }
@@ -59,30 +59,30 @@ impl Environment {
             "{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: scalws-controller, namespace: scalws}}";
         plane.apply(lease)?;
 
-        let folder = tempfile::tempdir()?;
-        let authority = folder.path().join("authority");
-        ca_dir::create(&authority, "test", SystemTime::now(), DAY)?;
-        let tokens = tokens(&authority, agents, folder.path())?;
-        let trust = authority.join(ca_dir::CERTIFICATE);
+        let dir = tempfile::tempdir()?;
+        let ca_dir = dir.path().join("authority");
+        ca_dir::create(&ca_dir, "test", SystemTime::now(), DAY)?;
+        let tokens = tokens(&ca_dir, agents, dir.path())?;
+        let ca_file = ca_dir.join(ca_dir::CERTIFICATE);
         let config = ReplicaConfig {
-            authority,
+            ca_dir,
             kubeconfig: plane.kubeconfig(),
             api: "192.0.2.10:6443".parse()?,
-            folder: folder.path().to_owned(),
+            dir: dir.path().to_owned(),
             times: times.map(str::to_owned),
             more: Vec::new(),
         };
-        Ok(Some(Environment { runtime, client, config, trust, tokens, folder, plane }))
+        Ok(Some(Environment { runtime, client, config, ca_file, tokens, dir, plane }))
     }
 }
 
-fn tokens(authority: &Path, count: usize, folder: &Path) -> Result<Vec<PathBuf>> {
-    let key = JoinKey::of(&ca_dir::read(authority)?);
+fn tokens(ca_dir: &Path, count: usize, dir: &Path) -> Result<Vec<PathBuf>> {
+    let key = JoinKey::of(&ca_dir::read(ca_dir)?);
     let not_after = (SystemTime::UNIX_EPOCH.elapsed()? + DAY).as_secs();
     let token = |number: usize| {
         let fleet = FleetId::new("scalws", "default");
         let agent = AgentIdentity::new(fleet, &format!("agent-{number}"), &format!("uid-{number}"))?;
-        let path = folder.join(format!("token-{number}"));
+        let path = dir.join(format!("token-{number}"));
         fs::write(&path, key.issue(&Claims { agent, not_after })?.as_str())?;
         Ok(path)
     };

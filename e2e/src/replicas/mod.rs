@@ -73,7 +73,7 @@ impl HaFixture {
     /// Starts the deployment in a new [`Environment`] and waits until all agents are current.
     pub fn start(what: &str, size: &Size) -> Result<Option<HaFixture>> {
         let Some(environment) = Environment::start(what, size.agents + 1, size.times)? else { return Ok(None) };
-        let Environment { runtime, client, config, trust, tokens, folder, plane } = environment;
+        let Environment { runtime, client, config, ca_file, tokens, dir, plane } = environment;
         let workload = runtime.block_on(Workload::create(client.clone(), size.routes, 2, STILL_ENDPOINT))?;
         let echo = Owner::new(Endpoint { service: "team/still".to_owned(), pod: "still".to_owned() });
         let at: SocketAddr = format!("{STILL_ENDPOINT}:8080").parse()?;
@@ -84,10 +84,10 @@ impl HaFixture {
         let (real, played) = tokens.split_last().context("no tokens")?;
         let hosts: Vec<_> = (1..=CONTROLLERS).map(|number| controller::advertised_ip(number).to_string()).collect();
         let ports = [controller::ENROLL, controller::PUSH];
-        let proxy = Proxy::start(folder.path(), &hosts, ports, &trust, &fs::read_to_string(real)?)?;
-        let agent_group = AgentGroup::start(runtime.handle(), CONTROLLERS, &trust, played)?;
+        let proxy = Proxy::start(dir.path(), &hosts, ports, &ca_file, &fs::read_to_string(real)?)?;
+        let agent_group = AgentGroup::start(runtime.handle(), CONTROLLERS, &ca_file, played)?;
         let mut targets = vec![Target::http(HTTP, STILL, &["team/still"])];
-        let up = until(LIMIT, "the proxy answers", || {
+        let up = until(LIMIT, "the proxy responds", || {
             Ok(runtime.block_on(crate::http_client::get(HTTP, STILL, "/")).is_ok_and(|reply| reply.status == 200))
         });
         let logs = || replicas.iter().map(Replica::logs).collect::<Vec<_>>().join("\n");
@@ -112,7 +112,7 @@ impl HaFixture {
             settings,
             _echo: echo,
             runtime,
-            _folder: folder,
+            _folder: dir,
             plane,
         };
         fixture.wait_converged()?;

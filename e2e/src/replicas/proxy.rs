@@ -19,21 +19,21 @@ pub struct Proxy {
 
 impl Proxy {
     /// Starts both processes, which log to `proxy.log`. `ports` are the controllers' enrollment and push ports.
-    pub fn start(folder: &Path, controllers: &[String], ports: [u16; 2], trust: &Path, token: &str) -> Result<Proxy> {
-        Proxy::start_logging(folder, controllers, ports, trust, token, None)
+    pub fn start(dir: &Path, controllers: &[String], ports: [u16; 2], ca_file: &Path, token: &str) -> Result<Proxy> {
+        Proxy::start_logging(dir, controllers, ports, ca_file, token, None)
     }
 
     /// Like [`Self::start`], with an optional `SCALWS_LOG` filter.
     pub fn start_logging(
-        folder: &Path,
+        dir: &Path,
         controllers: &[String],
         ports: [u16; 2],
-        trust: &Path,
+        ca_file: &Path,
         token: &str,
         log: Option<&str>,
     ) -> Result<Proxy> {
         let volume = tempfile::tempdir_in("/dev/shm")?;
-        let logs = folder.join("proxy.log");
+        let logs = dir.join("proxy.log");
         let join = volume.path().join("join-token");
         fs::write(&join, token)?;
         let admin = volume.path().join("admin.sock");
@@ -51,7 +51,7 @@ impl Proxy {
             agent.args(["--controller", controller]);
         }
         agent.args(["--enroll-port", &ports[0].to_string(), "--push-port", &ports[1].to_string()]);
-        agent.arg("--ca-file").arg(trust).arg("--token").arg(&join);
+        agent.arg("--ca-file").arg(ca_file).arg("--token").arg(&join);
         proxy.spawn(agent)?;
         Ok(proxy)
     }

@@ -181,7 +181,7 @@ impl Workload {
                     bail!("{method} {path}: {status:?}")
                 }
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no answer within {REQUEST:?}"),
+                Err(_) => format!("no response within {REQUEST:?}"),
             };
             ensure!(Instant::now() < end, "{method} {path}: {why}, for {WRITE:?}");
             // sleep: backoff.

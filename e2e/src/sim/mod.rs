@@ -80,12 +80,12 @@ impl Tally {
     pub fn counts(&self) -> [(&'static str, u64); 10] {
         [
             ("messages carried", self.messages),
-            ("journals written anew", self.compactions),
+            ("journal compactions", self.compactions),
             ("changes of the leader", self.leader_changes),
-            ("promotions held back", self.held_back),
+            ("delayed promotions", self.held_back),
             ("leaders that became unsure", self.unsure),
             ("turns with two leaders", self.overlaps),
-            ("lost races for the Lease", self.conflicts),
+            ("Lease conflicts", self.conflicts),
             ("agents beyond their leader", self.overtaken),
             ("agents sent elsewhere", self.redirected),
             ("agents parked", self.parked),
@@ -327,7 +327,7 @@ impl Simulation {
             if self.desired(fleet).is_some_and(|desired| Some(desired) != before) {
                 return;
             }
-            assert!(edits < 1_000, "edits change nothing at whoever leads");
+            assert!(edits < 1_000, "edits do not change the leader's desired state");
             self.edit(false);
             self.now += 5;
             self.turn();
@@ -376,7 +376,7 @@ fn is_act(message: &ControllerMessage) -> bool {
 fn one_at_a_time(message: &ControllerMessage, unanswered: &mut bool) {
     match message.message {
         Some(ToAgent::Begin(_)) => {
-            assert!(!*unanswered, "a transfer begins while the one before waits for its answer");
+            assert!(!*unanswered, "a transfer started before the previous one was acknowledged");
             *unanswered = true;
         }
         Some(ToAgent::Abort(_)) => *unanswered = false,

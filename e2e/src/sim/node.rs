@@ -1,5 +1,4 @@
-//! One proxy pod: the shipped agent core and session over a volume and a `scalwsd` in memory, with everything that may
-//! happen to them.
+//! A node is one proxy pod: the production agent with a simulated volume and `scalwsd`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -21,12 +20,12 @@ use oracle::marks_of;
 use super::faults::Faults;
 use super::proxy::{Proxy, Readings, Volume};
 
-/// How long the first answer of a controller may take, in milliseconds, where there are others.
+/// The timeout for a controller's first response.
 const ANSWER_MS: u64 = 1_000;
 
-/// A journal is written anew from this length on, in bytes: those of a run are short.
+/// The compaction threshold in bytes, low enough for short runs to reach it.
 const FLOOR: u64 = 4_096;
-/// The longest time that it takes, in milliseconds.
+/// The longest compaction time.
 const COMPACTION_MS: u64 = 400;
 
 /// A stream to one of the controllers, with the session at its other end.
@@ -37,16 +36,16 @@ pub(crate) struct Stream {
     pub(crate) down: VecDeque<ControllerMessage>,
     /// On their way to the controller.
     pub(crate) up: VecDeque<AgentMessage>,
-    /// Half open: whatever is sent is lost, and nobody is told.
+    /// The connection is half-open and silently drops messages.
     pub(crate) dead_link: bool,
     /// The agent does not read before this time.
     pub(crate) reads_from: u64,
     close: Option<session::Close>,
-    /// What the controller's session was told that it is.
+    /// The last role passed to the server session.
     pub(crate) told: Role,
-    /// When it leaves a leader that is not sure to lead.
+    /// When to disconnect from a controller whose leadership is uncertain.
     leaves_at: Option<u64>,
-    /// A transfer was begun and neither answered nor called off.
+    /// A transfer is neither acknowledged nor aborted.
     pub(crate) unanswered: bool,
 }
 
@@ -60,7 +59,7 @@ pub(crate) struct Node {
     pub(crate) proxy: Proxy,
     pub(crate) stream: Option<Stream>,
     answers: VecDeque<(u64, Input)>,
-    /// The journal that is being written anew, as which and from how much, and when that is done.
+    /// The running compaction's completion time, new journal ID and input length.
     compaction: Option<(u64, Arc<str>, u64)>,
     /// Completed journal compactions.
     pub(crate) compactions: u64,
@@ -68,29 +67,29 @@ pub(crate) struct Node {
     pub(crate) redirected: u64,
     /// Connections that waited at a follower.
     pub(crate) parked: u64,
-    /// The controller that it was sent to.
+    /// The redirect target.
     pub(crate) sent_to: Option<u64>,
     /// When it may connect again.
     pub(crate) connect_at: u64,
     /// Since when a stream waits for its Hello.
     waiting: Option<(u64, u64, ServerSession, Role)>,
     boots: u64,
-    /// What it applied last, over all its lives.
+    /// The last applied version, across restarts.
     applied: Option<Version>,
     seen_kept: BTreeSet<Key>,
     /// The newest mark that it had of each thing that is marked.
     marks: BTreeMap<String, u64>,
-    /// Roots that it refused for good, with how often a transfer to them came afterwards.
+    /// Permanently rejected roots, and how often each was resent.
     refused: BTreeMap<Digest, u64>,
     /// How long a reload takes.
     pub(crate) reload_ms: u64,
     /// When its members were last changed.
     pub(crate) members_changed_at: u64,
-    /// When its agent, which ended, is started again.
+    /// When the exited agent restarts.
     starts_at: Option<u64>,
-    /// The counter of epochs was never lost, so that no two leaders can have the same one.
+    /// The epoch counter was never reset, so epochs are unique.
     pub(crate) counted: bool,
-    /// No two controllers led at one time, and each knew everything when it began: nothing ever looks older than before.
+    /// Leaders never overlapped or started with stale state, so objects must not revert.
     pub(crate) in_order: bool,
     /// Nothing goes wrong in this run.
     pub(crate) calm: bool,
@@ -143,7 +142,6 @@ impl Node {
         self.applied
     }
 
-    /// Makes writes fail, or work again.
     pub(crate) fn set_full(&mut self, full: bool) {
         self.volume.full = full;
     }
@@ -153,7 +151,6 @@ impl Node {
         self.waiting = Some((now, controller, server, role));
     }
 
-    /// Whether it could open a stream now.
     pub(crate) fn may_connect(&self, now: u64) -> bool {
         self.stream.is_none() && self.waiting.is_none() && self.starts_at.is_none() && now >= self.connect_at
     }
@@ -173,21 +170,26 @@ impl Node {
         (self.stream, self.waiting) = (None, None);
         self.answers.clear();
         if let Some((_, journal, settled)) = self.compaction.take() {
-            // Somewhere in the middle of it.
+            // Leave a partial file.
             self.volume.compact(&journal, settled, true);
         }
         self.connect_at = now + rng.below(300);
         self.agent = Agent::open(self.volume.image(), &format!("boot-{}", self.boots), now);
         self.agent.core.set_journal_floor(FLOOR);
         let found = self.agent.core.facts().applied.map(|(version, _)| version);
-        assert!(found >= self.applied, "{} found {found:?} on its volume, after it said {:?}", self.name, self.applied);
+        assert!(
+            found >= self.applied,
+            "{} found {found:?} on its volume after acknowledging {:?}",
+            self.name,
+            self.applied
+        );
         self.drain(now, rng, Faults::default(), readings);
-        // What an agent starts with, it waits for.
+        // An agent waits for its startup compaction.
         self.end_compaction(now, rng, Faults::default(), readings);
         self.answers.push_back((now, Input::Up(self.proxy.config())));
     }
 
-    /// A journal that is being written anew is complete and takes the place of the old one. Each step may be the last.
+    /// Completes a compaction, with a possible crash between any two steps.
     fn end_compaction(&mut self, now: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         let Some((_, journal, settled)) = &self.compaction else { return };
         if rng.one_in(faults.die_at_effect) {
@@ -206,7 +208,7 @@ impl Node {
         self.answers.push_back((now, Input::Replaced { file: File::Config, len }));
     }
 
-    /// The proxy dies and starts again; answers of its last life never come.
+    /// Restarts the proxy and drops its pending responses.
     pub(crate) fn crash_proxy(&mut self, now: u64, readings: &mut Readings) {
         self.proxy.start(&self.volume, readings);
         self.answers.retain(|(_, input)| {
@@ -260,7 +262,7 @@ impl Node {
             busy = true;
             self.end_compaction(now, rng, faults, readings);
         }
-        // Each lane answers in its own order; the two lanes in none.
+        // Responses are ordered within a lane, but not between lanes.
         if let Some(at) = self.answers.iter().position(|(at, _)| *at <= now)
             && let Some((_, input)) = self.answers.remove(at)
         {
@@ -404,7 +406,7 @@ impl Node {
                 Input::MembersAnswered(Ok(None))
             }
             Effect::Compact { journal, settled } => {
-                assert!(self.compaction.is_none(), "{}: two journals are written anew at once", self.name);
+                assert!(self.compaction.is_none(), "{}: two concurrent compactions", self.name);
                 self.compaction = Some((now + rng.below(COMPACTION_MS), journal, settled));
                 return;
             }
@@ -415,7 +417,7 @@ impl Node {
             }
             Effect::Report(_) => return,
             Effect::Fatal(_) => {
-                // The process ends; whoever supervises it starts it again.
+                // The process exits and its supervisor restarts it.
                 (self.stream, self.waiting) = (None, None);
                 self.starts_at = Some(now + 500);
                 return;

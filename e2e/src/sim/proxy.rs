@@ -60,7 +60,7 @@ impl Volume {
         let settled = usize::try_from(settled).unwrap_or(usize::MAX);
         let old = self.config.get(..settled).expect("what settled is in the file");
         let mut new = Vec::new();
-        Rewrite::of(old, journal).and_then(|anew| anew.write_to(&mut new)).expect("what settled can be read");
+        Rewrite::of(old, journal).and_then(|rewrite| rewrite.write_to(&mut new)).expect("what settled can be read");
         new.truncate(if half { new.len() / 2 } else { new.len() });
         self.beside = Some(new);
     }

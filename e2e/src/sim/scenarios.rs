@@ -75,7 +75,7 @@ impl Simulation {
         if self.nodes[1].applied() == self.desired(&fleet) {
             return Ok(());
         }
-        Err("one agent that does not answer holds up the other one of its fleet".to_owned())
+        Err("a stuck agent delays another agent of its fleet".to_owned())
     }
 
     /// Checks that a push that failed on a full volume is retried without another change.
@@ -127,7 +127,7 @@ impl Simulation {
         let end = self.now + 2 * Control::WAIT_MS;
         while self.control.leader().is_none() {
             if self.now > end {
-                return Err(format!("nobody leads within {} ms", 2 * Control::WAIT_MS));
+                return Err(format!("no leader within {} ms", 2 * Control::WAIT_MS));
             }
             self.pass(5);
         }
@@ -184,7 +184,7 @@ impl Simulation {
     /// Checks that a follower with stalled watches pushes nothing until it has caught up.
     pub fn a_new_leader_first_learns_what_it_missed(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
-        let leader = self.control.leader().map(|process| process.number).ok_or("nobody leads")?;
+        let leader = self.control.leader().map(|process| process.number).ok_or("no leader")?;
         self.control.silence_others(leader);
         self.touch_all();
         self.pass(1_000);
@@ -197,7 +197,7 @@ impl Simulation {
     /// Checks that no agent rolls back when two controllers consider themselves leader.
     pub fn a_deposed_leader_is_fenced(&mut self) -> Result<(), String> {
         self.settle(AGREE_MS)?;
-        let deposed = self.control.leader().map(|process| process.number).ok_or("nobody leads")?;
+        let deposed = self.control.leader().map(|process| process.number).ok_or("no leader")?;
         let pod = self.control.pod_of(deposed).ok_or("it is gone")?;
         self.control.strand(self.now, pod);
         self.pass(Control::WAIT_MS);

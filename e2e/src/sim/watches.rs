@@ -47,7 +47,7 @@ fn moment(now_ms: u64, rng: &mut Rng) -> Moment {
 impl Watches {
     pub(crate) fn new(own_ms: u64, late: bool, rng: &mut Rng) -> Watches {
         let watched = api::KINDS.map(|kind| {
-            let known = KINDS.iter().find(|known| known.name == kind).expect("a kind that is followed");
+            let known = KINDS.iter().find(|known| known.name == kind).expect("a watched kind");
             let watch = KindWatch::new(known, Timing::default(), moment(own_ms, rng));
             Watched { kind, watch, stream: None, look: None, agreed: 0, next: List::Whole }
         });

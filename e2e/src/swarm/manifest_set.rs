@@ -13,41 +13,41 @@ const PORT: u16 = 8080;
 /// A generated manifest directory.
 #[derive(Clone, Debug)]
 pub struct ManifestSet {
-    folder: PathBuf,
+    dir: PathBuf,
     routes: usize,
     one_host: bool,
 }
 
 impl ManifestSet {
     /// Writes `routes` routes with two endpoints each. With `one_host` they share a host and a namespace.
-    pub fn write(folder: &Path, routes: usize, one_host: bool) -> Result<ManifestSet> {
-        fs::create_dir_all(folder)?;
-        let workload = ManifestSet { folder: folder.to_owned(), routes, one_host };
+    pub fn write(dir: &Path, routes: usize, one_host: bool) -> Result<ManifestSet> {
+        fs::create_dir_all(dir)?;
+        let workload = ManifestSet { dir: dir.to_owned(), routes, one_host };
         for number in 0..routes {
-            fs::write(workload.folder.join(format!("app-{number}.yaml")), workload.app(number))?;
+            fs::write(workload.dir.join(format!("app-{number}.yaml")), workload.app(number))?;
             workload.put(number, workload.route(number, 0), "route")?;
             workload.put(number, workload.slice(number, 0), "slice")?;
         }
         Ok(workload)
     }
 
-    /// How many routes it has.
+    /// Returns the number of routes.
     pub fn routes(&self) -> usize {
         self.routes
     }
 
-    /// The folder.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    /// Returns the directory.
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     fn put(&self, number: usize, text: String, what: &str) -> Result<()> {
-        fs::write(self.folder.join(format!("{what}-{number}.yaml")), text)?;
+        fs::write(self.dir.join(format!("{what}-{number}.yaml")), text)?;
         Ok(())
     }
 
     fn prepare(&self, name: &str, text: &str) -> Result<Change> {
-        let (part, to) = (self.folder.join(format!(".{name}.part")), self.folder.join(name));
+        let (part, to) = (self.dir.join(format!(".{name}.part")), self.dir.join(name));
         fs::write(&part, text)?;
         Ok(Change { part, to })
     }
@@ -66,7 +66,7 @@ impl ManifestSet {
         if self.one_host { "shop".to_owned() } else { format!("team-{}", number / 10) }
     }
 
-    /// The host of a route.
+    /// Returns the host of a route.
     pub fn host(&self, number: usize) -> String {
         if self.one_host { "shop.example.com".to_owned() } else { format!("app-{number}.example.com") }
     }
@@ -114,10 +114,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// Makes the change.
-    ///
-    /// # Errors
-    /// When the file cannot be renamed.
+    /// Renames the file into place.
     pub fn make(self) -> Result<()> {
         Ok(fs::rename(self.part, self.to)?)
     }
@@ -141,8 +138,8 @@ mod tests {
 
     #[test]
     fn a_serial_round_trips_through_an_endpoint_address() {
-        let folder = tempfile::tempdir().unwrap();
-        let workload = ManifestSet::write(folder.path(), 2, false).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let workload = ManifestSet::write(dir.path(), 2, false).unwrap();
         let text = workload.slice(1, 70_000);
         assert!(text.contains("[11.1.17.112]"), "{text}");
         assert_eq!(serial_of(&member_of(70_000)), Some(70_000));

@@ -118,7 +118,7 @@ impl Swarm {
                 return Ok(());
             }
             if Instant::now() > end {
-                bail!("member sets still come after {limit:?}");
+                bail!("member updates still arrive after {limit:?}");
             }
             seen = now;
         }

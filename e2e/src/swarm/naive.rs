@@ -44,13 +44,13 @@ type State = Arc<Mutex<FleetChange>>;
 /// # Errors
 /// When the folder cannot be read or no listener opened.
 pub fn serve(manifests: &Path, ca_dir: &Path, addresses: [SocketAddr; 2]) -> Result<()> {
-    let authority = pki::ca_dir::read(ca_dir)?;
+    let ca = pki::ca_dir::read(ca_dir)?;
     let state: State = Arc::new(Mutex::new(translated(manifests)?));
     let changed = watch::Sender::new(0);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let serving = Naive { state: Arc::clone(&state), changed: changed.clone() };
     runtime.spawn(async move {
-        if let Err(error) = listen(authority, addresses, serving).await {
+        if let Err(error) = listen(ca, addresses, serving).await {
             eprintln!("naive: {error:#}");
         }
     });
@@ -82,20 +82,19 @@ fn move_endpoint(state: &mut FleetChange, number: usize, serial: u64) {
     }
 }
 
-async fn listen(authority: Ca, addresses: [SocketAddr; 2], serving: Naive) -> Result<()> {
-    let own = authority.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(24 * 3600))?;
-    let (enrollment, push) =
-        (tls::slot(tls::enrollment_server(&own)?), Arc::new(tls::push_server(&own, authority.bundle())?));
+async fn listen(ca: Ca, addresses: [SocketAddr; 2], serving: Naive) -> Result<()> {
+    let own = ca.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(24 * 3600))?;
+    let (enrollment, push) = (tls::slot(tls::enrollment_server(&own)?), Arc::new(tls::push_server(&own, ca.bundle())?));
     let enrolling = TcpListener::bind(addresses[0]).await?;
     let pushing = TcpListener::bind(addresses[1]).await?;
-    let tokens = JoinTokens(JoinKey::of(&authority));
-    let authority = Arc::new(ArcSwap::from_pointee(authority));
+    let tokens = JoinTokens(JoinKey::of(&ca));
+    let ca = Arc::new(ArcSwap::from_pointee(ca));
     let enrolled = enroll::serve(
         enrolling,
         enrollment,
         Limits::default(),
         enroll::Rate::default(),
-        authority,
+        ca,
         tokens,
         std::future::pending(),
     );

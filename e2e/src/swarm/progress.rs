@@ -6,12 +6,11 @@ use parking_lot::{Condvar, Mutex};
 use proxy_api::Digest;
 use push::Version;
 
-/// What one agent holds.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reached {
     epoch: u64,
     generation: u64,
-    /// What it was told to run.
+    /// The generation that the controller announced.
     target: u64,
     sets: usize,
     live: bool,
@@ -21,7 +20,7 @@ struct Reached {
     highest: Version,
 }
 
-/// What is waited for.
+/// An acknowledgement to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
     /// A member set with this serial number or a later one.
@@ -52,9 +51,9 @@ pub struct Counts {
     pub transfers: u64,
     /// Bytes of transfers and member updates.
     pub payload: u64,
-    /// Streams that were served.
+    /// Streams accepted.
     pub welcomes: u64,
-    /// Streams that ended.
+    /// Streams closed.
     pub ends: u64,
     /// Rollbacks to an older version or epoch.
     pub back: u64,
@@ -75,7 +74,7 @@ struct Staleness {
 const BUCKET: Duration = Duration::from_micros(100);
 const BUCKETS: usize = 100_000;
 
-/// See the module.
+/// The shared progress of a group of agents.
 #[derive(Debug, Default)]
 pub struct Progress {
     state: Mutex<State>,
@@ -177,12 +176,12 @@ impl Progress {
         self.state.lock().agents.iter().map(|agent| agent.epoch).max().unwrap_or(0)
     }
 
-    /// Counts a message.
+    /// Updates the totals.
     pub fn count(&self, count: impl FnOnce(&mut Counts)) {
         count(&mut self.state.lock().counts);
     }
 
-    /// The messages so far.
+    /// Returns the totals.
     pub fn counts(&self) -> Counts {
         self.state.lock().counts
     }

@@ -46,7 +46,6 @@ thread_local! {
     static BODIES: RefCell<HashMap<Digest, Bytes>> = RefCell::default();
 }
 
-/// Bodies that are shared.
 const MOST_BODIES: usize = 131_072;
 
 fn shared(leaf: Digest, body: Bytes) -> Bytes {
@@ -59,7 +58,7 @@ fn shared(leaf: Digest, body: Bytes) -> Bytes {
 }
 
 impl MemoryVolume {
-    /// Takes a transfer over.
+    /// Applies a transfer.
     pub fn apply(&mut self, transfer: Transfer) {
         for key in &transfer.removes {
             self.tree.remove(key);

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 use push::grpc::client::{self, Credentials, Link};
@@ -10,39 +10,39 @@ use scalwsctl::up::enrollment::Enrollment;
 use tempfile::TempDir;
 
 use crate::http_client::metric;
-use crate::process::{TIMEOUT, program};
+use crate::process::{ChildGuard, TIMEOUT, program};
 
 /// A controller process, killed on drop.
 #[derive(Debug)]
 pub struct LocalController {
-    folder: TempDir,
-    child: Child,
+    child: ChildGuard,
+    dir: TempDir,
     enrollment: Enrollment,
 }
 
 impl LocalController {
     /// Starts the controller on an empty manifest directory.
     pub fn start() -> Result<LocalController> {
-        let folder = tempfile::tempdir_in("/dev/shm")?;
+        let dir = tempfile::tempdir_in("/dev/shm")?;
         for part in ["manifests", "state", "run"] {
-            fs::create_dir(folder.path().join(part))?;
+            fs::create_dir(dir.path().join(part))?;
         }
-        let enrollment = Enrollment::create(&folder.path().join("ca"))?;
+        let enrollment = Enrollment::create(&dir.path().join("ca"))?;
         let mut command = Command::new(program("scalws-controller")?);
         command.args(["--supervised", "--http", "80", "--https", "443", "--allow-empty", "--allow-loopback-endpoints"]);
-        command.arg("--manifests").arg(folder.path().join("manifests")).arg("--state").arg(folder.path().join("state"));
-        command.arg("--socket").arg(folder.path().join("run/controller.sock"));
+        command.arg("--manifests").arg(dir.path().join("manifests")).arg("--state").arg(dir.path().join("state"));
+        command.arg("--socket").arg(dir.path().join("run/controller.sock"));
         let child = command.args(enrollment.controller_args()).stdin(Stdio::piped()).stderr(Stdio::null()).spawn()?;
-        let plane = LocalController { folder, child, enrollment };
-        testkit::until(TIMEOUT, "the controller listens", || Ok(plane.socket().exists()))?;
-        Ok(plane)
+        let controller = LocalController { dir, child: ChildGuard(child), enrollment };
+        testkit::until(TIMEOUT, "the controller listens", || Ok(controller.socket().exists()))?;
+        Ok(controller)
     }
 
     /// Writes a manifest atomically.
     pub fn write(&self, name: &str, text: &str) -> Result<()> {
-        let part = self.folder.path().join("part");
+        let part = self.dir.path().join("part");
         fs::write(&part, text)?;
-        Ok(fs::rename(part, self.folder.path().join("manifests").join(name))?)
+        Ok(fs::rename(part, self.dir.path().join("manifests").join(name))?)
     }
 
     /// Enrolls an agent.
@@ -58,7 +58,7 @@ impl LocalController {
 
     /// Returns the path of the admin socket.
     pub fn socket(&self) -> PathBuf {
-        self.folder.path().join("run/controller.sock")
+        self.dir.path().join("run/controller.sock")
     }
 
     /// Returns the bytes sent to agents in the series that contain the label `lane`.
@@ -68,23 +68,6 @@ impl LocalController {
 
     /// Returns the PID.
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.child.0.id()
     }
-}
-
-impl Drop for LocalController {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// Resident memory of a process in bytes.
-///
-/// # Errors
-/// When there is no such process.
-pub fn resident(pid: u32) -> Result<u64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
-    Ok(line.split_whitespace().next().context("no number")?.parse::<u64>()? * 1024)
 }

@@ -43,7 +43,7 @@ impl ShopFixture {
     pub fn wait_responses(&self, more: usize) -> Result<()> {
         let wanted = self.traffic.responses() + more;
         let limit = TIMEOUT + Duration::from_millis(10) * u32::try_from(more).unwrap_or(u32::MAX);
-        until(limit, "requests are answered", || Ok(self.traffic.responses() >= wanted)).with_context(|| self.up.logs())
+        until(limit, "requests succeed", || Ok(self.traffic.responses() >= wanted)).with_context(|| self.up.logs())
     }
 
     /// Shuts down and returns the traffic report. Fails if a process panicked or does not exit cleanly.
@@ -66,8 +66,8 @@ impl ShopFixture {
 
     /// Returns the names of the key files on a proxy's volume.
     pub fn keys(&self, replica: u16) -> Result<Vec<String>> {
-        let folder = self.up.file().runtime_dir.join(format!("r{replica}/keys"));
-        let names = fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        let dir = self.up.file().runtime_dir.join(format!("r{replica}/keys"));
+        let names = fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         names.collect()
     }
 }

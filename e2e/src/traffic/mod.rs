@@ -142,11 +142,6 @@ impl Traffic {
         self.run.began
     }
 
-    /// Time since the traffic began, the clock of the report.
-    pub fn now(&self) -> Duration {
-        self.run.began.elapsed()
-    }
-
     /// Returns the number of successful responses.
     pub fn responses(&self) -> usize {
         self.run.report.lock().responses()

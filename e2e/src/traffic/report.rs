@@ -126,8 +126,7 @@ impl fmt::Display for Report {
         let [kept, new] = self.good;
         write!(
             f,
-            "{} answered ({kept} over kept connections, {new} over new ones, {} with TLS), {} failed, {} kept connections \
-             closed, p50 {:?}, p99 {:?}, all within {:?}",
+            "{} succeeded ({kept} keep-alive, {new} new, {} TLS), {} failed, {} closed, p50 {:?}, p99 {:?}, max {:?}",
             self.responses(),
             self.over_tls,
             self.failed.len(),
@@ -163,8 +162,6 @@ mod tests {
         };
         report.failed = vec![failed(FailureKind::Reset(String::new())), failed(FailureKind::Status(503))];
         assert_eq!(report.unexplained(FailedRequest::is_aborted).len(), 1);
-        assert!(
-            report.to_string().starts_with("100 answered (0 over kept connections, 100 over new ones, 0 with TLS), 2")
-        );
+        assert!(report.to_string().starts_with("100 succeeded (0 keep-alive, 100 new, 0 TLS), 2"));
     }
 }

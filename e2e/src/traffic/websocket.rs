@@ -36,5 +36,5 @@ pub(super) async fn echo(answer: Response<Incoming>) -> Result<(), FailureKind> 
         Ok::<_, std::io::Error>(came)
     };
     let came = came.await.map_err(|error| FailureKind::Reset(error.to_string()))?;
-    if came.starts_with(ANSWER) { Ok(()) } else { Err(FailureKind::Reset(format!("a message came back as {came:?}"))) }
+    if came.starts_with(ANSWER) { Ok(()) } else { Err(FailureKind::Reset(format!("unexpected echo {came:?}"))) }
 }

@@ -25,7 +25,7 @@ fn a_real_api_server_answers_the_script_as_it_was_recorded() -> Result<()> {
     }
     let recorded = answers().map_err(|why| anyhow!(why))?;
     let differences = differences(&recorded, &found);
-    ensure!(differences.is_empty(), "the real API server answers differently from what was recorded:\n{differences}");
-    eprintln!("{} steps, answered as recorded", found.len());
+    ensure!(differences.is_empty(), "the API server's responses differ from the recording:\n{differences}");
+    eprintln!("{} steps match the recording", found.len());
     Ok(())
 }

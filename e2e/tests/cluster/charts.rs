@@ -51,9 +51,9 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         let linted = helm(&["lint", "--strict", &root().join("charts").join(name).display().to_string()])?;
         ensure!(linted.is_ok(), "helm lint {name}: {linted:?}");
     }
-    let folder = root().join("charts/scalws/snapshots");
+    let dir = root().join("charts/scalws/snapshots");
     let mut seen = 0;
-    for entry in fs::read_dir(&folder)? {
+    for entry in fs::read_dir(&dir)? {
         let values = entry?.path();
         let Some(name) = values.file_name().and_then(|name| name.to_str()?.strip_suffix(".values.yaml")) else {
             continue;
@@ -61,7 +61,7 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         let names = if name == "another-fleet" { ANOTHER } else { NAMES };
         let rendered = render(names, &["--values", &values.display().to_string()])?;
         let rendered = rendered.map_err(|message| anyhow::anyhow!("{name}: {message}"))?;
-        let path = folder.join(format!("{name}.yaml"));
+        let path = dir.join(format!("{name}.yaml"));
         if std::env::var_os("UPDATE_SNAPSHOTS").is_some() {
             fs::write(&path, &rendered)?;
         }
@@ -98,7 +98,7 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("fleet.replicas=two", "fleet.replicas"),
     ] {
         match render(NAMES, &["--set", wrong])? {
-            Ok(_) => anyhow::bail!("--set {wrong} is taken"),
+            Ok(_) => anyhow::bail!("--set {wrong} was accepted"),
             Err(message) => {
                 let parts = named.split('.').all(|part| message.contains(part));
                 ensure!(parts, "--set {wrong} is refused without its name: {message}");

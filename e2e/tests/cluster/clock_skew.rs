@@ -13,7 +13,7 @@ use testkit::until;
 
 const HOUR: i64 = 3_600;
 /// The recovery time after a jump: 10 s to replace the controller's certificate and 10 s for an agent to retry.
-const WELL: Duration = Duration::from_secs(25);
+const RECOVERY: Duration = Duration::from_secs(25);
 
 async fn connected(fixture: &ShopFixture) -> Result<usize> {
     let socket = &fixture.up.file().controller_socket;
@@ -46,7 +46,7 @@ async fn works(fixture: &ShopFixture, what: &str, number: &mut u32) -> Result<()
     edit(fixture, number).await.with_context(|| format!("{what}: an edit"))?;
     for (program, argument) in [("scalws-agent", "replica-0"), ("scalws-controller", ""), ("scalws-agent", "replica-1")]
     {
-        fixture.traffic.set_phase(&format!("{what}: {program} {argument} is started again"));
+        fixture.traffic.set_phase(&format!("{what}: {program} {argument} restarts"));
         let began = Instant::now();
         fixture.up.restart(program, argument)?;
         let mut seen = 0;
@@ -56,15 +56,15 @@ async fn works(fixture: &ShopFixture, what: &str, number: &mut u32) -> Result<()
                 break;
             }
             ensure!(
-                began.elapsed() < WELL,
-                "{what}: {program} {argument} came back, and after {WELL:?} only {seen} agents are connected\n{}",
+                began.elapsed() < RECOVERY,
+                "{what}: only {seen} agents connected {RECOVERY:?} after {program} {argument} restarted\n{}",
                 fixture.up.logs()
             );
             // sleep: polling interval.
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        edit(fixture, number).await.with_context(|| format!("{what}: an edit after {program} {argument} came back"))?;
-        eprintln!("{what}: {program} {argument} came back, all connected and live after {:?}", began.elapsed());
+        edit(fixture, number).await.with_context(|| format!("{what}: an edit after {program} {argument} restarted"))?;
+        eprintln!("{what}: {program} {argument} restarted, all connected and live after {:?}", began.elapsed());
     }
     fixture.wait_responses(50)
 }
@@ -109,7 +109,7 @@ async fn certificates_rejected_by_clock_skew_are_logged_and_recover() -> Result<
     fixture.traffic.set_phase("the agents' clock is a month ahead");
     clocks.set(&["scalws-agent"], 30 * 24 * HOUR)?;
     fixture.up.restart("scalws-agent", "replica-0")?;
-    until(WELL, "the agent says that a certificate is out of its time", || {
+    until(RECOVERY, "the agent logs an expired certificate", || {
         Ok(fixture.up.logs().lines().any(|line| line.contains("replica-0/agent") && line.contains("expired")))
     })
     .with_context(|| fixture.up.logs())?;
@@ -126,6 +126,9 @@ async fn certificates_rejected_by_clock_skew_are_logged_and_recover() -> Result<
     fixture.up.restart("scalws-controller", "")?;
     edit(&fixture, &mut number).await?;
     let text = fixture.up.logs();
-    ensure!(text.contains("refused because of the time"), "the controller does not say whom it refuses\n{text}");
+    ensure!(
+        text.contains("refused because of the time"),
+        "the controller did not log the rejected certificate\n{text}"
+    );
     fixture.end()?.ensure_undisturbed()
 }

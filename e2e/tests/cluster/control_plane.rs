@@ -27,14 +27,14 @@ fn the_control_plane_survives_faults_and_cleans_up() -> Result<()> {
     ensure!(ingresses(&plane)? == "shop/web web.example.com", "what was made is listed: {}", ingresses(&plane)?);
 
     plane.stop(Component::ApiServer)?;
-    ensure!(!plane.is_ready()?, "an API server that was stopped answers");
+    ensure!(!plane.is_ready()?, "a stopped API server responded");
     plane.start_again(Component::ApiServer)?;
     plane.wait_ready()?;
-    ensure!(ingresses(&plane)? == "shop/web web.example.com", "it is there after a restart: {}", ingresses(&plane)?);
+    ensure!(ingresses(&plane)? == "shop/web web.example.com", "missing after a restart: {}", ingresses(&plane)?);
 
     plane.hang(Component::ApiServer)?;
     let hung = plane.kubectl(&["get", "ingresses", "--all-namespaces", "--request-timeout=1s"]);
-    ensure!(hung.is_err(), "an API server that hangs answers {hung:?}");
+    ensure!(hung.is_err(), "a suspended API server returned {hung:?}");
     plane.resume(Component::ApiServer)?;
     plane.kill(Component::Etcd)?;
     plane.wait_ready()?;

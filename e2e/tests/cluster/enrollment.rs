@@ -51,7 +51,7 @@ struct Fixture {
     pod: Pod,
     mode: Relay,
     plane: ControlPlane,
-    folder: TempDir,
+    dir: TempDir,
     runtime: Runtime,
 }
 
@@ -155,7 +155,7 @@ fn start(what: &str, arguments: &[&str]) -> Result<Option<Fixture>> {
     plane.apply(CLASS)?;
     let mode = Relay::start(runtime.handle(), API_RELAY.parse()?, API_SERVER.parse()?)?;
     let pod = controller(&plane, &runtime, arguments)?;
-    let fixture = Fixture { pod, mode, plane, folder: tempfile::tempdir()?, runtime };
+    let fixture = Fixture { pod, mode, plane, dir: tempfile::tempdir()?, runtime };
     fixture.pod.until(TIMEOUT, "the controller is ready", || Ok(fixture.pod.is_healthy()))?;
     fixture.pod.until(DISCOVERY_TIMEOUT, "it leads, and has the fleets", || {
         Ok(fixture.pod.metric("scalws_controller_leader", "")? == 1.0 && fixture.has_fleet("proxies/edge")?)
@@ -180,13 +180,13 @@ impl Fixture {
     }
 
     fn enroll(&self, token: &str) -> Result<Result<Credentials, ClientError>> {
-        self.enroll_at(ENROLL, &self.pod.trust()?, token)
+        self.enroll_at(ENROLL, &self.pod.ca_bundle()?, token)
     }
 
-    fn enroll_at(&self, port: u16, trust: &str, token: &str) -> Result<Result<Credentials, ClientError>> {
-        let trust = bundle_from_pem(trust)?;
+    fn enroll_at(&self, port: u16, ca_bundle: &str, token: &str) -> Result<Result<Credentials, ClientError>> {
+        let ca_bundle = bundle_from_pem(ca_bundle)?;
         let address = format!("{CONTROLLER}:{port}");
-        Ok(self.runtime.block_on(client::enroll(&address, &trust, Zeroizing::new(token.to_owned()))))
+        Ok(self.runtime.block_on(client::enroll(&address, &ca_bundle, Zeroizing::new(token.to_owned()))))
     }
 
     /// Returns the published CA bundle.
@@ -208,7 +208,7 @@ impl Fixture {
         match self.enroll(token)? {
             Ok(_) => bail!("{what}: it got a certificate\n{}", self.pod.log()),
             Err(ClientError::Refused(printed)) => {
-                ensure!(printed == "enrollment refused", "{what}: it is told {printed:?}")
+                ensure!(printed == "enrollment refused", "{what}: got {printed:?}")
             }
             Err(other) => bail!("{what}: {other}"),
         }
@@ -221,7 +221,7 @@ impl Fixture {
     /// Calls a method with an optional bearer token. Returns the rejection message, or `None` for a TLS failure.
     fn call(&self, port: u16, method: &str, own: Option<&Credentials>, token: Option<&str>) -> Result<Option<String>> {
         let own = own.map(|own| (&*own.chain, &*own.key));
-        let config = tls::client(&bundle_from_pem(&self.pod.trust()?)?, own)?;
+        let config = tls::client(&bundle_from_pem(&self.pod.ca_bundle()?)?, own)?;
         let mut request = tonic::Request::new(EnrollRequest::default());
         if let Some(token) = token {
             request.metadata_mut().insert("authorization", format!("Bearer {token}").parse()?);
@@ -235,7 +235,7 @@ impl Fixture {
             }
             let codec = SmallBuffers::<EnrollRequest, EnrollResponse>::default();
             match client.unary(request, method.parse()?, codec).await {
-                Ok(_) => bail!("{method} at port {port} answered"),
+                Ok(_) => bail!("{method} on port {port} succeeded"),
                 // In TLS 1.3 the client can finish its handshake before the server verifies the client certificate.
                 Err(status) if std::error::Error::source(&status).is_some() => Ok(None),
                 Err(status) => Ok(Some(status.message().to_owned())),
@@ -254,9 +254,9 @@ impl Fixture {
     }
 
     fn proxy(&self, bundle: &str, token: &str) -> Result<Proxy> {
-        let trust = self.folder.path().join("ca.crt");
-        fs::write(&trust, bundle)?;
-        Proxy::start(self.folder.path(), &[CONTROLLER.to_owned()], [ENROLL, PUSH], &trust, token)
+        let ca_bundle = self.dir.path().join("ca.crt");
+        fs::write(&ca_bundle, bundle)?;
+        Proxy::start(self.dir.path(), &[CONTROLLER.to_owned()], [ENROLL, PUSH], &ca_bundle, token)
     }
 }
 
@@ -271,7 +271,7 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
     let good = plane.pod_token("proxies", "edge", "edge-1-a")?;
 
     fixture.is_refused("no token", "", &[])?;
-    fixture.is_refused("no token at all, in words", "let me in", &["not_authenticated"])?;
+    fixture.is_refused("a malformed token", "let me in", &["not_authenticated"])?;
     let (head, _) = good.rsplit_once('.').context("a token has a signature")?;
     fixture.is_refused("a token with another signature", &format!("{head}.AAAA"), &["not_authenticated"])?;
     let ended = aged(plane, &good, Duration::from_secs(3_600))?;
@@ -280,7 +280,7 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
     let for_api = plane.token("proxies", "edge", &of_pod)?;
     fixture.is_refused("the pod's token for the API server", &for_api, &["not_authenticated"])?;
     let for_other = plane.token("proxies", "edge", &[&["--audience", "vault"], &of_pod[..]].concat())?;
-    fixture.is_refused("the pod's token for somebody else", &for_other, &["not_authenticated"])?;
+    fixture.is_refused("the pod's token for another audience", &for_other, &["not_authenticated"])?;
     let unbound = plane.token("proxies", "edge", AUDIENCE)?;
     fixture.is_refused("a token of the service account, of no pod", &unbound, &["not_pod_bound"])?;
 
@@ -303,7 +303,7 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
     let token = plane.pod_token("tenant", "edge", "edge-1-a")?;
     fixture.is_refused("a pod of a fleet that no class names", &token, &["no_consent"])?;
     plane.create(&fleet("proxies", "twin"))?;
-    fixture.pod.until(TIMEOUT, "the twin is there", || fixture.has_fleet("proxies/twin"))?;
+    fixture.pod.until(TIMEOUT, "the second fleet exists", || fixture.has_fleet("proxies/twin"))?;
     fixture.is_refused("a pod whose workload two fleets declare", &good, &["ambiguous"])?;
     plane.kubectl(&["delete", "proxyfleet", "twin", "--namespace", "proxies"])?;
     fixture.pod.until(TIMEOUT, "the twin is gone", || Ok(!fixture.has_fleet("proxies/twin")?))?;
@@ -317,7 +317,7 @@ fn only_a_live_pod_of_a_fleet_that_is_declared_and_served_gets_a_certificate() -
     let token = plane.pod_token("proxies", "edge", "ended")?;
     let ended = r#"{"status": {"phase": "Failed"}}"#;
     plane.kubectl(&["patch", "pod", "ended", "--namespace", "proxies", "--subresource", "status", "--patch", ended])?;
-    fixture.is_refused("a pod that has ended", &token, &["pod_ended"])?;
+    fixture.is_refused("a terminated pod", &token, &["pod_ended"])?;
     plane.create(&pod("proxies", "gone", owners))?;
     let token = plane.pod_token("proxies", "edge", "gone")?;
     plane.kubectl(&["delete", "pod", "gone", "--namespace", "proxies", "--force", "--grace-period=0"])?;
@@ -346,7 +346,7 @@ fn an_agent_is_disconnected_when_its_pod_workload_fleet_or_class_is_removed() ->
     let owners = deploy(plane, "proxies", "edge")?;
     plane.create(&pod("proxies", "edge-1-a", owners.clone()))?;
     let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
-    let proxy = fixture.proxy(&fixture.pod.trust()?, &token)?;
+    let proxy = fixture.proxy(&fixture.pod.ca_bundle()?, &token)?;
     let has_stream = |has: bool| fixture.connected().map(|connected| (connected == 1) == has);
     let printed = || proxy.logs();
     fixture.pod.until(TIMEOUT, "the proxy is served", || has_stream(true)).with_context(printed)?;
@@ -437,32 +437,29 @@ fn no_method_takes_a_token_for_a_certificate_or_a_certificate_of_a_pod_that_is_g
         let credentials = [
             ("nothing", None, None),
             ("a pod's token", None, Some(&*token)),
-            ("another authority's certificate and a pod's token", Some(&foreign), Some(&*token)),
+            ("another CA's certificate and a pod's token", Some(&foreign), Some(&*token)),
             ("the certificate of a pod that is gone", Some(&gone), None),
-            ("that, and the token of a pod that is there", Some(&gone), Some(&*token)),
+            ("a deleted pod's certificate and a live pod's token", Some(&gone), Some(&*token)),
         ];
         for (what, own, token) in credentials {
             let printed = fixture.call(PUSH, method, own, token).with_context(|| format!("{method}, {what}"))?;
             let fixed =
                 printed.as_deref().is_none_or(|printed| printed == "not permitted" || printed == "no credentials");
-            ensure!(fixed, "{method}, {what}: it is told {printed:?}");
+            ensure!(fixed, "{method}, {what}: got {printed:?}");
             // The enrollment listener must ignore a token in the headers.
             let printed = fixture.call(ENROLL, method, own, token).with_context(|| format!("{method}, {what}"))?;
             let expected = if method.ends_with("/Enroll") { "enrollment refused" } else { "not permitted" };
-            ensure!(printed.as_deref() == Some(expected), "{method} of enrollment, {what}: it is told {printed:?}");
+            ensure!(printed.as_deref() == Some(expected), "{method} on the enrollment port, {what}: got {printed:?}");
             calls += 2;
         }
         if method != sync {
             let printed = fixture.call(PUSH, method, Some(&good), Some(&token))?;
-            ensure!(
-                printed.as_deref() == Some("not permitted"),
-                "{method}, a good certificate: it is told {printed:?}"
-            );
+            ensure!(printed.as_deref() == Some("not permitted"), "{method}, a valid certificate: got {printed:?}");
         }
     }
     // As a control, the valid certificate opens a stream.
     fixture.runtime.block_on(client::connect(&format!("{CONTROLLER}:{PUSH}"), &good))?;
-    eprintln!("{calls} calls of {} methods without live credentials, none answered", all.len());
+    eprintln!("{calls} calls of {} methods without valid credentials, all rejected", all.len());
     Ok(())
 }
 
@@ -474,7 +471,7 @@ fn revocation_is_timely_even_when_watches_hang() -> Result<()> {
     let owners = deploy(plane, "proxies", "edge")?;
     plane.create(&pod("proxies", "edge-1-a", owners))?;
     let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
-    let proxy = fixture.proxy(&fixture.pod.trust()?, &token)?;
+    let proxy = fixture.proxy(&fixture.pod.ca_bundle()?, &token)?;
     let printed = || proxy.logs();
     let served = |when: &str| fixture.pod.until(TIMEOUT, when, || Ok(fixture.connected()? == 1)).with_context(printed);
     served("the proxy is served")?;
@@ -485,8 +482,7 @@ fn revocation_is_timely_even_when_watches_hang() -> Result<()> {
         let before = reasons();
         fixture.mode.blackhole_existing();
         withdraw()?;
-        let took =
-            fixture.pod.until(REVOKED, &format!("{what}: its stream ends because of that"), || Ok(reasons() > before));
+        let took = fixture.pod.until(REVOKED, &format!("{what}: the disconnect is logged"), || Ok(reasons() > before));
         eprintln!("{what}, unseen: stream ended after {:.1} s", took.with_context(printed)?.as_secs_f64());
         Ok(())
     };
@@ -522,7 +518,7 @@ const SHORT: [&str; 8] = [
 
 #[test]
 fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
-    let what = "an authority in a Secret at a real API server, through its whole life";
+    let what = "the lifecycle of the CA Secret";
     let Some(fixture) = start(what, &SHORT)? else { return Ok(()) };
     let plane = &fixture.plane;
     let ports = ["--enroll-port", "9543", "--push-port", "9544"];
@@ -531,9 +527,9 @@ fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
         .pod
         .until(TIMEOUT, "the other replica is ready", || Ok(second.is_healthy()))
         .with_context(|| second.log())?;
-    fixture.pod.until(TIMEOUT, "the bundle is there for everybody", || {
-        Ok(fixture.bundle().is_ok_and(|text| !text.is_empty()))
-    })?;
+    fixture
+        .pod
+        .until(TIMEOUT, "the CA bundle is published", || Ok(fixture.bundle().is_ok_and(|text| !text.is_empty())))?;
     let first = fixture.bundle()?;
     let owners = deploy(plane, "proxies", "edge")?;
     plane.create(&pod("proxies", "edge-1-a", owners))?;
@@ -552,13 +548,13 @@ fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
     let get = [&["get"], &secret[..], &["--output", r"jsonpath={.data.ca\.key}"]].concat();
     fixture
         .pod
-        .until(TIMEOUT, "the Secret is there again", || Ok(plane.kubectl(&get).is_ok_and(|text| !text.is_empty())))?;
+        .until(TIMEOUT, "the Secret is restored", || Ok(plane.kubectl(&get).is_ok_and(|text| !text.is_empty())))?;
     let key = plane.kubectl(&get)?;
     plane.kubectl(&[&["patch"], &secret[..], &["--patch", r#"{"data": {"ca.key": "Tk8gS0VZ"}}"#]].concat())?;
-    fixture.pod.until(TIMEOUT, "it is said that the Secret cannot be used", || {
+    fixture.pod.until(TIMEOUT, "the invalid Secret is logged", || {
         Ok(fixture.pod.log().contains("invalid contents") && second.log().contains("ca.key cannot be used"))
     })?;
-    fixture.enroll_at(ENROLL, &first, &token)?.context("a Secret that cannot be used took the authority away")?;
+    fixture.enroll_at(ENROLL, &first, &token)?.context("an invalid Secret replaced the active CA")?;
     plane
         .kubectl(&[&["patch"], &secret[..], &["--patch", &format!(r#"{{"data": {{"ca.key": "{key}"}}}}"#)]].concat())?;
 
@@ -575,13 +571,13 @@ fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
         fixture.enroll_at(port, &next, &token)?.with_context(|| format!("port {port}: {}", fixture.pod.log()))?;
         ensure!(
             fixture.enroll_at(port, &first, &token)?.is_err(),
-            "port {port} still shows the first authority's certificate"
+            "port {port} still presents a certificate of the first CA"
         );
     }
     // The agent that enrolled under the first CA has never restarted.
     fixture.pod.until(TIMEOUT, "the proxy is served under the next one", served).with_context(printed)?;
     let ends = fixture.pod.metric("scalws_controller_ca_expiration_timestamp_seconds", "")?;
-    ensure!(ends > 1.7e9, "the end of the authority is in the metrics: {ends}");
+    ensure!(ends > 1.7e9, "wrong CA expiration metric: {ends}");
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs_f64();
     for (whose, pod) in [("one", &fixture.pod), ("the other", &second)] {
         let ends = pod.metric("scalws_controller_certificate_expiration_timestamp_seconds", "")?;
@@ -591,11 +587,11 @@ fn the_ca_secret_is_shared_restored_and_rotated() -> Result<()> {
     // A controller that cannot read the Secret may have an outdated CA, so it must stop signing.
     fixture.mode.set(RelayMode::Silent);
     let unsure = || second.metric("scalws_controller_enrollments_total", "result=\"ca_stale\"");
-    let took = fixture.pod.until(TIMEOUT, "a replica that is cut off from the Secret signs no more", || {
+    let took = fixture.pod.until(TIMEOUT, "a controller that cannot read the Secret stops signing", || {
         ensure!(fixture.enroll_at(9543, &next, &token)?.is_err(), "it signs without the API server");
         Ok(unsure()? > 0.0)
     })?;
-    eprintln!("cut off: signs no more after {:.1} s", took.as_secs_f64());
+    eprintln!("partitioned: stopped signing after {:.1} s", took.as_secs_f64());
     for log in [fixture.pod.log(), second.log(), proxy.logs()] {
         ensure!(!log.contains("PRIVATE KEY") && !log.contains(&key), "a key is in a log");
     }

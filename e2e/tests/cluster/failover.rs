@@ -151,6 +151,6 @@ fn failover_drops_no_request_and_no_update() -> Result<()> {
         );
     }
     let answered = fixture.end()?;
-    eprintln!("{answered} requests answered, none failed");
+    eprintln!("{answered} requests succeeded, none failed");
     Ok(())
 }

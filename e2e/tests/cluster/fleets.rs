@@ -153,11 +153,11 @@ fn the_definition_holds(plane: &ControlPlane) -> Result<()> {
         if let Some(mut settings) = object["spec"].get("ingress").cloned() {
             ensure!(
                 !translate::objects::remove_bad_settings(&mut settings).is_empty(),
-                "{object} is taken in a folder"
+                "{object} is accepted from a manifest directory"
             );
         }
         match plane.kubectl_stdin(&object.to_string(), &["create", "--filename", "-"]) {
-            Ok(_) => anyhow::bail!("{object} was taken"),
+            Ok(_) => anyhow::bail!("{object} was accepted"),
             Err(error) => {
                 ensure!(format!("{error:#}").contains(why), "{object} was refused without {why:?}: {error:#}")
             }
@@ -209,7 +209,7 @@ fn a_migration_is_examined(plane: &ControlPlane) -> Result<()> {
         plane.kubectl_stdin(objects, &["create", "--validate=false", "--filename", "-"])?;
     }
     plane.kubectl(&["create", "clusterrolebinding", "reader", "--clusterrole=reader", "--user=reader"])?;
-    until(TIMEOUT, "the reader has its rights", || {
+    until(TIMEOUT, "the reader is authorized", || {
         Ok(plane.kubectl(&["get", "ingressclasses", "--as=reader"]).is_ok())
     })?;
     let mut config: Value =
@@ -259,10 +259,10 @@ fn a_proxy_fleet_is_validated_and_reconciled() -> Result<()> {
 
     define(&plane)?;
     the_definition_holds(&plane)?;
-    pod.until(DISCOVERY_TIMEOUT, "the fleet is taken up", || Ok(resources(&pod)?.is_some()))?;
+    pod.until(DISCOVERY_TIMEOUT, "the fleet is published", || Ok(resources(&pod)?.is_some()))?;
     pod.until(TIMEOUT, "the Ingress is served", || Ok(served(&pod, "Ingress/shop/web")? == "full"))?;
     ensure!(served(&pod, "ProxyFleet/proxies/edge")? == "full", "{:?}", pod.view("/v1/status"));
-    let mut has = resources(&pod)?.context("the fleet went")?;
+    let mut has = resources(&pod)?.context("the fleet disappeared")?;
     has.retain(|resource| resource.starts_with("listener/") || resource.starts_with("fragment/"));
     let expected = ["fragment/Ingress/shop/web/web.example.com", "listener/tcp/8080", "listener/tcp/8443"];
     ensure!(has == expected, "its own routes, and no others: {has:?}");
@@ -277,7 +277,7 @@ fn a_proxy_fleet_is_validated_and_reconciled() -> Result<()> {
     };
     pod.until(TIMEOUT, "the leader writes the status", || Ok(well(&shown()?)))?;
     plane.kubectl(&["delete", "ingressclass", "edge"])?;
-    pod.until(TIMEOUT, "the class goes, and that is written", || {
+    pod.until(TIMEOUT, "the status reflects the deleted class", || {
         Ok(shown()?.ends_with(" Accepted Consented Live True False False"))
     })?;
     let columns = plane.kubectl(&["get", "proxyfleets", "edge", "--namespace", "proxies", "--no-headers"])?;
@@ -290,8 +290,8 @@ fn a_proxy_fleet_is_validated_and_reconciled() -> Result<()> {
     })?;
     plane.kubectl(&["delete", "proxyfleet", "edge", "--namespace", "proxies"])?;
     pod.until(TIMEOUT, "the fleet is dropped", || Ok(resources(&pod)?.is_none()))?;
-    pod.until(TIMEOUT, "and that is said", || Ok(served(&pod, "Ingress/shop/web")? == "refused"))?;
-    ensure!(served(&pod, "Ingress/shop/elsewhere")? == "full", "another fleet goes on");
+    pod.until(TIMEOUT, "the Ingress is reported as refused", || Ok(served(&pod, "Ingress/shop/web")? == "refused"))?;
+    ensure!(served(&pod, "Ingress/shop/elsewhere")? == "full", "another fleet was affected");
     a_migration_is_examined(&plane)?;
     pod.ensure_running()
 }

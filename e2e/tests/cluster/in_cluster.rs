@@ -47,7 +47,7 @@ impl Fixture {
 
     /// Applies a sample object and returns its `Kind/namespace/name`.
     fn put(&self, kind: &str, name: &str) -> Result<String> {
-        let sample = SAMPLES.iter().find(|sample| sample.kind == kind).context("a kind that is followed")?;
+        let sample = SAMPLES.iter().find(|sample| sample.kind == kind).context("a watched kind")?;
         self.plane.apply(&sample.object(name, 1).to_string())?;
         Ok(format!("{kind}/{}/{name}", sample.namespace()))
     }
@@ -88,19 +88,19 @@ fn documented_rbac_suffices(fixture: &Fixture) -> Result<()> {
     }
     fixture.pod.until(TIMEOUT, "it leads", || Ok(fixture.pod.metric("scalws_controller_leader", "")? == 1.0))?;
     ensure!(!fixture.pod.log().contains("watch failed; keeping the cached objects"), "{}", fixture.pod.log());
-    fixture.log_step("ready and leading with the documented rights");
+    fixture.log_step("ready and leading with the documented RBAC rules");
     Ok(())
 }
 
 /// While one kind is forbidden, the controller reports it, keeps watching the others, and recovers without a restart.
 fn recovers_from_revoked_rbac(fixture: &Fixture) -> Result<()> {
     let fewer = CONTROLLER_RBAC.replace("services, secrets, configmaps", "services, configmaps");
-    ensure!(fewer != CONTROLLER_RBAC, "the rights name Secrets in another way");
+    ensure!(fewer != CONTROLLER_RBAC, "the RBAC rule for Secrets was not found");
     fixture.plane.apply(&fewer)?;
     // RBAC applies only to new watches.
     fixture.cut();
     let message = "Secret is not watched; using cached objects: HTTP 403";
-    fixture.pod.until(TIMEOUT, "the refusal is told", || {
+    fixture.pod.until(TIMEOUT, "/readyz reports the 403", || {
         let (status, text) = fixture.pod.readyz()?;
         ensure!(status == 200, "it has what it needs to serve, and is not ready: {text}");
         Ok(text.contains(message) && text.lines().count() == 2)
@@ -125,7 +125,7 @@ fn recovers_from_revoked_rbac(fixture: &Fixture) -> Result<()> {
     ensure!(world.contains("Secret/shop/first") && !world.contains(&hidden), "what was known stays: {world:?}");
     fixture.plane.apply(CONTROLLER_RBAC)?;
     let time = fixture.until_known(TRIED_AGAIN, &hidden, true)?;
-    fixture.pod.until(TIMEOUT, "it is well again", || Ok(fixture.pod.is_healthy()))?;
+    fixture.pod.until(TIMEOUT, "the controller is healthy again", || Ok(fixture.pod.is_healthy()))?;
     fixture.log_step(&format!("allowed again: known after {:.1} s", time.as_secs_f64()));
     Ok(())
 }
@@ -135,20 +135,23 @@ fn definitions_come_and_go(fixture: &Fixture, defined: Instant) -> Result<()> {
     let (gateway, route) = (fixture.put("Gateway", "late")?, fixture.put("HTTPRoute", "late")?);
     fixture.until_known(DISCOVERY_TIMEOUT, &gateway, true)?;
     fixture.until_known(DISCOVERY_TIMEOUT, &route, true)?;
-    fixture.log_step(&format!("kinds defined {:.0} s ago are followed", defined.elapsed().as_secs_f64()));
+    fixture.log_step(&format!("kinds defined {:.0} s ago are watched", defined.elapsed().as_secs_f64()));
     fixture.plane.kubectl(&["delete", "customresourcedefinition", "httproutes.gateway.networking.k8s.io"])?;
     fixture.until_known(TIMEOUT, &route, false)?;
-    fixture.pod.until(TIMEOUT, "it is told that the kind is absent", || {
+    fixture.pod.until(TIMEOUT, "the kind is reported as absent", || {
         let absent = "kind=\"HTTPRoute\",state=\"absent\"";
         Ok(fixture.pod.metric("scalws_controller_watches", absent)? == 1.0)
     })?;
     let log = fixture.pod.log();
     let absent = |line: &str| line.contains("does not serve this kind") && line.contains("\"HTTPRoute\"");
-    ensure!(log.lines().filter(|line| absent(line)).count() >= 2, "before it came and after it went\n{log}");
+    ensure!(
+        log.lines().filter(|line| absent(line)).count() >= 2,
+        "expected a log line before and after the CRD existed\n{log}"
+    );
     // Other watches can fail briefly while the API server rebuilds its handlers.
-    fixture.pod.until(TIMEOUT, "the other kinds are followed", || Ok(fixture.pod.is_healthy()))?;
-    ensure!(fixture.pod.objects()?.contains(&gateway), "a definition went, and took an object of another kind with it");
-    fixture.log_step("a definition went, and its objects with it");
+    fixture.pod.until(TIMEOUT, "the other kinds are watched", || Ok(fixture.pod.is_healthy()))?;
+    ensure!(fixture.pod.objects()?.contains(&gateway), "deleting a CRD removed an object of another kind");
+    fixture.log_step("deleting a CRD removed its objects");
     Ok(())
 }
 
@@ -163,33 +166,33 @@ fn api_server_goes_away_and_comes_back(fixture: &Fixture) -> Result<()> {
     fixture.relay.set(RelayMode::Open);
     let gone = Instant::now();
     let waiting = || fixture.pod.metric("scalws_controller_watches", "state=\"waiting\"");
-    fixture.pod.until(TIMEOUT, "it is told that nothing is followed", || {
+    fixture.pod.until(TIMEOUT, "/readyz reports the failed watches", || {
         let (status, text) = fixture.pod.readyz()?;
         ensure!(status == 200, "it is not ready without an API server: {text}");
         Ok(text.contains("Ingress is not watched; using cached objects: ") && waiting()? >= 8.0)
     })?;
     // sleep: the duration of the outage.
     std::thread::sleep(AWAY.saturating_sub(gone.elapsed()));
-    ensure!(fixture.pod.objects()? == before, "the world changed although there was nobody to say so");
+    ensure!(fixture.pod.objects()? == before, "the cluster state changed during the outage");
     let silence = fixture.pod.metric("scalws_controller_watch_silence_seconds", "kind=\"Ingress\"")?;
     let lines = fixture.pod.log().lines().filter(|line| line.contains("\"ERROR\"")).count();
-    ensure!(lines == 0, "{lines} lines of errors although everything is said once\n{}", fixture.pod.log());
+    ensure!(lines == 0, "{lines} unexpected error lines\n{}", fixture.pod.log());
     ensure!(silence >= AWAY.as_secs_f64() / 2.0, "silent for {silence} s");
     fixture.plane.start_again(Component::ApiServer)?;
     fixture.plane.wait_ready()?;
     let meanwhile = fixture.put("ConfigMap", "meanwhile")?;
-    let time = fixture.pod.until(BACK, "everything is followed again", || {
+    let time = fixture.pod.until(BACK, "all watches recover", || {
         Ok(fixture.pod.readyz().is_ok_and(|(status, text)| status == 200 && !text.contains("is not watched")))
     })?;
     fixture.until_known(BACK, &meanwhile, true)?;
     fixture.log_step(&format!(
-        "away for {:.0} s, all followed {:.1} s after the return",
+        "down for {:.0} s; all watches recovered after {:.1} s",
         AWAY.as_secs_f64(),
         time.as_secs_f64()
     ));
     let time = fixture.until_known(SHOWN_TWICE, &format!("Gateway/{NAMESPACE}/late"), false)?;
-    fixture.pod.until(TIMEOUT, "it is well again", || Ok(fixture.pod.is_healthy()))?;
-    fixture.log_step(&format!("the last Gateway, which went unseen, was gone {:.1} s later", time.as_secs_f64()));
+    fixture.pod.until(TIMEOUT, "the controller is healthy again", || Ok(fixture.pod.is_healthy()))?;
+    fixture.log_step(&format!("the missed Gateway deletion was applied {:.1} s later", time.as_secs_f64()));
     let after: Vec<_> = before.difference(&fixture.pod.objects()?).cloned().collect();
     ensure!(after == [format!("Gateway/{NAMESPACE}/late")], "nothing else went: {after:?}");
     Ok(())
@@ -202,20 +205,20 @@ fn uses_the_rotated_token(fixture: &Fixture, replaced: Instant, first: &str) -> 
     std::thread::sleep(wait);
     fixture.plane.kubectl(&["delete", "secret", "first", "--namespace", "scalws"])?;
     let token = format!("--token={first}");
-    let nobody = ["--kubeconfig=/dev/null", "--server=https://127.0.0.1:6443", "--insecure-skip-tls-verify", &token];
+    let anonymous = ["--kubeconfig=/dev/null", "--server=https://127.0.0.1:6443", "--insecure-skip-tls-verify", &token];
     let mut last = String::new();
     let refused = fixture.pod.until(TOKEN_ENDS, "the first token is refused", || {
-        let asked = fixture.plane.kubectl(&[&nobody[..], &["get", "ingresses", "--all-namespaces"]].concat());
+        let asked = fixture.plane.kubectl(&[&anonymous[..], &["get", "ingresses", "--all-namespaces"]].concat());
         last = asked.unwrap_or_else(|error| format!("{error:#}"));
         // kubectl's message depends on its discovery cache.
         Ok(["Unauthorized", "asked for the client to provide credentials"].iter().any(|word| last.contains(word)))
     });
-    let time = refused.with_context(|| format!("the last answer was {last:?}"))?;
+    let time = refused.with_context(|| format!("the last response was {last:?}"))?;
     fixture.log_step(&format!("the first token is refused after {:.1} s", time.as_secs_f64()));
     fixture.cut();
     let after = fixture.put("Service", "after")?;
     fixture.until_known(TIMEOUT, &after, true)?;
-    fixture.pod.until(TIMEOUT, "everything is followed", || Ok(fixture.pod.is_healthy()))?;
+    fixture.pod.until(TIMEOUT, "all kinds are watched", || Ok(fixture.pod.is_healthy()))?;
     ensure!(!fixture.pod.log().contains("HTTP 401"), "{}", fixture.pod.log());
     fixture.log_step("the first token is refused, and the controller has the second");
     Ok(())

@@ -70,7 +70,7 @@ impl Watcher {
     /// Waits until the watches have caught up with the API server.
     fn catch_up(&mut self) -> Result<()> {
         let ticket = self.cluster.request_sync(None);
-        self.until("everything that the API server has has come", |watcher| watcher.cluster.synced_ticket() >= ticket)
+        self.until("the watches catch up", |watcher| watcher.cluster.synced_ticket() >= ticket)
     }
 
     /// Returns the number of watch restarts, optionally for one reason.
@@ -153,19 +153,19 @@ fn differences(cached: &Objects, actual: &Objects) -> Vec<String> {
     let names = actual.keys().chain(cached.keys().filter(|name| !actual.contains_key(*name)));
     let differ = names.filter(|name| cached.get(*name) != actual.get(*name));
     differ
-        .map(|name| format!("{name}: held {:?}, the API server has {:?}", cached.get(name), actual.get(name)))
+        .map(|name| format!("{name}: cached {:?}, the API server has {:?}", cached.get(name), actual.get(name)))
         .collect()
 }
 
 #[test]
 fn changes_during_a_broken_watch_are_never_missed() -> Result<()> {
-    let what = "changes behind cut watches of a real API server";
+    let what = "changes during broken watches";
     let Some(plane) = ControlPlane::start(what, &Settings::default())? else { return Ok(()) };
     let runtime = plane.enter()?;
-    let folder = tempfile::tempdir()?;
+    let dir = tempfile::tempdir()?;
     let text = std::fs::read_to_string(plane.kubeconfig())?.replace("192.0.2.10:6443", API_RELAY);
     ensure!(text.contains(API_RELAY), "the kubeconfig names another server: {text}");
-    let relayed = folder.path().join("kubeconfig");
+    let relayed = dir.path().join("kubeconfig");
     std::fs::write(&relayed, text)?;
     let connections =
         |kubeconfig| runtime.block_on(ApiServer { kubeconfig: Some(kubeconfig), context: None }.connections());
@@ -214,11 +214,10 @@ fn changes_during_a_broken_watch_are_never_missed() -> Result<()> {
         }
     }
     let (restarts, expired) = (watcher.restarts(None) - before, watcher.restarts(Some("expired")));
-    ensure!(restarts > rounds, "watches ended only {restarts} times, so this shows little");
-    ensure!(expired > 0, "no watch had to begin anew, so this shows less than it could");
+    ensure!(restarts > rounds, "the faults caused only {restarts} watch restarts");
+    ensure!(expired > 0, "no watch expired, so relisting was not tested");
     eprintln!(
-        "{number} changes behind {rounds} faults in {:.0} s, {restarts} watches ended, {expired} had to list anew, none lost; seen \
-         within {} ms after the heal",
+        "{number} changes, {rounds} faults in {:.0} s, {restarts} restarts, {expired} relists; observed within {} ms",
         began.elapsed().as_secs_f64(),
         longest.as_millis()
     );

@@ -17,7 +17,7 @@ const WHOLE: Duration = Duration::from_secs(20);
 #[test]
 fn a_partition_is_detected_and_agents_catch_up() -> Result<()> {
     let Some(network) = Network::new(true) else {
-        not_run("a cut link", "no network namespace can be made; it needs root and iproute2");
+        not_run("a network partition", "no network namespace can be made; it needs root and iproute2");
         return Ok(());
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -32,15 +32,15 @@ fn a_partition_is_detected_and_agents_catch_up() -> Result<()> {
     network.ip(&["link", "set", "lo", "down"])?;
     let cut = Instant::now();
     shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", "web", 80))?;
-    until(NOTICED, "the controller notices that the link is cut", || Ok(connected()? == 0))?;
+    until(NOTICED, "the controller detects the partition", || Ok(connected()? == 0))?;
     let noticed = cut.elapsed();
-    ensure!(up.wait_output("200ms")?.status.code() == Some(1), "a change is live over a cut link");
+    ensure!(up.wait_output("200ms")?.status.code() == Some(1), "a change was reported as live during the partition");
 
     network.ip(&["link", "set", "lo", "up"])?;
     let whole = Instant::now();
     until(WHOLE, "both agents are connected again", || Ok(connected()? == 2))?;
     up.wait()?;
     eprintln!("cut: noticed after {noticed:?}; whole: everything live after {:?}", whole.elapsed());
-    ensure!(up.children() == children, "a process was started again\n{}", up.logs());
+    ensure!(up.children() == children, "a process restarted\n{}", up.logs());
     up.stop()
 }

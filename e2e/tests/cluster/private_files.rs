@@ -69,7 +69,7 @@ fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Res
     let ours = rustix::process::geteuid().as_raw();
     let credentials = ["ca/ca.key", "ca/replica-0.token", "ca/replica-1.token"].map(|name| runtime.join(name));
     for file in key_files(&runtime)?.into_iter().chain(credentials) {
-        for (path, mode) in [(&*file, 0o600), (file.parent().context("no folder")?, 0o700)] {
+        for (path, mode) in [(&*file, 0o600), (file.parent().context("no parent directory")?, 0o700)] {
             let data = fs::metadata(path)?;
             ensure!(data.mode() & 0o7777 == mode && data.uid() == ours, "{}: {data:?}", path.display());
             ensure!(is_in_memory(path)?, "{} is on a disk", path.display());
@@ -94,7 +94,7 @@ fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Res
     // Only the agents can clean up after a killed supervisor.
     let now = Instant::now();
     up.signal(Signal::KILL)?;
-    let left = || ["r0/keys", "r1/keys"].iter().any(|folder| runtime.join(folder).exists());
+    let left = || ["r0/keys", "r1/keys"].iter().any(|dir| runtime.join(dir).exists());
     until(GONE, "no TLS key outlives a supervisor that was killed", || Ok(!left()))?;
     eprintln!("the supervisor is killed: {:?}", now.elapsed());
     up.ended(STOP)?;
@@ -102,7 +102,7 @@ fn keys_are_written_only_to_private_tmpfs_files_and_removed_when_unused() -> Res
     let state = fs::canonicalize(shop.state())?;
     let written = Written::read(trace, &[&runtime, &state], &runtime, &keys)?;
     // Each key at each proxy, that of the shop, and the CA key.
-    ensure!(written.keys >= 9, "{written:?}: the trace does not see what is there");
+    ensure!(written.keys >= 9, "{written:?}: the trace missed key writes");
     eprintln!("{} writes of keys, {} bytes in {} files", written.keys, written.bytes, written.files.len());
     Ok(())
 }
@@ -126,8 +126,8 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
         server.apply(0, json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "scalws"}}))
     })
     .map_err(|failure| anyhow::anyhow!("{failure:?}"))?;
-    let folder = tempfile::tempdir()?;
-    let at = |name: &str| folder.path().join(name).display().to_string();
+    let dir = tempfile::tempdir()?;
+    let at = |name: &str| dir.path().join(name).display().to_string();
     let config = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "c", "users": [{ "name": "u", "user": {} }],
         "clusters": [{ "name": "k", "cluster": { "server": api.url() } }],
@@ -135,7 +135,7 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
     });
     fs::write(at("kubeconfig"), config.to_string())?;
     let mut words = trace.within().into_iter();
-    let mut command = Command::new(words.next().context("no program")?);
+    let mut command = Command::new(words.next().context("empty command line")?);
     command.args(words).arg(program("scalws-controller")?);
     command.args(["--source", "cluster", "--kubeconfig", &at("kubeconfig"), "--ca-secret", "scalws/ca"]);
     command.args(["--state", &at("state"), "--socket", &at("c.sock"), "--listen", "127.0.0.1", "--enroll-port", "0"]);
@@ -144,8 +144,8 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
         .stdin(Stdio::null())
         .stderr(fs::File::create(at("log"))?);
     let mut controller = ChildGuard::spawn(&mut command)?;
-    let (socket, runtime) = (folder.path().join("c.sock"), tokio::runtime::Handle::current());
-    let all = until(TIMEOUT, "the controller says what it serves, and has an authority", || {
+    let (socket, runtime) = (dir.path().join("c.sock"), tokio::runtime::Handle::current());
+    let all = until(TIMEOUT, "the controller serves the Ingress and has created a CA", || {
         let status = tokio::task::block_in_place(|| runtime.block_on(unix_get(&socket, "/v1/status")));
         let served = status.is_ok_and(|reply| String::from_utf8_lossy(&reply.body).contains("Ingress/shop/private"));
         Ok(served && api.with(|server| server.object("secrets", "scalws", "ca").is_some()))
@@ -153,8 +153,8 @@ async fn a_controller_in_a_cluster_writes_no_key_to_any_file() -> Result<()> {
     send(i32::try_from(controller.0.id())?, Signal::TERM)?;
     controller.wait(TIMEOUT)?;
     all.with_context(|| fs::read_to_string(at("log")).unwrap_or_default())?;
-    let folder = fs::canonicalize(folder.path())?;
-    let written = Written::read(trace, &[&folder], Path::new("/nonexistent"), &[key_in(&secret)?])?;
+    let dir = fs::canonicalize(dir.path())?;
+    let written = Written::read(trace, &[&dir], Path::new("/nonexistent"), &[key_in(&secret)?])?;
     ensure!(written.bytes > 0 && written.keys == 0, "{written:?}");
     eprintln!("{written:?}");
     Ok(())
@@ -175,7 +175,7 @@ impl Written {
         let mut written = Written::default();
         for (path, act) in trace.end()? {
             let may_hold_keys = path == private.join("ca/ca.key")
-                || path.starts_with(private) && path.parent().is_some_and(|folder| folder.ends_with("keys"));
+                || path.starts_with(private) && path.parent().is_some_and(|dir| dir.ends_with("keys"));
             match act {
                 Act::Open(mode) => {
                     let is_known = known.iter().any(|known| path.starts_with(known)) || path == Path::new("/dev/null");

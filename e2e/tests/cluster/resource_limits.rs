@@ -76,14 +76,14 @@ async fn a_full_volume_keeps_serving_and_recovers() -> Result<()> {
         .write("shop/late-ingress.yaml", &ingress_tls("shop", "late", "late.example.com", "web", 80, "late"))?;
     let waited = fixture.up.wait_output("1500ms")?;
     let text = e2e::process::stderr(&waited);
-    ensure!(waited.status.code() == Some(1), "wait says that it is live on a full volume: {}", waited.status);
-    ensure!(text.contains("replica-0"), "wait does not name who lags: {text}");
+    ensure!(waited.status.code() == Some(1), "wait did not fail on a full volume: {}", waited.status);
+    ensure!(text.contains("replica-0"), "wait does not name the lagging proxy: {text}");
     let refusing = fixture.controller_metric("scalws_controller_agents", "state=\"refused\"").await?;
     ensure!(refusing == 1.0, "{refusing} agents are counted as refusing\n{}", fixture.up.logs());
     ensure!(fixture.up.logs().contains("the volume cannot be written"), "{}", fixture.up.logs());
     fixture.wait_responses(200)?;
 
-    fixture.traffic.set_phase("there is room again");
+    fixture.traffic.set_phase("the volume has free space");
     drop(file);
     fs::remove_file(&filler)?;
     fixture.up.wait()?;
@@ -109,9 +109,7 @@ async fn a_state_directory_that_cannot_be_written_stops_no_change_and_no_request
         let service = get(fixture.up.file().http, "new.example.com", "/").await?.echo("service");
         assert_eq!(service, "shop/web", "a change is live without a state directory");
     }
-    until(TIMEOUT, "it is said that the state cannot be written", || {
-        Ok(fixture.up.logs().contains("Read-only file system"))
-    })?;
+    until(TIMEOUT, "the write failure is logged", || Ok(fixture.up.logs().contains("Read-only file system")))?;
     let failures = fixture.controller_metric("scalws_controller_state_write_failures_total", "").await?;
     ensure!(failures >= 1.0, "no metric counts that the state cannot be written");
     // A new controller serves no agent until it can persist its epoch. The proxies keep serving.
@@ -137,11 +135,13 @@ async fn a_proxy_recovers_from_file_descriptor_exhaustion() -> Result<()> {
     fixture.traffic.set_phase("scalwsd has no descriptors left");
     allow_more(&proxy, Some(6))?;
     let port = fixture.up.file().http;
-    let agent_group = (0..40).map(|_| Ok(TcpStream::connect(("127.0.0.1", port))?)).collect::<Result<Vec<_>>>()?;
+    let connections = (0..40).map(|_| Ok(TcpStream::connect(("127.0.0.1", port))?)).collect::<Result<Vec<_>>>()?;
     // The admin API cannot accept connections either, so check the log.
-    until(TIMEOUT, "it is said", || Ok(fixture.up.logs().contains("connections cannot be accepted now")))?;
-    fixture.traffic.set_phase("the crowd is gone");
-    drop(agent_group);
+    until(TIMEOUT, "the accept failure is logged", || {
+        Ok(fixture.up.logs().contains("connections cannot be accepted now"))
+    })?;
+    fixture.traffic.set_phase("the extra connections are closed");
+    drop(connections);
     // Closing the connections frees descriptors under the same limit.
     fixture.wait_responses(100)?;
     fixture.traffic.set_phase("the limit is lifted");
@@ -184,8 +184,8 @@ async fn a_controller_or_agent_without_descriptors_changes_nothing_and_catches_u
         for _ in 0..4 {
             last = get(fixture.up.file().http, &host, "/").await?.status;
         }
-        ensure!(last.is_redirection(), "{host} answers {last} after {program} caught up\n{}", fixture.up.logs());
-        ensure!(fixture.up.find(program, argument)? == process, "{program} was started again");
+        ensure!(last.is_redirection(), "{host} returns {last} after {program} caught up\n{}", fixture.up.logs());
+        ensure!(fixture.up.find(program, argument)? == process, "{program} restarted");
         fixture.wait_responses(50)?;
     }
     fixture.end()?.ensure_undisturbed()

@@ -38,7 +38,7 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
     let programs = link.behind("replica-0")?;
     let shop = Shop::copy()?;
     let began = Instant::now();
-    let up = shop.up(&Options { programs: programs.folder(), ..Options::default() })?;
+    let up = shop.up(&Options { programs: programs.dir(), ..Options::default() })?;
     let first = began.elapsed();
     let fixture = ShopFixture::over(shop, up, |_, _| Vec::new())?;
 
@@ -60,9 +60,9 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
         members.push(began.elapsed());
         for _ in 0..8 {
             let answer = runtime.block_on(get(fixture.up.file().http, &host, "/"))?;
-            ensure!(answer.status == StatusCode::OK, "{host} is said to be live and answers {answer:?}");
+            ensure!(answer.status == StatusCode::OK, "{host} is reported as live but returns {answer:?}");
             let pod = answer.echo("pod");
-            ensure!(ready == "{ready: true}" || pod == "web-b", "{pod} was taken away and got a request");
+            ensure!(ready == "{ready: true}" || pod == "web-b", "{pod} received a request after its removal");
         }
     }
     for (replica, what) in [(0, "the agent behind the link"), (1, "the agent before it")] {
@@ -78,7 +78,7 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
     }
     let worst = |times: &[Duration]| times.iter().max().copied().unwrap_or_default();
     let packets = link.packets();
-    let report = fixture.end().context("the end")?;
+    let report = fixture.end().context("shutdown")?;
     eprintln!(
         "a link with 200 ms and 5 % of loss: all live {first:?} after the start; {turns} hosts, each live within {:?}; {turns} members, \
          each within {:?}; {packets:?}",
@@ -118,13 +118,13 @@ struct Change {
 #[test]
 fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     let fast = Conditions { delay: Duration::from_millis(5), ..Conditions::default() };
-    let Some(link) = Link::new(fast, SEED, "members while 20 MB of configuration are under way")? else {
+    let Some(link) = Link::new(fast, SEED, "member updates during a 20 MB transfer")? else {
         return Ok(());
     };
     link.near().enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let programs = link.behind("replica-0")?;
-    let options = Options { replicas: 1, programs: programs.folder(), ..Options::default() };
+    let options = Options { replicas: 1, programs: programs.dir(), ..Options::default() };
     let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     fixture.shop.write("shop/web-ingress.yaml", &ingress("shop", "web-only", "web.example.com", "web", 80))?;
     fixture.up.wait()?;
@@ -142,7 +142,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     }
     let before = sent(configuration)?;
     link.set(Conditions { bytes_per_second: Some(NARROW), ..fast });
-    fixture.traffic.set_phase("20 MB are under way");
+    fixture.traffic.set_phase("a 20 MB transfer");
     std::fs::rename(outside, inside)?;
     until(TIMEOUT, "a large transfer begins", || Ok(sent(configuration)? > before + 1e6))?;
     let began = Instant::now();
@@ -172,10 +172,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
         let acknowledged = made.elapsed();
         for _ in 0..4 {
             let answer = runtime.block_on(get(port, "web.example.com", "/"))?;
-            ensure!(
-                answer.echo("pod") != gone,
-                "{gone} was taken away, and that is acknowledged, and it got a request"
-            );
+            ensure!(answer.echo("pod") != gone, "{gone} received a request after its removal was acknowledged");
         }
         let served = made.elapsed();
         // Check this last, to prove that the requests above ran during the transfer.
@@ -189,7 +186,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     fixture.up.wait()?;
     let carried = sent(configuration)? - before;
     let answer = runtime.block_on(get(port, &format!("large-{}.example.com", LARGE.0 - 1), "/"))?;
-    ensure!(answer.status == StatusCode::OK, "what was under way is live: {answer:?}");
+    ensure!(answer.status == StatusCode::OK, "the large configuration is not served: {answer:?}");
     let worst = |of: fn(&Change) -> Duration| changes.iter().map(of).max().unwrap_or_default();
     eprintln!(
         "{bytes} bytes of manifests, {carried} bytes of configuration in {under_way:?} over a link of {NARROW} bytes a second; meanwhile \
@@ -202,12 +199,8 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
     let once = count_log_lines(&fixture.up, 0, "a controller serves this agent");
     ensure!(once == 1, "the agent was served {once} times\n{}", fixture.up.logs());
     let report = fixture.end()?;
-    ensure!(carried > 19e6, "only {carried} bytes of configuration went out");
-    ensure!(
-        changes.len() >= 5,
-        "only {} changes of members were served while the configuration was under way",
-        changes.len()
-    );
+    ensure!(carried > 19e6, "only {carried} bytes of configuration were sent");
+    ensure!(changes.len() >= 5, "only {} member updates were served during the transfer", changes.len());
     report.ensure_undisturbed()
 }
 
@@ -219,7 +212,7 @@ fn a_configuration_that_takes_long_over_a_lossy_link_is_live_in_the_end_and_sent
     link.near().enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let programs = link.behind("replica-0")?;
-    let options = Options { replicas: 1, programs: programs.folder(), ..Options::default() };
+    let options = Options { replicas: 1, programs: programs.dir(), ..Options::default() };
     let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     let sent =
         || runtime.block_on(fixture.controller_metric("scalws_controller_sent_bytes_total", "lane=\"configuration\""));

@@ -126,7 +126,7 @@ struct Fixture {
     proxies: Vec<Proxy>,
     controllers: Vec<Pod>,
     plane: ControlPlane,
-    folder: TempDir,
+    dir: TempDir,
     runtime: Runtime,
 }
 
@@ -170,12 +170,12 @@ impl Fixture {
         for fleet in &FLEETS {
             let token = fleet.pod(&self.plane)?;
             self.secrets.add(&format!("the token of {}", fleet.class), signature(&token)?);
-            let folder = self.folder.path().join(fleet.class);
-            fs::create_dir(&folder)?;
-            let ca_bundle = folder.join("ca.crt");
+            let dir = self.dir.path().join(fleet.class);
+            fs::create_dir(&dir)?;
+            let ca_bundle = dir.join("ca.crt");
             fs::write(&ca_bundle, fleet.ca_bundle(&self.plane)?)?;
             let controllers = CONTROLLERS.map(str::to_owned);
-            let proxy = Proxy::start_logging(&folder, &controllers, [9443, 9444], &ca_bundle, &token, Some(LOG))?;
+            let proxy = Proxy::start_logging(&dir, &controllers, [9443, 9444], &ca_bundle, &token, Some(LOG))?;
             self.proxies.push(proxy);
         }
         Ok(())
@@ -211,7 +211,7 @@ impl Fixture {
         for name in ["ca.key", "next.key"] {
             if let Some(key) = secret["data"][name].as_str() {
                 let pem = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, key)?;
-                self.secrets.add_key(&format!("{name} of the authority {when}"), &String::from_utf8(pem)?)?;
+                self.secrets.add_key(&format!("{name} of the CA {when}"), &String::from_utf8(pem)?)?;
             }
         }
         Ok(())
@@ -265,10 +265,10 @@ fn start(what: &str) -> Result<Option<Fixture>> {
     apply(&plane, "proxies", SECOND)?;
     let mut secrets = Secrets::default();
     secrets.add("the password", PASSWORD);
-    secrets.add_key("the first key of the authority", key)?;
-    let folder = tempfile::tempdir()?;
+    secrets.add_key("the first CA key", key)?;
+    let dir = tempfile::tempdir()?;
     let ca = minted.certificate_pem;
-    Ok(Some(Fixture { secrets, ca, proxies: Vec::new(), controllers: Vec::new(), plane, folder, runtime }))
+    Ok(Some(Fixture { secrets, ca, proxies: Vec::new(), controllers: Vec::new(), plane, dir, runtime }))
 }
 
 /// Checks that the leader writes the ConfigMap in each fleet's namespace, and reports conflicts and denials.
@@ -279,12 +279,12 @@ fn ca_bundle_is_published_to_each_fleet(fixture: &Fixture) -> Result<()> {
         let condition = condition(plane, namespace)?;
         Ok(condition.starts_with(status) && condition.contains(why))
     };
-    fixture.until("a ConfigMap of somebody else is left alone", || says("proxies", "False", "delete it"))?;
+    fixture.until("a foreign ConfigMap is reported", || says("proxies", "False", "delete it"))?;
     ensure!(second.ca_bundle(plane)? == "mine", "it was overwritten");
     plane.kubectl(&["delete", "configmap", "scalws-ca-bundle", "--namespace", "proxies"])?;
-    fixture.until("it is made anew", || says("proxies", "True", ""))?;
-    fixture.until("both say the same", || Ok(first.ca_bundle(plane)? == second.ca_bundle(plane)?))?;
-    fixture.until("what may not be written is said", || says("tenant", "False", "controller.enabled=false"))
+    fixture.until("the ConfigMap is recreated", || says("proxies", "True", ""))?;
+    fixture.until("both bundles match", || Ok(first.ca_bundle(plane)? == second.ca_bundle(plane)?))?;
+    fixture.until("the forbidden write is reported", || says("tenant", "False", "controller.enabled=false"))
 }
 
 /// Checks that a failure is logged once and that the bundle is written only for its three changes.
@@ -294,13 +294,13 @@ fn is_logged_and_written_once(leader: &Pod) -> Result<()> {
         |message: &str, place: &str| log.lines().filter(|line| line.contains(message) && line.contains(place)).count();
     let printed = lines("failed to publish the CA bundle", "tenant/scalws-ca-bundle");
     let written = lines("published the CA bundle", "proxies/scalws-ca-bundle");
-    ensure!(printed == 1 && written <= 3, "said {printed} times, written {written} times\n{}", last(&log));
+    ensure!(printed == 1 && written <= 3, "logged {printed} times, written {written} times\n{}", last(&log));
     Ok(())
 }
 
 /// Collects all observable output.
 fn outputs(fixture: &Fixture) -> Result<Vec<Artifact>> {
-    let mut seen = files(fixture.folder.path())?;
+    let mut seen = files(fixture.dir.path())?;
     let ask = |socket: PathBuf, calls: &[&str]| fixture.runtime.block_on(views(&socket, calls));
     for controller in &fixture.controllers {
         seen.extend(of_controller(controller)?);
@@ -365,7 +365,7 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
         FLEETS[0].give(&fixture.plane, certificate, key)?;
         fixture.until("the Secret is refused", || fixture.is_refused())?;
         FLEETS[0].give(&fixture.plane, &second[0].certificate, &second[0].key)?;
-        fixture.until("it is taken", || Ok(!fixture.is_refused()?))?;
+        fixture.until("the Secret is accepted", || Ok(!fixture.is_refused()?))?;
     }
 
     // The leader dies, and the other one serves both.
@@ -376,7 +376,7 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
     fixture.rotate("third")?;
 
     // After the rotation, both namespaces have only the new CA.
-    fixture.until("the next authority is alone", || {
+    fixture.until("only the new CA remains", || {
         let ca_bundle = FLEETS[1].ca_bundle(&fixture.plane)?;
         Ok(ca_bundle == FLEETS[0].ca_bundle(&fixture.plane)?
             && !ca_bundle.contains(fixture.ca.trim())
@@ -404,7 +404,7 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
     let says_little =
         |(place, bytes): &&Artifact| place.ends_with("log") && !String::from_utf8_lossy(bytes).contains("TRACE");
     let quiet = seen.iter().find(says_little);
-    ensure!(quiet.is_none(), "not all that can be said is in {:?}", quiet.map(|(place, _)| place));
+    ensure!(quiet.is_none(), "trace logging is off in {:?}", quiet.map(|(place, _)| place));
     let bytes = search.none_in(&seen)?;
     eprintln!("{bytes} bytes of {} outputs, no secret in them", seen.len());
     Ok(())

@@ -287,7 +287,7 @@ fn record(into: &Path) -> Result<()> {
             server.step(now, server_session::Input::Tick, &mut fleet);
         }
     }
-    ensure!(agent.volume.stored.tree.root() == fleet.root(), "the story does not end");
+    ensure!(agent.volume.stored.tree.root() == fleet.root(), "the scenario did not converge");
     fs::create_dir_all(into)?;
     let text = lines.iter().map(|line| Ok(serde_json::to_string(line)? + "\n")).collect::<Result<String>>()?;
     fs::write(into.join("conversation.jsonl"), text)?;
@@ -335,7 +335,7 @@ fn replay_to_controller(release: &Path) -> Result<(FinalState, bool)> {
                         Event::MembersCurrent { member_version } => current = member_version,
                         Event::Closed(close) => bail!("the controller closes the stream after {message:?}: {close:?}"),
                         other @ (Event::Refused { .. } | Event::MembersRefused { .. } | Event::Overdue { .. }) => {
-                            bail!("{message:?} is taken for {other:?}")
+                            bail!("{message:?} was interpreted as {other:?}")
                         }
                         _ => {}
                     }
@@ -398,8 +398,8 @@ fn record_volume(into: &Path) -> Result<()> {
 
 /// Loads a release's volume with this build's `scalwsd` and agent.
 fn volume_state(release: &Path) -> Result<VolumeState> {
-    let folder = tempfile::tempdir_in("/dev/shm")?;
-    let (volume, admin) = (folder.path().join("volume"), folder.path().join("admin.sock"));
+    let dir = tempfile::tempdir_in("/dev/shm")?;
+    let (volume, admin) = (dir.path().join("volume"), dir.path().join("admin.sock"));
     copy(&release.join("volume"), &volume)?;
     let mut command = Command::new(program("scalwsd")?);
     command.arg("run").arg("--volume").arg(&volume).arg("--admin").arg(&admin).arg("--allow-loopback");
@@ -410,7 +410,7 @@ fn volume_state(release: &Path) -> Result<VolumeState> {
         ensure!(reply.status.is_success(), "{path}: {reply:?}");
         Ok(serde_json::from_slice(&reply.body)?)
     };
-    until(TIMEOUT, "scalwsd answers", || Ok(ask("/v1/config").is_ok()))?;
+    until(TIMEOUT, "scalwsd responds", || Ok(ask("/v1/config").is_ok()))?;
     let (config, upstreams) = (ask("/v1/config")?, ask("/v1/upstreams")?);
     let mut sets = BTreeMap::new();
     for set in upstreams["sets"].as_array().into_iter().flatten() {
@@ -427,11 +427,7 @@ fn volume_state(release: &Path) -> Result<VolumeState> {
     let (mut core, _) = agent::core::AgentCore::open(image, "boot");
     let facts = core.facts();
     let (version, root) = facts.applied.context("today's agent finds nothing that was accepted")?;
-    ensure!(
-        root == facts.root,
-        "today's agent misses something, such as a key: {root} was accepted, {} is held",
-        facts.root
-    );
+    ensure!(root == facts.root, "the agent is missing data, such as a key: accepted {root}, found {}", facts.root);
     let state = VolumeState {
         version: version.to_string(),
         root: text(&config["root"]),
@@ -469,7 +465,7 @@ fn messages_of_earlier_releases_are_still_understood() -> Result<()> {
         let name = release.display();
         let wanted = final_state(&release)?;
         let got = replay_to_agent(&release).with_context(|| format!("{name}: today's agent. {WHAT_TO_DO}"))?;
-        ensure!(got == wanted, "{name}: today's agent comes to {got:?}, not to {wanted:?}. {WHAT_TO_DO}");
+        ensure!(got == wanted, "{name}: the agent reached {got:?}, expected {wanted:?}. {WHAT_TO_DO}");
         let (got, current) =
             replay_to_controller(&release).with_context(|| format!("{name}: today's controller. {WHAT_TO_DO}"))?;
         ensure!(got == wanted, "{name}: today's controller believes {got:?}, not {wanted:?}. {WHAT_TO_DO}");
@@ -513,6 +509,6 @@ fn fields_that_a_later_release_adds_are_skipped_in_every_message() -> Result<()>
         }
     }
     eprintln!("{messages} messages with later fields, {hellos} of them Hello");
-    ensure!(messages > 10 && hellos > 0, "only {messages} messages were looked at");
+    ensure!(messages > 10 && hellos > 0, "only {messages} messages were checked");
     Ok(())
 }

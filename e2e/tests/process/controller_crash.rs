@@ -24,7 +24,7 @@ async fn ensure_nothing_resent(fixture: &ShopFixture, after: &str) -> Result<()>
         );
     }
     let session = fixture.controller_metric(SENT, "lane=\"session\"").await?;
-    ensure!(session > 0.0, "after {after} the agents are current without a word, so the count counts nothing");
+    ensure!(session > 0.0, "no session bytes were counted after {after}, so the metric is broken");
     Ok(())
 }
 
@@ -61,14 +61,14 @@ async fn controller_crashes_and_hangs_do_not_affect_traffic() -> Result<()> {
     let change = fixture.controller_metric(SENT, CONFIGURATION).await?;
     eprintln!("one Ingress after the stop: {change} bytes of configuration to two agents; the whole was {first}");
     ensure!(change < first / 2.0, "{change} bytes for one Ingress; the whole configuration was {first}");
-    ensure!(fixture.up.find("scalws-controller", "")? == stopped, "it was started again instead of going on");
+    ensure!(fixture.up.find("scalws-controller", "")? == stopped, "the controller restarted instead of resuming");
 
     // An agent that restarts at the same time must be recognized as current too.
     fixture.traffic.set_phase("kill -9 of the controller and of an agent");
     let agent = fixture.up.kill("scalws-agent", "replica-1")?;
     fixture.up.restart("scalws-controller", "")?;
     fixture.up.wait_restarted(&agent, "replica-1")?;
-    ensure_nothing_resent(&fixture, "the death of both").await?;
+    ensure_nothing_resent(&fixture, "killing both").await?;
 
     fixture.end()?.ensure_undisturbed()
 }

@@ -77,17 +77,17 @@ async fn an_invalid_file_is_reported_and_keeps_its_last_good_objects() -> Result
 async fn special_files_do_not_block_updates() -> Result<()> {
     let shop = Shop::copy()?;
     let up = start(&shop)?;
-    let folder = shop.manifests();
-    fs::write(folder.join("huge.yaml"), format!("# {}\n", "x".repeat(10 << 20)))?;
-    fs::write(folder.join(OsStr::from_bytes(b"na\xffme.yaml")), ingress("shop", "odd", "odd.example.com", "web", 80))?;
-    mknodat(CWD, folder.join("pipe.yaml"), FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)?;
-    symlink(&folder, folder.join("loop"))?;
-    symlink("/dev/zero", folder.join("zero.yaml"))?;
-    symlink("nowhere", folder.join("dangling.yaml"))?;
+    let dir = shop.manifests();
+    fs::write(dir.join("huge.yaml"), format!("# {}\n", "x".repeat(10 << 20)))?;
+    fs::write(dir.join(OsStr::from_bytes(b"na\xffme.yaml")), ingress("shop", "odd", "odd.example.com", "web", 80))?;
+    mknodat(CWD, dir.join("pipe.yaml"), FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)?;
+    symlink(&dir, dir.join("loop"))?;
+    symlink("/dev/zero", dir.join("zero.yaml"))?;
+    symlink("nowhere", dir.join("dangling.yaml"))?;
     let many: String =
         (0..5_000).map(|n| format!("---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: m{n}}}\n")).collect();
-    fs::write(folder.join("many.yaml"), many)?;
-    fs::write(folder.join("kinds.yaml"), "apiVersion: example.io/v1\nkind: Whatever\nmetadata: {name: x}\n")?;
+    fs::write(dir.join("many.yaml"), many)?;
+    fs::write(dir.join("kinds.yaml"), "apiVersion: example.io/v1\nkind: Whatever\nmetadata: {name: x}\n")?;
     ensure_still_serving(&shop, &up, "after.example.com").await?;
     let status = up.status()?.to_string();
     ensure!(status.contains("huge.yaml"), "the file that is too large is not named: {status}");
@@ -143,7 +143,7 @@ async fn a_good_file_that_becomes_something_else_keeps_its_objects() -> Result<(
     drop(socket);
     shop.write("shop/mine.yaml", &good.replace("web", "assets").replace("number: 80", "number: 8080"))?;
     up.wait()?;
-    assert_eq!(get(up.file().http, "mine.example.com", "/").await?.echo("service"), "shop/assets", "mended");
+    assert_eq!(get(up.file().http, "mine.example.com", "/").await?.echo("service"), "shop/assets", "fixed");
     ensure!(up.events("File//shop/mine.yaml").is_err(), "the finding is still there");
     ensure_still_serving(&shop, &up, "after.example.com").await?;
     up.stop()
@@ -158,10 +158,10 @@ async fn paths_longer_than_path_max_do_not_block_updates() -> Result<()> {
     fs::write(deep.join("deep.yaml"), ingress("shop", "deep", "deep.example.com", "web", 80))?;
     // A path longer than PATH_MAX can only be created one component at a time.
     let name = "x".repeat(250);
-    let mut folder = rustix::fs::open(shop.manifests(), OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+    let mut dir = rustix::fs::open(shop.manifests(), OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
     for _ in 0..20 {
-        rustix::fs::mkdirat(&folder, &name, Mode::RWXU)?;
-        folder = rustix::fs::openat(&folder, &name, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+        rustix::fs::mkdirat(&dir, &name, Mode::RWXU)?;
+        dir = rustix::fs::openat(&dir, &name, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
     }
     up.wait()?;
     assert_eq!(get(up.file().http, "deep.example.com", "/").await?.echo("service"), "shop/web");
@@ -179,15 +179,15 @@ async fn a_temporarily_missing_directory_deletes_nothing() -> Result<()> {
     fs::rename(shop.manifests(), &away)?;
     let begin = Instant::now();
     let paused = up.wait_output("60s")?;
-    ensure!(begin.elapsed() < TIMEOUT, "a wait for a held world took {:?}", begin.elapsed());
+    ensure!(begin.elapsed() < TIMEOUT, "wait took {:?} while updates were paused", begin.elapsed());
     let message = stderr(&paused);
     assert_eq!(paused.status.code(), Some(3), "{message}");
     ensure!(message.contains(&format!("scalwsctl confirm --state {}", shop.state().display())), "{message}");
-    ensure!(up.status()?["paused"].is_string(), "the status does not say that the world is held");
+    ensure!(up.status()?["paused"].is_string(), "the status does not report paused updates");
     assert_eq!(get(up.file().http, "assets.example.com", "/").await?.echo("service"), "shop/assets");
     fs::rename(&away, shop.manifests())?;
     up.wait()?;
-    ensure!(up.status()?["paused"].is_null(), "still held");
+    ensure!(up.status()?["paused"].is_null(), "updates are still paused");
     assert_eq!(generation(&up)?, before, "nothing was published meanwhile");
     ensure_still_serving(&shop, &up, "after.example.com").await?;
     up.stop()
@@ -202,13 +202,13 @@ async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> 
     // With no previous objects, an empty directory is not a mass deletion.
     let up = start(&shop)?;
     let is_empty = |up: &Up| anyhow::Ok(up.status()?["objects"].as_array().is_some_and(Vec::is_empty));
-    ensure!(is_empty(&up)?, "an empty folder has objects");
+    ensure!(is_empty(&up)?, "an empty directory has objects");
     fs::rename(full.join("shop"), shop.manifests().join("shop"))?;
     up.wait()?;
     // The echo servers watch the directory separately and can lag behind the proxies.
     let begin = Instant::now();
     while get(up.file().http, "assets.example.com", "/").await?.echo("service") != "shop/assets" {
-        ensure!(begin.elapsed() < TIMEOUT, "what came into the empty folder is not served\n{}", up.logs());
+        ensure!(begin.elapsed() < TIMEOUT, "the added manifests are not served\n{}", up.logs());
     }
     // The restart below needs the object count, which is persisted asynchronously.
     let remembered = || {
@@ -216,7 +216,7 @@ async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> 
         let memory: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
         Ok(memory["objects"].as_u64().is_some_and(|objects| objects > 0))
     };
-    until(TIMEOUT, "it is written down how much is in force", remembered)?;
+    until(TIMEOUT, "the object count is persisted", remembered)?;
 
     // Empty the directory while no controller is watching.
     let controller = up.find("scalws-controller", "")?;
@@ -226,7 +226,7 @@ async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> 
     up.wait_restarted(&controller, "")?;
     let begin = Instant::now();
     let paused = up.wait_output("60s")?;
-    ensure!(begin.elapsed() < TIMEOUT, "a wait for a held world took {:?}", begin.elapsed());
+    ensure!(begin.elapsed() < TIMEOUT, "wait took {:?} while updates were paused", begin.elapsed());
     assert_eq!(paused.status.code(), Some(3), "{}", stderr(&paused));
     // The echo servers stopped with their manifests, but the route remains.
     let reply = get(up.file().http, "assets.example.com", "/").await?;
@@ -234,7 +234,7 @@ async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> 
     let confirmed = scalwsctl(["confirm", "--state", &shop.state().display().to_string()])?;
     ensure!(confirmed.status.success(), "{}", stderr(&confirmed));
     up.wait()?;
-    ensure!(is_empty(&up)?, "an empty folder has objects");
+    ensure!(is_empty(&up)?, "an empty directory has objects");
     assert_eq!(get(up.file().http, "assets.example.com", "/").await?.status, StatusCode::NOT_FOUND);
     up.stop()
 }
@@ -252,7 +252,7 @@ mod serial {
         shop.write("many.yaml", &(0..20_000).map(object).map(|o| o.replace("spec: [\n", "")).collect::<String>())?;
         let begin = Instant::now();
         ensure_still_serving(&shop, &up, "after.example.com").await?;
-        ensure!(begin.elapsed() < Duration::from_secs(10), "a change of somebody else took {:?}", begin.elapsed());
+        ensure!(begin.elapsed() < Duration::from_secs(10), "an unrelated change took {:?}", begin.elapsed());
         let events = up.events("File//flood.yaml")?;
         ensure!(events.len() == 1_001 && events[1_000].contains("49000 more findings"), "{:?}", events.last());
         let length = up.status()?.to_string().len();

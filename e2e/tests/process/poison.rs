@@ -34,7 +34,7 @@ async fn unrelated_change(shop: &Shop, up: &Up, turn: usize) -> Result<Duration>
         // A crash can abort the request. Check the backend, because the example's catch-all also returns 200.
         let answer = get(up.file().http, &host, "/").await.map(|reply| reply.echo("service"));
         right = if matches!(answer.as_deref(), Ok("shop/assets")) { right + 1 } else { 0 };
-        ensure!(start.elapsed() < TIMEOUT, "{host} still answers {answer:?}\n{}", up.logs());
+        ensure!(start.elapsed() < TIMEOUT, "{host} still returns {answer:?}\n{}", up.logs());
     }
     Ok(start.elapsed())
 }
@@ -68,8 +68,7 @@ fn ensure_owner_warned(up: &Up, word: &str) -> Result<()> {
     let events = events_in(&status, "Ingress/shop/poison")?;
     ensure!(
         events.iter().any(|e| e.starts_with("Warning ") && e.contains(word)),
-        "the owner is told nothing of \"{word}\" (are the programs those of `cargo build --workspace --bins`, which \
-         have the feature `poison`?): {events:?}"
+        "no Warning contains {word:?} (is scalwsd built with the `poison` feature?): {events:?}"
     );
     for number in 0..GOOD {
         let events = events_in(&status, &format!("Ingress/shop/good-{number}"))?;
@@ -100,7 +99,7 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
     ensure_owner_warned(&up, word)?;
     ensure_isolated(&up).await?;
     let died = crashes(&up);
-    ensure!(died.iter().all(|died| (most.min(1)..=most).contains(died)), "deaths: {died:?}\n{}", up.logs());
+    ensure!(died.iter().all(|died| (most.min(1)..=most).contains(died)), "crashes: {died:?}\n{}", up.logs());
     let after = median_latency(&shop, &up, 8..13).await?;
     ensure!(after < before * 3 + Duration::from_millis(100), "others take {after:?} now, {before:?} before");
 
@@ -121,10 +120,13 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
         assert_eq!(
             get(up.file().http, "poison.example.com", "/").await?.echo("service"),
             "shop/web",
-            "mending recovers it"
+            "the fixed Ingress is not served"
         );
     }
-    ensure!(up.events("Ingress/shop/poison")?.iter().all(|e| !e.starts_with("Warning ")), "it is mended and blamed");
+    ensure!(
+        up.events("Ingress/shop/poison")?.iter().all(|e| !e.starts_with("Warning ")),
+        "the fixed Ingress still has a Warning"
+    );
     // Only the injected panic is allowed.
     ensure!(service.ends_with("panic") || !up.logs().contains("panicked"), "{}", up.logs());
     up.stop()
@@ -136,7 +138,7 @@ async fn both_answer(up: &Up, host: &str, status: StatusCode) -> Result<()> {
     while right < 6 {
         let answer = get(up.file().http, host, "/").await.map(|reply| reply.status);
         right = if answer.as_ref().is_ok_and(|answer| *answer == status) { right + 1 } else { 0 };
-        ensure!(start.elapsed() < OTHERS, "{host} answers {answer:?} after {OTHERS:?}\n{}", up.logs());
+        ensure!(start.elapsed() < OTHERS, "{host} returns {answer:?} after {OTHERS:?}\n{}", up.logs());
     }
     Ok(())
 }
@@ -160,7 +162,7 @@ async fn a_hanging_resource_is_quarantined_while_members_still_update() -> Resul
     }
     ensure!(crashes(&up) == [0, 0], "it did not hang for as long as it may: {:?}", crashes(&up));
     // The reload and two check processes must each time out first.
-    until(Duration::from_secs(60), "the hanging body is set aside", || {
+    until(Duration::from_secs(60), "the hanging resource is quarantined", || {
         Ok(events_in(&up.status()?, "Ingress/shop/poison")
             .is_ok_and(|events| events.iter().any(|e| e.contains("crashed a proxy"))))
     })?;
@@ -168,7 +170,7 @@ async fn a_hanging_resource_is_quarantined_while_members_still_update() -> Resul
     ensure_owner_warned(&up, "crashed a proxy")?;
     ensure_isolated(&up).await?;
     let died = crashes(&up);
-    ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "deaths: {died:?}\n{}", up.logs());
+    ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "crashes: {died:?}\n{}", up.logs());
     up.stop()
 }
 
@@ -180,7 +182,7 @@ async fn a_crashing_resource_is_quarantined_at_startup() -> Result<()> {
     ensure_owner_warned(&up, "crashed a proxy")?;
     ensure_isolated(&up).await?;
     let died = crashes(&up);
-    ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "deaths: {died:?}\n{}", up.logs());
+    ensure!(died.iter().all(|died| *died <= 2) && died != [0, 0], "crashes: {died:?}\n{}", up.logs());
     up.stop()
 }
 
@@ -300,9 +302,12 @@ mod serial {
             up.wait()?;
             let status = up.status()?;
             for (reference, ..) in MALFORMED {
-                ensure!(events_in(&status, &format!("File//{}", file_of(reference))).is_err(), "{reference} is mended");
+                ensure!(
+                    events_in(&status, &format!("File//{}", file_of(reference))).is_err(),
+                    "{reference} is still reported"
+                );
             }
-            assert_eq!(get(up.file().http, "bad.example.com", "/").await?.echo("service"), "shop/assets", "mended");
+            assert_eq!(get(up.file().http, "bad.example.com", "/").await?.echo("service"), "shop/assets", "fixed");
         }
         ensure!(!up.logs().contains("panicked"), "{}", up.logs());
         up.stop()

@@ -14,11 +14,11 @@ use testkit::{scaled, until};
 /// Asserts that every failed request was in flight during a crash.
 fn explained(report: &Report, crashes: &[Crash]) {
     let rest = report.unexplained(|failed| crashes.iter().any(|crash| crash.explains(failed)));
-    assert!(rest.is_empty(), "failed, and was not under way at a death ({crashes:?}): {rest:#?}");
+    assert!(rest.is_empty(), "requests failed outside a crash ({crashes:?}): {rest:#?}");
     let cut = |crash: &Crash| report.failed.iter().filter(|failed| crash.explains(failed)).count();
     let most = crashes.iter().map(cut).max().unwrap_or_default();
     let cut = report.failed.len();
-    eprintln!("{report}; {} deaths cut {cut} requests that were under way, at most {most} at one", crashes.len());
+    eprintln!("{report}; {} crashes aborted {cut} requests, at most {most} each", crashes.len());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -56,7 +56,7 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
         let answer = get(fixture.up.file().http, "assets.example.com", "/").await?;
         assert_eq!(answer.echo("service"), "shop/assets", "the last accepted state is served without the controller");
         let answer = get(fixture.up.file().http, "web.example.com", "/").await?;
-        assert_eq!(answer.echo("pod"), "web-b", "the member that was not ready got a request after the death");
+        assert_eq!(answer.echo("pod"), "web-b", "an unready member received a request after the crash");
     }
     fixture.wait_responses(200)?;
     for process in &quiet {
@@ -65,7 +65,7 @@ async fn connections_wait_for_a_killed_proxy_and_it_comes_back_without_the_contr
     fixture.up.wait()?;
     let crashes = crashes.stop()?;
     let report = fixture.end()?;
-    ensure!(crashes.len() == killed, "{killed} were killed, {} deaths were seen", crashes.len());
+    ensure!(crashes.len() == killed, "{killed} kills, but {} crashes were observed", crashes.len());
     explained(&report, &crashes);
     Ok(())
 }
@@ -95,22 +95,22 @@ async fn repeated_reload_crashes_leave_other_hosts_served() -> Result<()> {
             assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{host} is claims only, on every proxy");
         }
         let events = fixture.up.events(&format!("Ingress/shop/deadly-{round}"))?;
-        ensure!(events.iter().any(|e| e.contains("crashed a proxy")), "the owner is not told: {events:?}");
+        ensure!(events.iter().any(|e| e.contains("crashed a proxy")), "missing event: {events:?}");
     }
     let crashes = died(&fixture.up.logs());
     let most = usize::try_from(rounds)? * 4;
-    ensure!((1..=most).contains(&crashes), "{crashes} deaths for {rounds} bodies, each may kill each proxy twice");
+    ensure!((1..=most).contains(&crashes), "{crashes} crashes for {rounds} resources; each may crash each proxy twice");
     // A restarted proxy must not load the quarantined resources.
     fixture.traffic.set_phase("kill -9 of scalwsd after that");
     fixture.up.restart("scalwsd", "/r1")?;
     fixture.up.wait()?;
-    until(TIMEOUT, "the restart is said", || Ok(died(&fixture.up.logs()) > crashes)).context("restart")?;
+    until(TIMEOUT, "the restart is logged", || Ok(died(&fixture.up.logs()) > crashes)).context("restart")?;
     fixture.wait_responses(100)?;
     let after = died(&fixture.up.logs());
-    ensure!(after == crashes + 1, "what is known killed again: {crashes} deaths, then {after}");
+    ensure!(after == crashes + 1, "a quarantined resource crashed a proxy: {crashes} crashes, then {after}");
     let seen = seen.stop()?;
     let report = fixture.end()?;
-    ensure!(seen.len() == after, "{after} deaths were said, {} were seen", seen.len());
+    ensure!(seen.len() == after, "{after} crashes were logged, {} observed", seen.len());
     explained(&report, &seen);
     Ok(())
 }

@@ -104,7 +104,7 @@ async fn look(up: &Up) -> Result<Final> {
     for replica in 0..up.file().replicas {
         let volume = up.file().runtime_dir.join(format!("r{replica}"));
         let replay = Replay::of(&fs::read(volume.join("config.jsonl"))?);
-        ensure!(replay.corrupt.is_none() && replay.open.is_none(), "a journal with an open end");
+        ensure!(replay.corrupt.is_none() && replay.open.is_none(), "the journal is corrupt or has an open transaction");
         let body = |(key, stored): (&proxy_api::Key, &proxy_api::Stored)| {
             let secrets = stored.secrets.iter().map(ToString::to_string).collect();
             (key.to_string(), (stored.body.to_vec(), secrets))

@@ -126,8 +126,8 @@ async fn no_key_and_no_password_of_a_secret_shows_anywhere() -> Result<()> {
     up.signal(Signal::TERM)?;
     let (status, message) = up.ended(e2e::process::STOP)?;
     ensure!(status.success(), "{status}");
-    ensure!(message.contains("TRACE"), "nothing was logged at the level of most words");
-    ensure!(!message.contains("panicked"), "a program panicked");
+    ensure!(message.contains("TRACE"), "trace logging is off");
+    ensure!(!message.contains("panicked"), "a process panicked");
     seen.push(("log".to_owned(), message.into_bytes()));
     seen.extend(files(&shop.state())?);
 

@@ -137,15 +137,15 @@ fn a_blocked_log_pipe_stops_neither_updates_nor_restarts() -> Result<()> {
     for program in ["scalwsd", "scalws-agent", "scalws-controller"] {
         let killed = up.find(program, "")?.pid;
         send(killed, Signal::KILL)?;
-        until(TIMEOUT, "it is started again", || Ok(up.find(program, "").is_ok_and(|now| now.pid != killed)))?;
+        until(TIMEOUT, "the process restarts", || Ok(up.find(program, "").is_ok_and(|now| now.pid != killed)))?;
     }
     let waited = up.wait_output("30s")?;
-    ensure!(waited.status.success(), "after the deaths: {}", stderr(&waited));
+    ensure!(waited.status.success(), "after the crashes: {}", stderr(&waited));
     let answer = runtime.block_on(get(up.file().http, "new.example.com", "/"))?;
     assert_eq!(answer.echo("service"), "shop/assets");
     drop(blocked);
     // The report of dropped lines proves that the pipe was full.
-    until(TIMEOUT, "the reader is told of lines that are left out", || {
+    until(TIMEOUT, "dropped log lines are reported", || {
         Ok(up.logs().contains("log lines because stderr was blocked"))
     })?;
     up.stop()
@@ -177,7 +177,7 @@ fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Res
     let runtime = up.file().runtime_dir.clone();
     up.signal(Signal::KILL)?;
     up.ended(STOP)?;
-    until(TIMEOUT, "all children have ended", || Ok(!children.iter().any(is_running)))?;
+    until(TIMEOUT, "all children exit", || Ok(!children.iter().any(is_running)))?;
 
     // The stale up.json remains.
     let state = shop.state().display().to_string();
@@ -200,7 +200,7 @@ fn children_end_with_an_up_that_is_killed_and_the_next_one_starts_clean() -> Res
 fn startup_failures_report_their_cause() -> Result<()> {
     let shop = Shop::copy()?;
     let state = shop.state().display().to_string();
-    let up = |folder: &str, http: &str| scalwsctl(["up", folder, "--state", &state, "--http", http, "--https", "0"]);
+    let up = |dir: &str, http: &str| scalwsctl(["up", dir, "--state", &state, "--http", http, "--https", "0"]);
 
     let missing = up("/nonexistent/shop", "0")?;
     assert_eq!(missing.status.code(), Some(1));
@@ -231,18 +231,18 @@ async fn a_mass_deletion_is_paused_until_confirmed() -> Result<()> {
     let http = up.file().http;
     let away = shop.manifests().with_extension("away");
     fs::rename(shop.manifests(), &away)?;
-    let held = up.wait_output("20s")?;
-    assert_eq!(held.status.code(), Some(3), "{}", stderr(&held));
-    assert!(stderr(&held).contains("scalwsctl confirm --state"), "{}", stderr(&held));
+    let paused = up.wait_output("20s")?;
+    assert_eq!(paused.status.code(), Some(3), "{}", stderr(&paused));
+    assert!(stderr(&paused).contains("scalwsctl confirm --state"), "{}", stderr(&paused));
     assert_eq!(get(http, "assets.example.com", "/").await?.echo("service"), "shop/assets");
 
     // Use the socket directly, as for a controller that `up` did not start.
     let socket = up.file().controller_socket.display().to_string();
     let status = scalwsctl(["status", "--socket", &socket])?;
     ensure!(status.status.success(), "{}", stderr(&status));
-    let nobody = scalwsctl(["status", "--socket", &format!("{socket}.not")])?;
-    assert_eq!(nobody.status.code(), Some(1));
-    assert!(stderr(&nobody).contains("controller.sock.not: No such file"), "{}", stderr(&nobody));
+    let missing = scalwsctl(["status", "--socket", &format!("{socket}.not")])?;
+    assert_eq!(missing.status.code(), Some(1));
+    assert!(stderr(&missing).contains("controller.sock.not: No such file"), "{}", stderr(&missing));
     let confirmed = scalwsctl(["confirm", "--socket", &socket])?;
     ensure!(confirmed.status.success(), "{}", stderr(&confirmed));
     up.wait()?;

@@ -15,28 +15,28 @@ use testkit::{scaled, until};
 
 /// Wrappers that read `SCALWS_TEST_SKEW` from a file, one for the controller and one for each agent.
 struct Releases {
-    folder: TempDir,
+    dir: TempDir,
     programs: Programs,
 }
 
 impl Releases {
     fn new() -> Result<Releases> {
-        let folder = tempfile::tempdir()?;
-        let path = folder.path().display();
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().display();
         let read = |file: &str| format!("SCALWS_TEST_SKEW=$(cat '{path}/{file}' 2>/dev/null); export SCALWS_TEST_SKEW");
         let which = "case \"$*\" in *replica-0*) replica=agent-0;; *) replica=agent-1;; esac";
         let agent = format!("{which}\nSCALWS_TEST_SKEW=$(cat '{path}/'$replica 2>/dev/null); export SCALWS_TEST_SKEW");
         let programs = Programs::new(&[("scalws-controller", &read("controller")), ("scalws-agent", &agent)])?;
-        Ok(Releases { folder, programs })
+        Ok(Releases { dir, programs })
     }
 
     fn start(&self) -> Result<ShopFixture> {
-        let options = Options { programs: self.programs.folder(), ..Options::default() };
+        let options = Options { programs: self.programs.dir(), ..Options::default() };
         ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())
     }
 
     fn file(&self, which: &str) -> PathBuf {
-        self.folder.path().join(which)
+        self.dir.path().join(which)
     }
 
     /// Sets the release for the next start. An empty string selects the current one.
@@ -50,7 +50,7 @@ async fn answers(up: &Up, host: &str) -> Result<StatusCode> {
     let first = get(up.file().http, host, "/").await?.status;
     for _ in 0..7 {
         let next = get(up.file().http, host, "/").await?.status;
-        ensure!(next == first, "{host} answers {first} and {next}");
+        ensure!(next == first, "{host} returns both {first} and {next}");
     }
     Ok(first)
 }
@@ -93,11 +93,11 @@ async fn only_unknown_resources_of_a_newer_controller_fail_closed() -> Result<()
             answers(&fixture.up, "newer-field.example.com").await?,
             answers(&fixture.up, "newer-kind.example.com").await?,
         );
-        ensure!(field == StatusCode::SERVICE_UNAVAILABLE, "a body with an unknown field answers {field}");
+        ensure!(field == StatusCode::SERVICE_UNAVAILABLE, "a resource with an unknown field returns {field}");
         ensure!(kind == StatusCode::OK, "an unknown resource takes its neighbour with it: {kind}");
         // The owner gets an event, and unrelated updates continue.
         let events = fixture.up.events("Ingress/shop/newer-field")?;
-        ensure!(events.iter().any(|event| event.contains("newer than 1")), "the owner is not told: {events:?}");
+        ensure!(events.iter().any(|event| event.contains("newer than 1")), "missing event: {events:?}");
         let (name, host) = (format!("later-{turn}"), format!("later-{turn}.example.com"));
         fixture.shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "web", 80))?;
         fixture.up.wait()?;
@@ -131,7 +131,7 @@ async fn a_newer_agent_works_and_an_incompatible_one_is_rejected() -> Result<()>
     releases.set("agent-0", "incompatible")?;
     fixture.up.restart("scalws-agent", "replica-0")?;
     let told = "Unsupported { what: \"protocol\" }";
-    until(TIMEOUT, "the agent is told that its protocol is not supported", || Ok(fixture.up.logs().contains(told)))
+    until(TIMEOUT, "the agent logs the unsupported protocol", || Ok(fixture.up.logs().contains(told)))
         .with_context(|| fixture.up.logs())?;
     fixture.shop.write("shop/second.yaml", &ingress("shop", "second", "second.example.com", "web", 80))?;
     let waited = fixture.up.wait_output("2s")?;

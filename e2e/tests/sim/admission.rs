@@ -12,7 +12,7 @@ use push::limits;
 use push::server_session::{Agent, Input, Role, ServerSession};
 
 /// The number of agents that reconnect at once.
-const CROWD: u64 = 400;
+const AGENTS: u64 = 400;
 /// The limit on concurrent full synchronizations.
 const PLACES: usize = 64;
 
@@ -45,12 +45,11 @@ fn session(number: u64, now: u64) -> ServerSession {
     ServerSession::new(Agent { uid: name.as_str().into(), name }, Role::Leading, now)
 }
 
-/// A crowd of agents whose state is not known is let in a few at a time, sent away with waits that differ, and served
-/// in the end.
+/// Agents that are turned away get jittered retry delays, and all are eventually served.
 #[test]
 fn reconnecting_agents_are_admitted_in_batches() -> Result<(), String> {
     let mut fleet = fleet();
-    let mut waiting: Vec<u64> = (0..CROWD).collect();
+    let mut waiting: Vec<u64> = (0..AGENTS).collect();
     let mut now = 1_000;
     for round in 0.. {
         if waiting.is_empty() {
@@ -75,14 +74,14 @@ fn reconnecting_agents_are_admitted_in_batches() -> Result<(), String> {
                     away.push(number);
                     waits.insert(wait.ms);
                 }
-                other => return Err(format!("pod-{number} was answered {other:?}")),
+                other => return Err(format!("pod-{number} received {other:?}")),
             }
         }
         if served.len() > PLACES {
-            return Err(format!("{} of {CROWD} agents are brought up at once", served.len()));
+            return Err(format!("{} of {AGENTS} agents are brought up at once", served.len()));
         }
         if away.len() > 100 && waits.len() < away.len() / 2 {
-            return Err(format!("{} agents are told only {} different waits", away.len(), waits.len()));
+            return Err(format!("{} agents received only {} distinct delays", away.len(), waits.len()));
         }
         // Ending the admitted sessions frees their slots.
         drop(served);
@@ -106,7 +105,7 @@ fn an_unsupported_protocol_is_rejected_explicitly() -> Result<(), String> {
             match text.first() {
                 Some(ToAgent::Welcome(welcome)) if overlaps && (min..=max).contains(&welcome.protocol) => {}
                 Some(ToAgent::Unsupported(_)) if !overlaps && text.len() == 1 && session.closed().is_some() => {}
-                other => return Err(format!("an agent that speaks protocols {min} to {max} is told {other:?}")),
+                other => return Err(format!("an agent with protocols {min} to {max} received {other:?}")),
             }
         }
     }

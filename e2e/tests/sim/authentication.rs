@@ -124,13 +124,13 @@ impl Controller {
         Ok(Controller { ca, push: push_at, enroll: enroll_at })
     }
 
-    fn trust(&self) -> Vec<CertificateDer<'static>> {
+    fn ca_bundle(&self) -> Vec<CertificateDer<'static>> {
         self.ca.load().bundle().to_vec()
     }
 
     async fn channel(&self, at: SocketAddr, own: Option<&ClientIdentity>) -> Result<Channel> {
         let own = own.map(|(chain, key)| (&**chain, key));
-        Ok(client::channel(&at.to_string(), tls::client(&self.trust(), own)?).await?)
+        Ok(client::channel(&at.to_string(), tls::client(&self.ca_bundle(), own)?).await?)
     }
 
     /// Sends Hello and returns the configuration received, or `None` if rejected.
@@ -187,7 +187,7 @@ impl Controller {
 /// Accepts a transport error or one of the fixed messages.
 fn refused(status: &tonic::Status) -> Result<()> {
     let handshake = std::error::Error::source(status).is_some();
-    ensure!(handshake || FIXED.contains(&status.message()), "a refusal says {status:?}");
+    ensure!(handshake || FIXED.contains(&status.message()), "unexpected rejection {status:?}");
     Ok(())
 }
 
@@ -196,7 +196,7 @@ fn block_on<T>(what: impl Future<Output = Result<T>>) -> Result<T> {
     runtime.block_on(async { tokio::time::timeout(LIMIT, what).await.context("no answer")? })
 }
 
-/// Without a live certificate of a declared fleet nobody gets a byte; with one, the bytes of that fleet and no others.
+/// Only a valid certificate of a declared fleet receives any configuration.
 #[test]
 fn an_agent_receives_only_its_own_fleet() -> Result<()> {
     block_on(async {
@@ -206,31 +206,34 @@ fn an_agent_receives_only_its_own_fleet() -> Result<()> {
         let server = ca.server_identity(CONTROLLER_NAME, now, DAY)?;
         let attacks: Vec<(&str, Option<ClientIdentity>)> = vec![
             ("no certificate", None),
-            ("another authority's certificate", Some(signed(&mint()?, &identity(FLEETS[0])?, now)?)),
-            ("an ended certificate", Some(signed(&ca, &identity(FLEETS[0])?, now - 3 * DAY)?)),
+            ("another CA's certificate", Some(signed(&mint()?, &identity(FLEETS[0])?, now)?)),
+            ("an expired certificate", Some(signed(&ca, &identity(FLEETS[0])?, now - 3 * DAY)?)),
             ("a certificate of the future", Some(signed(&ca, &identity(FLEETS[0])?, now + 3 * DAY)?)),
             ("the controller's own certificate", Some((server.chain.clone(), server.key.clone()))),
             ("a certificate of no declared fleet", Some(signed(&ca, &identity("third")?, now)?)),
         ];
         for (what, own) in &attacks {
             if let Some(received) = controller.listen(own.as_ref()).await.context(*what)? {
-                bail!("with {what} somebody is served and hears {received:?}");
+                bail!("a client with {what} received {received:?}");
             }
         }
         for fleet in FLEETS {
             let own = signed(&ca, &identity(fleet)?, now)?;
             let received = controller.listen(Some(&own)).await?.ok_or_else(|| anyhow!("{fleet} is not served"))?;
-            ensure!(received.contains(&format!("bytes of fleet {fleet}")), "an agent of {fleet} hears {received:?}");
+            ensure!(received.contains(&format!("bytes of fleet {fleet}")), "an agent of {fleet} received {received:?}");
             let others = FLEETS.iter().filter(|other| **other != fleet);
             for other in others {
-                ensure!(!received.contains(&format!("bytes of fleet {other}")), "{fleet} hears bytes of {other}");
+                ensure!(
+                    !received.contains(&format!("bytes of fleet {other}")),
+                    "{fleet} received the configuration of {other}"
+                );
             }
         }
         Ok(())
     })
 }
 
-/// Every method of every listener is closed to whoever may not call it, by the layer in front and not by chance.
+/// The authorization layer must reject these calls, whether or not the method exists.
 #[test]
 fn each_listener_allows_only_its_own_method() -> Result<()> {
     block_on(async {
@@ -252,7 +255,6 @@ fn each_listener_allows_only_its_own_method() -> Result<()> {
     })
 }
 
-/// Whatever a signing request asks for, the certificate names whom the token proved, and opens that fleet only.
 #[test]
 fn a_csr_cannot_choose_its_fleet() -> Result<()> {
     block_on(async {
@@ -268,7 +270,7 @@ fn a_csr_cannot_choose_its_fleet() -> Result<()> {
         let received = controller.listen(Some(&own)).await?.ok_or_else(|| anyhow!("the agent is not served"))?;
         ensure!(
             received.contains(&format!("bytes of fleet {}", FLEETS[1])) && !received.contains(FLEETS[0]),
-            "an agent of {} asked for a certificate of {} and hears {received:?}",
+            "an agent of {} requested a certificate for {} and received {received:?}",
             FLEETS[1],
             FLEETS[0]
         );

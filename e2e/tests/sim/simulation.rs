@@ -60,7 +60,7 @@ fn agents_converge_and_never_roll_back_under_random_faults() {
     assert!(failed.is_empty(), "{}\nrun one again: SIM_SEED=N cargo xtask test simulation::", failed.join("\n"));
     println!("{count} seeds: {:?}", did.counts());
     assert!(did.messages > 100 * count, "so few messages prove nothing: {did:?}");
-    assert!(did.compactions >= count, "so few journals written anew prove nothing: {did:?}");
+    assert!(did.compactions >= count, "too few compactions: {did:?}");
     // A few seeds need not cover every case.
     for (what, often) in did.counts() {
         assert!(often > 0 || count < 100, "{what}: never in {count} seeds");

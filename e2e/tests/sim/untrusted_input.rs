@@ -25,14 +25,13 @@ const TEXTS: [&str; 9] = [
     "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n",
 ];
 
-/// Whatever a secret holds, it becomes one file of `keys/` that is named by its digest, and nothing else changes.
 #[test]
 fn a_secret_is_stored_under_its_digest_only() -> Result<()> {
     for text in TEXTS {
         let outer = tempfile::tempdir()?;
-        let folder = outer.path().join("a/volume");
-        std::fs::create_dir_all(&folder)?;
-        let (mut volume, _) = Volume::open(&folder)?;
+        let dir = outer.path().join("a/volume");
+        std::fs::create_dir_all(&dir)?;
+        let (mut volume, _) = Volume::open(&dir)?;
         let mut expected = files(outer.path())?;
         let digest = Digest::of(text.as_bytes());
         let effect = Effect::WriteKey { digest, bytes: Secret::new(text.as_bytes().to_vec()) };
@@ -54,7 +53,6 @@ fn files(top: &Path) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Whatever a client names in Connection, the upstream gets every header of this proxy with this proxy's value.
 #[test]
 fn the_connection_header_cannot_remove_proxy_headers() -> Result<()> {
     let authority = Authority { written: "shop.example".to_owned(), host: "shop.example".to_owned() };

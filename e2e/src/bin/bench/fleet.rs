@@ -98,18 +98,18 @@ fn storm(options: &Options) -> Result<()> {
     let floor = handshake::floor(&Supervisor::new(Path::new("/dev/null"))?.enrollment.ca, 300)?;
     for round in 0..options.rounds {
         for (slot, storm, epoch) in &mut systems {
-            let Some(System { workload, swarm, controller, supervisor, serial, folder }) = slot.take() else {
-                bail!("a system is lost")
+            let Some(System { workload, swarm, controller, supervisor, serial, dir }) = slot.take() else {
+                bail!("missing system")
             };
             *epoch += 1;
             let alone = alone(&workload)?;
             let before = swarm.progress().counts();
             controller.kill();
-            let controller = supervisor.start(workload.folder(), &folder.path().join("state"), None)?;
+            let controller = supervisor.start(workload.dir(), &dir.path().join("state"), None)?;
             let listening = controller.began().elapsed();
             swarm.settled(*epoch, workload.routes(), LIMIT)?;
             let cpu = controller.cpu().total().saturating_sub(alone);
-            let all = swarm.progress().reached_at().context("nobody came back")?;
+            let all = swarm.progress().reached_at().context("no agent reconnected")?;
             storm.listening.add(listening);
             storm.all.add(all.saturating_duration_since(controller.began()));
             storm.cpu.add(per(cpu, storm.agents));
@@ -117,7 +117,7 @@ fn storm(options: &Options) -> Result<()> {
             storm.payload += after.payload - before.payload;
             storm.messages += after.members - before.members;
             storm.transfers += after.transfers - before.transfers;
-            *slot = Some(System { workload, swarm, controller, supervisor, serial, folder });
+            *slot = Some(System { workload, swarm, controller, supervisor, serial, dir });
         }
         println!("round {} of {} done (load {})", round + 1, options.rounds, usage::load());
     }
@@ -145,19 +145,19 @@ fn storm(options: &Options) -> Result<()> {
             storm.messages
         );
     }
-    if let Some(folder) = &options.plots {
+    if let Some(dir) = &options.plots {
         let series = vec![Series::measured("all current", took), Series::measured("handshakes alone", floors)];
-        let title = "After the death of a controller".to_owned();
-        Plot { title, x: "agents".to_owned(), y: "ms".to_owned(), series }.write(folder, "fleet-storm")?;
+        let title = "After a controller crash".to_owned();
+        Plot { title, x: "agents".to_owned(), y: "ms".to_owned(), series }.write(dir, "fleet-storm")?;
     }
     Ok(())
 }
 
 /// Returns the CPU time that a controller needs to start without agents.
 fn alone(workload: &ManifestSet) -> Result<Duration> {
-    let folder = tempfile::tempdir()?;
-    let supervisor = Supervisor::new(&folder.path().join("log"))?;
-    let controller = supervisor.start(workload.folder(), &folder.path().join("state"), None)?;
+    let dir = tempfile::tempdir()?;
+    let supervisor = Supervisor::new(&dir.path().join("log"))?;
+    let controller = supervisor.start(workload.dir(), &dir.path().join("state"), None)?;
     let mut seen = controller.cpu().total();
     loop {
         // sleep: waits for a quiet period.
@@ -171,21 +171,21 @@ fn alone(workload: &ManifestSet) -> Result<Duration> {
 }
 
 fn cold(options: &Options) -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let dir = tempfile::tempdir()?;
     let mut workloads = Vec::new();
     for size in &options.cold {
-        let workload = ManifestSet::write(&folder.path().join(size.to_string()), *size, false)?;
+        let workload = ManifestSet::write(&dir.path().join(size.to_string()), *size, false)?;
         workloads.push((workload, Samples::default(), Samples::default(), Vec::new()));
     }
     for round in 0..options.rounds {
         for (workload, took, cpu, peak) in &mut workloads {
             let state = tempfile::tempdir()?;
             let supervisor = Supervisor::new(&state.path().join("log"))?;
-            let controller = supervisor.start(workload.folder(), &state.path().join("state"), None)?;
+            let controller = supervisor.start(workload.dir(), &state.path().join("state"), None)?;
             let mut swarm = Swarm::new(None)?;
             swarm.grow(&supervisor, options.cold_agents)?;
             swarm.settled(1, workload.routes(), LIMIT)?;
-            let all = swarm.progress().reached_at().context("nobody came")?;
+            let all = swarm.progress().reached_at().context("no agent connected")?;
             took.add(all.saturating_duration_since(controller.began()));
             cpu.add(controller.cpu().total());
             peak.push(controller.memory()?.peak);
@@ -208,11 +208,11 @@ fn cold(options: &Options) -> Result<()> {
             crate::stats::median(peak) / 1024
         );
     }
-    if let Some(folder) = &options.plots {
+    if let Some(dir) = &options.plots {
         let aims = [(1_000, 0.2), (10_000, 0.7), (50_000, 3.0)].map(|(size, s)| point(size, s)).to_vec();
         let series = vec![Series::measured("every agent current", points), Series::aim("aim", aims)];
         let title = "From the start of a controller until every agent is current".to_owned();
-        Plot { title, x: "Ingresses".to_owned(), y: "s".to_owned(), series }.write(folder, "fleet-cold")?;
+        Plot { title, x: "Ingresses".to_owned(), y: "s".to_owned(), series }.write(dir, "fleet-cold")?;
     }
     Ok(())
 }
@@ -224,11 +224,11 @@ const PROBE_HOST: &str = "probe.example.com";
 const SERVED: &str = "a controller serves this agent";
 
 /// Starts `up` with one proxy, generated routes and the probe route, and waits until it is live.
-pub(crate) fn up(folder: &Path, routes: usize) -> Result<process::Up> {
-    let workload = ManifestSet::write(&folder.join("manifests"), routes, false)?;
-    std::fs::write(workload.folder().join("probe.yaml"), PROBE)?;
+pub(crate) fn up(dir: &Path, routes: usize) -> Result<process::Up> {
+    let workload = ManifestSet::write(&dir.join("manifests"), routes, false)?;
+    std::fs::write(workload.dir().join("probe.yaml"), PROBE)?;
     let options = process::Options { replicas: 1, more: Vec::new(), ..process::Options::default() };
-    let up = process::Up::start(workload.folder(), &folder.join("state"), &options)?;
+    let up = process::Up::start(workload.dir(), &dir.join("state"), &options)?;
     let output = up.wait_output("180s")?;
     if !output.status.success() {
         bail!("{}", process::stderr(&output));
@@ -238,10 +238,10 @@ pub(crate) fn up(folder: &Path, routes: usize) -> Result<process::Up> {
 
 fn replay(options: &Options) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    println!("\n| Ingresses | first right answer after s | agent served again after s |\n| --- | --- | --- |");
+    println!("\n| Ingresses | first correct response after s | agent served again after s |\n| --- | --- | --- |");
     for size in &options.replay {
-        let folder = tempfile::tempdir()?;
-        let up = up(folder.path(), *size)?;
+        let dir = tempfile::tempdir()?;
+        let up = up(dir.path(), *size)?;
         let (mut answers, mut agents) = (Samples::default(), Samples::default());
         let right = runtime.block_on(answer(&up))?;
         for _ in 0..options.rounds {
@@ -250,7 +250,7 @@ fn replay(options: &Options) -> Result<()> {
             for program in ["scalwsd", "scalws-agent"] {
                 process::send(up.find(program, "")?.pid, Signal::KILL)?;
             }
-            testkit::until(LIMIT, "the proxy answers as before", || {
+            testkit::until(LIMIT, "the proxy responds as before", || {
                 // Connections to the killed process fail.
                 Ok(runtime.block_on(answer(&up)).is_ok_and(|now| now == right))
             })?;
@@ -272,7 +272,7 @@ async fn answer(up: &process::Up) -> Result<[u16; 2]> {
     let known = connection.get(PROBE_HOST, "/").await?.status.as_u16();
     let unknown = connection.get("nobody.example.com", "/").await?.status.as_u16();
     if known == unknown {
-        bail!("the probe is answered like a host that is not known");
+        bail!("the probe host gets the same status as an unknown host");
     }
     Ok([known, unknown])
 }

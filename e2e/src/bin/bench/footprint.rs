@@ -103,11 +103,11 @@ fn controller(options: &Options) -> Result<()> {
         points.push(point(*routes, mib(&resident) as f64));
         println!("| {routes} | {} | {} | {} | {} |", 2 * routes, mib(&resident), mib(&peak), mib(&later));
     }
-    if let Some(folder) = &options.plots {
+    if let Some(dir) = &options.plots {
         let series =
             vec![Series::measured("controller", points), Series::aim("aim", vec![(5_000.0, 40.0), (50_000.0, 300.0)])];
         let title = "Memory of a controller".to_owned();
-        Plot { title, x: "routes".to_owned(), y: "MiB".to_owned(), series }.write(folder, "footprint-controller")?;
+        Plot { title, x: "routes".to_owned(), y: "MiB".to_owned(), series }.write(dir, "footprint-controller")?;
     }
     Ok(())
 }
@@ -140,8 +140,8 @@ fn proxy(options: &Options) -> Result<()> {
     for routes in &options.proxy {
         let mut columns = [const { Vec::new() }; 5];
         for _ in 0..options.rounds {
-            let folder = tempfile::tempdir()?;
-            let up = fleet::up(folder.path(), *routes)?;
+            let dir = tempfile::tempdir()?;
+            let up = fleet::up(dir.path(), *routes)?;
             rest();
             let memory = |program: &str| {
                 let pid = up.find(program, "")?.pid;
@@ -160,11 +160,11 @@ fn proxy(options: &Options) -> Result<()> {
             scalwsd + agent
         );
     }
-    if let Some(folder) = &options.plots {
+    if let Some(dir) = &options.plots {
         let aims = vec![(5_000.0, 25.0), (10_000.0, 45.0), (50_000.0, 200.0)];
         let series = vec![Series::measured("proxy and agent", points), Series::aim("aim", aims)];
         let title = "Memory of a proxy with its agent".to_owned();
-        Plot { title, x: "routes".to_owned(), y: "MiB".to_owned(), series }.write(folder, "footprint-proxy")?;
+        Plot { title, x: "routes".to_owned(), y: "MiB".to_owned(), series }.write(dir, "footprint-proxy")?;
     }
     Ok(())
 }

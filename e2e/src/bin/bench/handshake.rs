@@ -29,13 +29,13 @@ impl Floor {
 }
 
 /// Returns the mean cost of an in-memory handshake with the production TLS configuration.
-pub(crate) fn floor(authority: &Ca, count: u32) -> Result<Floor> {
-    let own = authority.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600))?;
-    let server = Arc::new(tls::push_server(&own, authority.bundle())?);
+pub(crate) fn floor(ca: &Ca, count: u32) -> Result<Floor> {
+    let own = ca.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600))?;
+    let server = Arc::new(tls::push_server(&own, ca.bundle())?);
     let (key, request) = key_and_request()?;
     let agent = AgentIdentity::new(FleetId::new("scalws", "default"), "floor", "floor")?;
-    let signed = authority.sign(&request, &agent, SystemTime::now())?;
-    let client = Arc::new(tls::client(authority.bundle(), Some((&signed.chain, &key)))?);
+    let signed = ca.sign(&request, &agent, SystemTime::now())?;
+    let client = Arc::new(tls::client(ca.bundle(), Some((&signed.chain, &key)))?);
     let mut floor = Floor::default();
     for _ in 0..count {
         let mut one = thread_cpu();
@@ -62,7 +62,7 @@ pub(crate) fn floor(authority: &Ca, count: u32) -> Result<Floor> {
             floor.client += thread_cpu().saturating_sub(one);
         }
         if from.is_handshaking() || to.is_handshaking() {
-            bail!("a handshake in memory did not end");
+            bail!("an in-memory handshake did not complete");
         }
         // Check that the connection works.
         from.writer().write_all(b"x")?;

@@ -158,9 +158,9 @@ impl Plot {
     }
 
     /// Writes the plot as `NAME.svg`.
-    pub(crate) fn write(&self, folder: &Path, name: &str) -> Result<()> {
-        fs::create_dir_all(folder)?;
-        fs::write(folder.join(format!("{name}.svg")), self.svg())?;
+    pub(crate) fn write(&self, dir: &Path, name: &str) -> Result<()> {
+        fs::create_dir_all(dir)?;
+        fs::write(dir.join(format!("{name}.svg")), self.svg())?;
         Ok(())
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct Options {
 
 struct System {
     size: usize,
-    folder: TempDir,
+    dir: TempDir,
     up: process::Up,
     serial: usize,
     added: Samples,
@@ -72,8 +72,8 @@ async fn measure(options: &Options) -> Result<()> {
 
 impl System {
     fn start(size: usize, replicas: u16) -> Result<System> {
-        let folder = tempfile::tempdir()?;
-        let manifests = folder.path().join("manifests");
+        let dir = tempfile::tempdir()?;
+        let manifests = dir.path().join("manifests");
         fs::create_dir(&manifests)?;
         fs::write(manifests.join("app.yaml"), app("app", "127.0.31.3"))?;
         // Both addresses must have an echo server behind them from the start.
@@ -87,10 +87,10 @@ impl System {
             fs::write(manifests.join(format!("{name}.yaml")), ingress(&name, &format!("{name}.example.com"), "app"))?;
         }
         let options = process::Options { replicas, ..process::Options::default() };
-        let up = process::Up::start(&manifests, &folder.path().join("state"), &options)?;
+        let up = process::Up::start(&manifests, &dir.path().join("state"), &options)?;
         up.wait()?;
         let (added, moved, request) = Default::default();
-        Ok(System { size, folder, up, serial: 0, added, moved, request })
+        Ok(System { size, dir, up, serial: 0, added, moved, request })
     }
 
     async fn round(&mut self, changes: usize) -> Result<()> {
@@ -119,7 +119,7 @@ impl System {
     }
 
     fn manifests(&self) -> PathBuf {
-        self.folder.path().join("manifests")
+        self.dir.path().join("manifests")
     }
 
     /// Writes a temporary file and returns the paths for renaming it into place.

@@ -77,7 +77,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         println!("round {} of {} done", round + 1, options.rounds);
     }
-    println!("\n| world | change | wall median us | CPU median us |\n| --- | --- | --- | --- |");
+    println!("\n| workload | change | wall median us | CPU median us |\n| --- | --- | --- | --- |");
     for workload in &workloads {
         for (kind, (wall, cpu)) in KINDS.iter().zip(&workload.results) {
             println!("| {} | {kind} | {} | {} |", workload.name, micros(wall.median()), micros(cpu.median()));

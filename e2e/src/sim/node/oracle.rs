@@ -30,7 +30,7 @@ impl Node {
         let Some(proto::v1::controller_message::Message::Begin(begin)) = &message.message else { return };
         let Some(count) = Digest::from_slice(&begin.root).and_then(|root| self.refused.get_mut(&root)) else { return };
         *count += 1;
-        assert!(*count <= 1, "{}: the same refused bytes came again and again", self.name);
+        assert!(*count <= 1, "{}: a rejected configuration was resent repeatedly", self.name);
     }
 
     /// Asserts that a ready pod has a configuration.
@@ -44,7 +44,7 @@ impl Node {
     pub(super) fn look_at_members(&self, readings: &mut Readings) {
         for (key, body) in self.proxy.state.iter().filter(|_| self.calm) {
             if let Some(set) = &readings.of(key, body).set {
-                assert!(self.proxy.sets.contains_key(set), "{}: {key} came before its members", self.name);
+                assert!(self.proxy.sets.contains_key(set), "{}: {key} arrived before its members", self.name);
             }
         }
     }
@@ -53,20 +53,24 @@ impl Node {
     pub(super) fn look_at_drop(&self, set: &str, readings: &mut Readings) {
         for (key, body) in self.proxy.state.iter().filter(|_| self.calm) {
             let named = readings.of(key, body).set.as_deref() == Some(set);
-            assert!(!named, "{}: the members of {key} went before it", self.name);
+            assert!(!named, "{}: the members of {key} were removed before it", self.name);
         }
     }
 
     /// Asserts that an object never reverts to an earlier edit.
     pub(super) fn mark(&mut self, what: String, mark: u64) {
         let newest = self.marks.entry(what.clone()).or_insert(mark);
-        assert!(*newest <= mark || !self.in_order, "{}: {what} goes back from edit {newest} to edit {mark}", self.name);
+        assert!(
+            *newest <= mark || !self.in_order,
+            "{}: {what} rolled back from edit {newest} to edit {mark}",
+            self.name
+        );
         *newest = mark;
     }
 
     /// Asserts the invariants of an acknowledged configuration.
     pub(super) fn check(&mut self, version: Version, root: Digest, readings: &mut Readings) {
-        assert!(self.applied.is_none_or(|before| before <= version), "{} went back to {version}", self.name);
+        assert!(self.applied.is_none_or(|before| before <= version), "{} rolled back to {version}", self.name);
         let marks: Vec<(String, u64)> = self
             .agent
             .core
@@ -82,7 +86,7 @@ impl Node {
         marks.into_iter().for_each(|(what, mark)| self.mark(what, mark));
         let resources = self.agent.core.config().resources();
         let runs = resources.iter().map(|(key, stored)| (key, &stored.body)).eq(self.proxy.state.iter());
-        assert!(runs, "{} says that it applied {version}, and its proxy runs something else", self.name);
+        assert!(runs, "{} acknowledged {version}, but its proxy runs something else", self.name);
         let first = *readings.roots.entry((self.fleet, version)).or_insert(root);
         assert!(first == root || !self.counted, "{} applied another {version} than others did", self.name);
         if self.applied == Some(version) {
@@ -106,7 +110,7 @@ impl Node {
             }
         }
         for kept in &self.seen_kept {
-            assert!(resources.contains_key(kept), "{}: {kept} is gone, and nobody removed it", self.name);
+            assert!(resources.contains_key(kept), "{}: {kept} is missing but was never deleted", self.name);
         }
     }
 
@@ -125,7 +129,7 @@ impl Node {
             )
         });
         format!(
-            "settled {}, {} answers, stream {stream:?}, waiting {}, {} proxy deaths, connects at {}",
+            "settled {}, {} responses, stream {stream:?}, waiting {}, {} proxy crashes, connects at {}",
             self.agent.core.is_settled(),
             self.answers.len(),
             self.waiting.is_some(),

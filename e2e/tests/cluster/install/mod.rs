@@ -125,7 +125,7 @@ impl Release {
     fn is_current(&self, not_live: u8) -> Result<()> {
         let columns =
             "--output=jsonpath={.items[0].status.agents} {.items[0].status.current} {.items[0].status.notLive}";
-        until(TIMEOUT, &format!("the fleet's status says that all is live but {not_live}"), || {
+        until(TIMEOUT, &format!("the fleet is current with {not_live} resources not live"), || {
             Ok(self.kubectl(&["get", "proxyfleets", columns])? == format!("3 3 {not_live}"))
         })
         .with_context(|| self.logs())
@@ -145,7 +145,7 @@ impl Release {
     }
 
     /// Returns the CA bundle.
-    fn trust(&self) -> Result<String> {
+    fn ca_bundle(&self) -> Result<String> {
         self.kubectl(&["get", "configmap", "scalws-ca-bundle", "--output=jsonpath={.data.ca\\.crt}"])
     }
 
@@ -208,7 +208,7 @@ fn scrape(release: &Release, runtime: &Runtime) -> Result<()> {
 
 /// Runs the planned maintenance operations.
 fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
-    let bundle = release.trust()?;
+    let bundle = release.ca_bundle()?;
     let end = "-----END CERTIFICATE-----";
     let first = bundle.split_inclusive(end).next().context("no certificate is trusted")?;
     let began = Instant::now();
@@ -244,14 +244,14 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     release.plane.kubectl(&["uncordon", &node])?;
     // The `enrollment` tests rotate the CA in every run.
     if testkit::nightly() {
-        phase("the authority has been replaced");
-        until(REPLACED, "no certificate of the first authority is trusted", || {
-            let now = release.trust()?;
+        phase("CA rotation");
+        until(REPLACED, "the first CA leaves the bundle", || {
+            let now = release.ca_bundle()?;
             Ok(!now.is_empty() && !now.contains(first))
         })?;
     }
     release.is_current(0)?;
-    phase("the end");
+    phase("shutdown");
     Ok(())
 }
 
@@ -289,7 +289,7 @@ fn lose_the_controllers(release: &Release, admin: &Operator, runtime: &Runtime) 
     let before = pods("proxy", "{.metadata.name} {.metadata.uid}")?;
     let mut before = before.lines().filter_map(|line| line.split_once(' '));
     let (crashed, uid) = before.next().context("no proxy")?;
-    ensure!(crash(uid)? == 2, "{crashed} has two programs");
+    ensure!(crash(uid)? == 2, "{crashed} should have two processes");
     let restarts = format!("{{.metadata.name}} {{.status.containerStatuses[*].restartCount}} {ready}");
     until(TIMEOUT, "a proxy that crashed serves from its volume", || {
         Ok(pods("proxy", &restarts)?.contains(&format!("{crashed} 1 1 True")))
@@ -328,9 +328,7 @@ fn lose_a_node(release: &Release, runtime: &Runtime) -> Result<()> {
     let began = Instant::now();
     release.plane.plug(&lost, false)?;
     let ready = "--output=jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";
-    until(TIMEOUT, "the node is taken for gone", || {
-        Ok(release.plane.kubectl(&["get", "node", &lost, ready])? != "True")
-    })?;
+    until(TIMEOUT, "the node is not ready", || Ok(release.plane.kubectl(&["get", "node", &lost, ready])? != "True"))?;
     until(TIMEOUT, "the Service leads to the other proxies only", || {
         Ok((0..20).all(|_| runtime.block_on(get(HTTP, PLAIN, "/")).is_ok_and(|reply| reply.status == 200)))
     })?;
@@ -377,7 +375,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     plane.helm(&[&["install", "scalws-crds", &charts("scalws-crds")], NAMESPACE].concat())?;
     let release = Release { plane };
     let notes = release.helm("install", "")?;
-    ensure!(notes.contains("get proxyfleets"), "the notes say what to do next: {notes}");
+    ensure!(notes.contains("get proxyfleets"), "the release notes lack the next step: {notes}");
     let (certificate, secret) = tls_secret("team", "secure", SECURE)?;
     release.plane.apply(&secret)?;
     release.plane.apply(DEMO)?;
@@ -412,7 +410,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     })
     .with_context(|| release.logs())?;
     let left = release.kubectl(&["get", "secrets,configmaps", "--output=name"])?;
-    ensure!(left.contains("secret/scalws-ca"), "the authority is kept for the next install: {left}");
+    ensure!(left.contains("secret/scalws-ca"), "uninstalling deleted the CA Secret: {left}");
 
     // Reinstall with default lifetimes, because short certificates make each agent reconnect four times a minute.
     release.kubectl(&["delete", "secret/scalws-ca", "configmap/scalws-ca-bundle"])?;

@@ -105,7 +105,7 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
         serde_json::from_str(&kubectl(release, &format!("-n scalws-system get pods {on_node} -o json"))?)?;
     let field = |path| pods["items"][0].pointer(path).and_then(Value::as_str).context("no proxy on the node");
     let (pod, address) = (field("/metadata/name")?, SocketAddr::new(field("/status/podIP")?.parse()?, 80));
-    let pid = programs_of(field("/metadata/uid")?)?.pop().context("a pod without programs")?.to_string();
+    let pid = programs_of(field("/metadata/uid")?)?.pop().context("the pod has no processes")?.to_string();
     let nft = |rules: &str| {
         let output = Command::new("nsenter").args(["--target", &pid, "--net", "nft", rules]).output()?;
         ensure!(output.status.success(), "nft: {}", stderr(&output));
@@ -136,17 +136,17 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
     let mut next_leader = || {
         let mut line = String::new();
         text.read_line(&mut line)?;
-        anyhow::Ok(line.split_once(", leader ").with_context(|| format!("wait says {line:?}"))?.1.trim().to_owned())
+        anyhow::Ok(line.split_once(", leader ").with_context(|| format!("wait printed {line:?}"))?.1.trim().to_owned())
     };
     release.kubectl(&["delete", "pod", &next_leader()?])?;
     let leader = next_leader()?;
     top.iter().try_for_each(|top| top.shows(&[&leader, &format!("> {pod}"), "1 absent, 2 current"]))?;
     on_call.run("why Ingress/team/shop", 1, &[&leader, pod])?;
-    ensure!(wait.try_wait()?.is_none(), "wait has ended while {pod} does not serve");
+    ensure!(wait.try_wait()?.is_none(), "wait exited before {pod} was current");
     nft("delete table inet cut")?;
     let rest = read_to_string(text)?;
     ensure!(wait.wait()?.success(), "{rest}");
-    ensure!(not_serving(release)?.is_empty(), "wait says that it is live, and it is not");
+    ensure!(not_serving(release)?.is_empty(), "wait succeeded, but a proxy does not serve the host");
     on_call.run("why ingress/shop -n team", 0, &["live on 3 of 3"])?;
     top.into_iter().try_for_each(|top| top.quit())?;
     release.is_rolled_out()

@@ -63,7 +63,7 @@ impl Browser {
         }
         self.child.stdin.as_mut().context("no pipe")?.write_all(format!("{call}\0").as_bytes())?;
         let silent =
-            || format!("no answer to {method}: {:?}", std::fs::read_to_string(self.profile.path().join("log")));
+            || format!("no response to {method}: {:?}", std::fs::read_to_string(self.profile.path().join("log")));
         loop {
             let mut message: Value = serde_json::from_slice(&self.messages.recv_timeout(LIMIT).with_context(silent)?)?;
             if message["id"] == self.calls {

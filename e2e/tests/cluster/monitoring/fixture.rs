@@ -99,14 +99,14 @@ impl MonitoringFixture {
             controllers.push(pod);
         }
 
-        let folder = tempfile::tempdir()?;
-        let trust = folder.path().join("ca.crt");
-        std::fs::write(&trust, kubectl(r"get configmap trust --output=jsonpath={.data.ca\.crt}")?)?;
+        let dir = tempfile::tempdir()?;
+        let ca_file = dir.path().join("ca.crt");
+        std::fs::write(&ca_file, kubectl(r"get configmap trust --output=jsonpath={.data.ca\.crt}")?)?;
         let token = plane.pod_token("scalws", "edge", "edge-1")?;
-        let proxy = Proxy::start(folder.path(), &CONTROLLERS.map(str::to_owned), [9443, 9444], &trust, &token)?;
+        let proxy = Proxy::start(dir.path(), &CONTROLLERS.map(str::to_owned), [9443, 9444], &ca_file, &token)?;
         let serves = || Ok(runtime.block_on(get(HTTP, STILL, "/")).is_ok_and(|reply| reply.status == 200));
         until(LIMIT, "the proxy serves", serves)
             .with_context(|| format!("{}{}", controllers[0].log(), proxy.logs()))?;
-        Ok(Some(MonitoringFixture { controllers, proxy, workload, runtime, plane, _folder: folder }))
+        Ok(Some(MonitoringFixture { controllers, proxy, workload, runtime, plane, _folder: dir }))
     }
 }

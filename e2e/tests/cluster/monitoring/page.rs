@@ -28,8 +28,8 @@ const CONTRAST: &str = r"{
 fn is_usable(browser: &mut Browser, name: &str, nodes: &[&str]) -> Result<()> {
     for (width, scheme) in [(360, "dark"), (1040, "light")] {
         browser.emulate(width, scheme)?;
-        if let Some(folder) = std::env::var_os("SCREENSHOTS") {
-            browser.screenshot(&Path::new(&folder).join(format!("{name}-{scheme}.png")))?;
+        if let Some(dir) = std::env::var_os("SCREENSHOTS") {
+            browser.screenshot(&Path::new(&dir).join(format!("{name}-{scheme}.png")))?;
         }
         let taken = browser.value("document.documentElement.scrollWidth")?;
         ensure!(taken.as_u64().is_some_and(|taken| taken <= width.into()), "{name} takes {taken} of {width} px");

@@ -23,7 +23,7 @@ pub(crate) struct Prometheus {
 
 impl Prometheus {
     pub(crate) fn start(fixture: &MonitoringFixture, rules: &str) -> Result<Prometheus> {
-        let folder = tempfile::tempdir()?;
+        let dir = tempfile::tempdir()?;
         // Use the labels that the chart's monitors add.
         let controllers = METRICS.map(|port| {
             json!({ "targets": [format!("127.0.0.1:{port}")], "labels": { "pod": format!("controller-{port}") } })
@@ -37,14 +37,14 @@ impl Prometheus {
                 { "job_name": "proxies", "static_configs": [{ "targets": [fixture.proxy.metrics_address()?], "labels": labels }] },
             ],
         });
-        fs::write(folder.path().join("configuration"), configuration.to_string())?;
-        let log = folder.path().join("log");
+        fs::write(dir.path().join("configuration"), configuration.to_string())?;
+        let log = dir.path().join("log");
         let mut command = Command::new("prometheus");
-        command.current_dir(folder.path()).args(["--config.file=configuration", "--storage.tsdb.path=data"]);
+        command.current_dir(dir.path()).args(["--config.file=configuration", "--storage.tsdb.path=data"]);
         let child =
             command.arg(format!("--web.listen-address=127.0.0.1:{PORT}")).stderr(fs::File::create(&log)?).spawn()?;
         let prometheus =
-            Prometheus { _child: ChildGuard(child), runtime: fixture.runtime.handle().clone(), _folder: folder };
+            Prometheus { _child: ChildGuard(child), runtime: fixture.runtime.handle().clone(), _folder: dir };
         until(LIMIT, "all are scraped", || Ok(prometheus.query("up == 1").is_ok_and(|up| up.len() == 3)))
             .with_context(|| format!("{:?}\n{:?}", prometheus.ask("targets"), fs::read_to_string(log)))?;
         Ok(prometheus)

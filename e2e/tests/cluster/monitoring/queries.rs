@@ -17,12 +17,12 @@ use crate::monitoring::fixture::{HTTP, LIMIT, MonitoringFixture};
 use crate::monitoring::has;
 use crate::monitoring::prometheus::Prometheus;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/scalws/monitoring");
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/scalws/monitoring");
 const STUCK: &str = "ScalwsProxyStuck";
 const DAY: f64 = 86_400.0;
 
 fn file(name: &str) -> Result<String> {
-    Ok(std::fs::read_to_string(format!("{FOLDER}/{name}"))?)
+    Ok(std::fs::read_to_string(format!("{DIR}/{name}"))?)
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -53,8 +53,7 @@ fn every_alert_fires_clears_and_has_a_runbook() -> Result<()> {
         ensure!(guide.contains(&format!("| `{name}` |")), "docs/guides/monitoring.md has no row for {name}");
     }
     if has("promtool", "the cases of the alerts") {
-        let tested =
-            Command::new("promtool").current_dir(FOLDER).args(["test", "rules", "alerts.test.yaml"]).output()?;
+        let tested = Command::new("promtool").current_dir(DIR).args(["test", "rules", "alerts.test.yaml"]).output()?;
         ensure!(tested.status.success(), "{tested:#?}");
     }
     Ok(())
@@ -152,7 +151,7 @@ fn work(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
             fixture.runtime.block_on(get(HTTP, host, "/"))?;
         }
     }
-    until(LIMIT, "the agent's port tells of the failed requests of scalwsd", || {
+    until(LIMIT, "the agent exports the failed requests of scalwsd", || {
         Ok(!prometheus.query(r#"scalwsd_requests_total{code="5xx"} >= 300"#)?.is_empty())
     })
 }
@@ -183,7 +182,7 @@ fn every_query_has_data_and_the_alert_names_a_stopped_proxy() -> Result<()> {
         return Ok(());
     }
     let Some(fixture) = MonitoringFixture::start(what)? else { return Ok(()) };
-    let prometheus = Prometheus::start(&fixture, &format!("{FOLDER}/alerts.yaml"))?;
+    let prometheus = Prometheus::start(&fixture, &format!("{DIR}/alerts.yaml"))?;
     work(&fixture, &prometheus)?;
     let is_clear = || Ok(prometheus.alerts(STUCK)?.is_empty());
     until(LIMIT, "no proxy is stuck", is_clear)?;

@@ -10,7 +10,7 @@ use e2e::machine::link::{Conditions, Link};
 use e2e::machine::programs::Programs;
 use e2e::process::{Options, send};
 use e2e::shop::{Shop, ingress_tls, tls_secret};
-use e2e::traffic::controller::resident;
+use e2e::swarm::usage;
 use e2e::traffic::crashes::CrashWatcher;
 use e2e::traffic::fixture::{ShopFixture, at_rate};
 use e2e::traffic::{AllowedCertificates, Plan, Target, Traffic};
@@ -29,7 +29,7 @@ const ROTATED_HOST: &str = "hands.example.com";
 /// The number of event slots. Frequent events have two.
 const EVENTS: u32 = 10;
 const ROLLING: &str = "rolling endpoints";
-const CUT: &str = "a cut link";
+const CUT: &str = "a network partition";
 const DESCRIPTORS: &str = "no descriptors";
 
 /// Something that must stay flat: its samples are (seconds, value).
@@ -49,7 +49,7 @@ fn sample(fixture: &ShopFixture, at: f64, series: &mut Series) -> Result<()> {
         processes.push((name, u32::try_from(fixture.up.find(program, argument)?.pid)?));
     }
     for (name, pid) in processes {
-        note(name, "bytes of memory", resident(pid)?);
+        note(name, "bytes of memory", usage::memory(pid)?.resident * 1024);
         note(name, "descriptors", fs::read_dir(format!("/proc/{pid}/fd"))?.count() as u64);
         note(name, "threads", fs::read_dir(format!("/proc/{pid}/task"))?.count() as u64);
     }
@@ -95,7 +95,7 @@ fn edit(fixture: &ShopFixture, slot: u32, rng: &mut StdRng) -> Result<()> {
 #[test]
 fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
     let seconds: u64 = std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(scaled(8, 3_600));
-    let link = Link::new(Conditions::default(), SEED, "the link of an agent that is cut, again and again")?;
+    let link = Link::new(Conditions::default(), SEED, "repeated network partitions")?;
     let mut options = Options::default();
     // Everything runs in the near namespace, except for the agent that gets killed.
     let programs = match &link {
@@ -105,7 +105,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
         }
         None => None,
     };
-    options.programs = programs.as_ref().and_then(Programs::folder);
+    options.programs = programs.as_ref().and_then(Programs::dir);
     let fixture = ShopFixture::start(Shop::copy()?, &options, |_, _| Vec::new())?;
     let crashes = CrashWatcher::watch(fixture.up.file().pid, "scalwsd", fixture.traffic.began());
     // Every handshake must present an allowed version of the rotating certificate.
@@ -204,10 +204,10 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
     }
     let (crashes, handshake_crashes, handshakes) = (crashes.stop()?, handshake_crashes.stop()?, handshakes.stop()?);
     let report = fixture.end()?;
-    eprintln!("{events:?}\n{report}\nhandshakes: {handshakes}\n{} deaths of scalwsd", crashes.len());
+    eprintln!("{events:?}\n{report}\nhandshakes: {handshakes}\n{} scalwsd crashes", crashes.len());
     for (report, crashes) in [(&report, &crashes), (&handshakes, &handshake_crashes)] {
         let rest = report.unexplained(|failed| crashes.iter().any(|crash| crash.explains(failed)));
-        assert!(rest.is_empty(), "failed, and was not under way at a death of scalwsd: {rest:#?}");
+        assert!(rest.is_empty(), "requests failed outside a scalwsd crash: {rest:#?}");
     }
     let mut grown = Vec::new();
     for ((who, what), samples) in &series {
@@ -221,7 +221,7 @@ fn all_faults_at_once_make_nothing_fail_or_grow() -> Result<()> {
             grown.push(format!("{who}: {what} from {} to {}", first.1, last.1));
         }
     }
-    ensure!(!series.is_empty(), "nothing was looked at");
+    ensure!(!series.is_empty(), "no samples were taken");
     ensure!(grown.is_empty(), "it grows: {grown:?}");
     Ok(())
 }

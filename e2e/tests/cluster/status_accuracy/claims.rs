@@ -85,7 +85,7 @@ fn compare(
         for (who, app, name) in claims.iter().filter(|(.., name)| *name == proxy.name) {
             ensure!(
                 is_served(app, &targets, &answers),
-                "{who} calls {app:?} live on {name}, which answers {targets:?} by {answers:?}"
+                "{who} reports {app:?} as live on {name}, which routes {targets:?} to {answers:?}"
             );
             *counts.true_claims.entry(who).or_default() += 1;
         }
@@ -136,7 +136,7 @@ pub(crate) fn are_true(fixture: &mut FleetFixture) -> Result<()> {
     eprintln!("{rounds} rounds, no false claim: {counts:?}");
     ensure!(
         counts.true_claims.len() == 3 && counts.stale > 0,
-        "who says nothing, or is never tempted, proves nothing: {counts:?}"
+        "the run must cover all three commands and a stale proxy: {counts:?}"
     );
     Ok(())
 }

@@ -90,7 +90,7 @@ pub(crate) struct FleetFixture {
     /// With their addresses.
     controllers: Vec<(&'static str, Pod)>,
     pub(crate) plane: ControlPlane,
-    folder: TempDir,
+    dir: TempDir,
     runtime: Runtime,
 }
 
@@ -103,12 +103,12 @@ impl FleetFixture {
         apps::apply(&plane, HOME, CHART)?;
         apps::create(&plane)?;
         let mut fixture =
-            FleetFixture { proxies: Vec::new(), controllers: Vec::new(), plane, folder: tempfile::tempdir()?, runtime };
+            FleetFixture { proxies: Vec::new(), controllers: Vec::new(), plane, dir: tempfile::tempdir()?, runtime };
         CONTROLLERS.into_iter().try_for_each(|address| fixture.start_controller(address))?;
-        until(TIMEOUT, "proxies are told whom to trust", || {
-            let trust = fixture.plane.ca_bundle(HOME, "scalws-ca-bundle")?;
-            fs::write(fixture.folder.path().join("ca.crt"), &trust)?;
-            Ok(!trust.is_empty())
+        until(TIMEOUT, "the CA bundle is published", || {
+            let ca_file = fixture.plane.ca_bundle(HOME, "scalws-ca-bundle")?;
+            fs::write(fixture.dir.path().join("ca.crt"), &ca_file)?;
+            Ok(!ca_file.is_empty())
         })?;
         fixture.start_proxies()?;
         fixture.all_are_current().with_context(|| fixture.logs())?;
@@ -168,9 +168,8 @@ impl FleetFixture {
     fn start_proxy(&self, name: String, node: String, token: &str) -> Result<ProxyPod> {
         let network = Network::new(true).context("no network for a proxy")?;
         network.ip(&["address", "add", "198.51.100.1/24", "dev", "lo"])?;
-        let (folder, trust, runtime) =
-            (self.folder.path().join(&name), self.folder.path().join("ca.crt"), &self.runtime);
-        fs::create_dir(&folder)?;
+        let (dir, ca_file, runtime) = (self.dir.path().join(&name), self.dir.path().join("ca.crt"), &self.runtime);
+        fs::create_dir(&dir)?;
         let (relays, proxy) = within(&network, || {
             for address in (0..APPS).flat_map(|number| App::new(number).addresses()) {
                 let at = SocketAddr::new(address.parse()?, 8080);
@@ -180,7 +179,7 @@ impl FleetFixture {
             let ends = CONTROLLERS.iter().flat_map(|address| [ENROLL, PUSH].map(|port| format!("{address}:{port}")));
             let relays =
                 ends.map(|end| Relay::start(runtime.handle(), end.parse()?, end.parse()?)).collect::<Result<_>>()?;
-            Ok((relays, Proxy::start(&folder, &CONTROLLERS.map(str::to_owned), [ENROLL, PUSH], &trust, token)?))
+            Ok((relays, Proxy::start(&dir, &CONTROLLERS.map(str::to_owned), [ENROLL, PUSH], &ca_file, token)?))
         })?;
         Ok(ProxyPod { name, node, proxy, relays, network })
     }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 
 #[test]
 fn stuck_proxies_are_named_and_no_claim_of_live_is_false() -> Result<()> {
-    let Some(mut fixture) = fixture::FleetFixture::start("what status, why and wait say of twenty proxies")? else {
+    let Some(mut fixture) = fixture::FleetFixture::start("the reported status of twenty proxies")? else {
         return Ok(());
     };
     stuck::are_named_everywhere(&mut fixture).with_context(|| fixture.logs())?;

@@ -89,13 +89,13 @@ impl AuditFixture {
         let admin = fs::read_to_string(plane.kubeconfig())?;
         let lines: Vec<_> = admin.lines().map(|line| if line.starts_with("users:") { &user } else { line }).collect();
         let mut config = environment.config.clone();
-        (config.kubeconfig, config.more) = (config.folder.join("kubeconfig"), vec![format!("--status-rate={rate}")]);
+        (config.kubeconfig, config.more) = (config.dir.join("kubeconfig"), vec![format!("--status-rate={rate}")]);
         fs::write(&config.kubeconfig, lines.join("\n"))?;
 
         let replicas = (1..=CONTROLLERS).map(|number| Replica::start(runtime.handle(), number, &config));
         let replicas = replicas.collect::<Result<_>>()?;
         let agent_group =
-            AgentGroup::start(runtime.handle(), CONTROLLERS, &environment.trust, &environment.tokens[..AGENTS])?;
+            AgentGroup::start(runtime.handle(), CONTROLLERS, &environment.ca_file, &environment.tokens[..AGENTS])?;
         let mut fixture = AuditFixture { replicas, agent_group, workload, environment, audit };
         fixture.until_written("", "Live", 4)?;
         fixture.until_written("", STATUS, 4)?;

@@ -58,10 +58,10 @@ fn everything_flaps(fixture: &mut AuditFixture) -> Result<()> {
             let agent_group = AgentGroup::start(
                 environment.runtime.handle(),
                 CONTROLLERS,
-                &environment.trust,
+                &environment.ca_file,
                 &environment.tokens[AGENTS..],
             )?;
-            fixture.until("an agent has come", |_| Ok(agent_group.progress().served(1) > 0))?;
+            fixture.until("an agent connects", |_| Ok(agent_group.progress().served(1) > 0))?;
             visitors = Some(agent_group);
         }
         Ok(())

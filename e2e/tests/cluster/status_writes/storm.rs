@@ -115,7 +115,11 @@ fn count_writes(fixture: &mut AuditFixture, count: usize, kills: usize) -> Resul
     }
     let codes: Vec<_> = others.iter().map(|entry| entry.code).collect();
     eprintln!("{} writes for {} transitions; other answers: {codes:?}", done.len(), 3 * count);
-    ensure!(others.len() <= kills * UNDER_WAY, "more than kills can cut off: {:#?}", &others[..UNDER_WAY]);
+    ensure!(
+        others.len() <= kills * UNDER_WAY,
+        "more failed writes than the kills explain: {:#?}",
+        &others[..UNDER_WAY]
+    );
     Ok(())
 }
 
@@ -183,7 +187,8 @@ fn each_transition_is_written_once_across_failovers() -> Result<()> {
 
     wave(&mut fixture, count, kills[2], &Method::DELETE, |_, _| json!({}))?;
     let before = fixture.asked(STORM)?.count();
-    fixture.until("the backlog goes with its objects", |fixture| Ok(fixture.metric("status_queue_depth")? < 10.0))?;
+    fixture
+        .until("the backlog is dropped with its objects", |fixture| Ok(fixture.metric("status_queue_depth")? < 10.0))?;
     let late = fixture.asked(STORM)?.count() - before;
     ensure!(late <= UNDER_WAY, "{late} writes about objects that are gone");
     Ok(())

@@ -22,9 +22,9 @@ fn no_members() -> Bytes {
 
 /// Enrolls as `agent-NUMBER` and sends a Hello with the state in `runs`.
 pub(crate) async fn connect_agent(environment: &Environment, number: usize, runs: Hello) -> Result<Link> {
-    let trust = pki::bundle_from_pem(&std::fs::read_to_string(&environment.trust)?)?;
+    let ca_bundle = pki::bundle_from_pem(&std::fs::read_to_string(&environment.ca_file)?)?;
     let token = std::fs::read_to_string(&environment.tokens[number])?;
-    let credentials = client::enroll(&format!("{}:{ENROLL}", advertised_ip(1)), &trust, token.into()).await?;
+    let credentials = client::enroll(&format!("{}:{ENROLL}", advertised_ip(1)), &ca_bundle, token.into()).await?;
     let link = client::connect(&format!("{}:{PUSH}", advertised_ip(1)), &credentials).await?;
     let hello = Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root: no_members(), ..runs };
     send_message(&link, Up::Hello(hello)).await?;

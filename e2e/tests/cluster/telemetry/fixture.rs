@@ -48,10 +48,10 @@ impl TelemetryFixture {
         let controller = Replica::start(environment.runtime.handle(), 1, &environment.config)?;
         let token = std::fs::read_to_string(&environment.tokens[0])?;
         let proxy = Proxy::start(
-            environment.folder.path(),
+            environment.dir.path(),
             &[advertised_ip(1).to_string()],
             [ENROLL, PUSH],
-            &environment.trust,
+            &environment.ca_file,
             &token,
         )?;
         let fixture = TelemetryFixture {

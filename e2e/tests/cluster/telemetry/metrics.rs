@@ -24,7 +24,7 @@ use crate::telemetry::{fake_agent, reference};
 
 /// Metrics that stay zero in this test, with the reason.
 const STAY: [(&str, &str); 3] = [
-    ("scalws_controller_ca_expiration_timestamp_seconds", "it needs the authority in a Secret; enrollment.rs reads it"),
+    ("scalws_controller_ca_expiration_timestamp_seconds", "it needs a CA Secret; enrollment.rs checks it"),
     (
         "scalwsd_access_log_lines_dropped",
         "this proxy has no access log, and losing a line takes over 8,192 unread ones",
@@ -53,7 +53,7 @@ fn every_metric_is_exported_and_changes() -> Result<()> {
         }
         let has_moved = ["", "_total", "_sum"].iter().any(|end| moved.contains(&format!("{name}{end}")));
         match (has_moved, STAY.iter().find(|(stays, _)| stays == name)) {
-            (false, None) => faults.push(format!("{name} never left 0: make happen here what it tells of")),
+            (false, None) => faults.push(format!("{name} stayed 0; trigger it in this test")),
             (true, Some((_, why))) => faults.push(format!("{name} moved, and is excepted because {why}")),
             _ => {}
         }
@@ -153,7 +153,7 @@ fn requests(fixture: &TelemetryFixture) -> Result<()> {
     let _cut = send(HTTP, "GET / HTTP/1.1\r\nhost: cut.example.com\r\n\r\n")?;
     fixture.is("scalwsd_requests_active", 1)?;
     let (mut asked, _) = member.accept()?;
-    ensure!(asked.read(&mut [0; 4096])? > 0, "no request came");
+    ensure!(asked.read(&mut [0; 4096])? > 0, "no request arrived");
     asked.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nless")?;
     drop(asked);
     fixture.rises("scalwsd_upstream_responses_aborted_total")

@@ -86,7 +86,7 @@ fn one_edit_is_one_trace_and_a_hung_collector_blocks_nothing() -> Result<()> {
         }
         fixture.is(&format!("scalws_controller_push_lag_seconds_count lane={lane}"), 1)?;
         fixture.becomes("scalws_controller_oldest_unacknowledged_seconds", |age| age > Some(0.6))?;
-        ensure!(fixture.collector.0.blocking_lock().is_empty(), "a trace ended before its slowest agent answered");
+        ensure!(fixture.collector.0.blocking_lock().is_empty(), "a trace was exported before the slowest ACK");
         drop(slow);
         fixture.is("scalws_controller_traces_total result=exported", turn)?;
 

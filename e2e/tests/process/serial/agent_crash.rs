@@ -79,7 +79,7 @@ fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
             slowest = slowest.max(back.elapsed());
             ensure!(
                 back.elapsed() < CONVERGED,
-                "{:?} after a death before effect {effect}\n{}",
+                "took {:?} after a crash before effect {effect}\n{}",
                 back.elapsed(),
                 fixture.up.logs()
             );
@@ -87,13 +87,14 @@ fn an_update_survives_an_agent_crash_at_any_step() -> Result<()> {
         trusted.newest_only();
         fixture.wait_responses(8)?;
         let left = fixture.keys(0)?;
-        ensure!(left.len() == keys, "after a death before effect {effect}: keys {left:?}, where {keys} are used");
+        ensure!(left.len() == keys, "after a crash before effect {effect}: keys {left:?}, expected {keys}");
         if !died {
             let report = fixture.end()?;
-            eprintln!(
-                "{crashes} deaths in one update of {effect} effects at most; the slowest was current {slowest:?} after its return"
+            eprintln!("{crashes} crashes in updates of at most {effect} effects; slowest recovery {slowest:?}");
+            ensure!(
+                crashes >= 4,
+                "only {crashes} crashes: the order is not obeyed (is the agent built with `faults`?)"
             );
-            ensure!(crashes >= 4, "only {crashes} deaths: the order is not obeyed (is the agent built with `faults`?)");
             return report.ensure_undisturbed();
         }
     }

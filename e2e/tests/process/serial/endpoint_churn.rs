@@ -187,7 +187,7 @@ async fn a_removed_endpoint_receives_no_requests() -> Result<()> {
          pods, {looked_at} absences of {} looked at",
         absences.len()
     );
-    ensure!(looked_at > 20, "only {looked_at} absences were long enough to look at");
+    ensure!(looked_at > 20, "only {looked_at} absences were long enough to check");
     ensure!(wrong.is_empty(), "removed pods got requests, so long after the acknowledgement: {wrong:?}");
     report.ensure_undisturbed()
 }

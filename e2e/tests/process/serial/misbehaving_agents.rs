@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use e2e::process::TIMEOUT;
 use e2e::shop::ingress;
+use e2e::swarm::usage;
 use e2e::swarm::volume::MemoryVolume;
-use e2e::traffic::controller::{LocalController, resident};
+use e2e::traffic::controller::LocalController;
 use proto::v1::AgentMessage;
 use proto::v1::agent_message::Message;
 use proxy_api::Digest;
@@ -182,7 +183,7 @@ async fn changes(
         let began = Instant::now();
         controller.write("world.yaml", &manifests(*next))?;
         let there = good.members.wait_for(|members| members.contains(&wanted));
-        tokio::time::timeout(TIMEOUT, there).await.with_context(|| format!("{wanted} does not come"))??;
+        tokio::time::timeout(TIMEOUT, there).await.with_context(|| format!("{wanted} did not arrive"))??;
         took.push(began.elapsed());
     }
     Ok(took)
@@ -218,7 +219,7 @@ async fn misbehaving_agents_use_bounded_memory_and_delay_no_others() -> Result<(
             changes(&controller, &mut good, &mut next, 5).await?;
             without.extend(changes(&controller, &mut good, &mut next, CHANGES * 2).await?);
             drop(more);
-            let memory = resident(controller.pid())?;
+            let memory = usage::memory(controller.pid())?.resident * 1024;
             let mut bad = Vec::new();
             for number in 0..EACH {
                 bad.push(
@@ -235,7 +236,7 @@ async fn misbehaving_agents_use_bounded_memory_and_delay_no_others() -> Result<(
             // sleep: nothing may be sent in this interval, which at night exceeds every protocol timeout.
             tokio::time::sleep(Duration::from_millis(scaled(300, 40_000))).await;
             again += controller.sent(CONFIGURATION).await? - sent;
-            cost = resident(controller.pid())?.saturating_sub(memory).max(cost);
+            cost = (usage::memory(controller.pid())?.resident * 1024).saturating_sub(memory).max(cost);
             drop(bad);
         }
         let (without, with) = (median(&mut without), median(&mut with));

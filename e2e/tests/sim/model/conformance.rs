@@ -44,7 +44,7 @@ impl Volume {
         let root = transfer.root;
         assert!(transfer.puts.iter().all(|put| put.leaf == leaf(&put.key, &put.body)));
         self.stored.apply(transfer);
-        assert_eq!(self.stored.tree.root(), root, "what is held is what was promised");
+        assert_eq!(self.stored.tree.root(), root, "the transfer has the wrong root");
     }
 
     fn facts(&self) -> HelloFacts {

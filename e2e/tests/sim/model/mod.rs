@@ -42,7 +42,7 @@ fn holds(what: &str, bounds: Bounds, settles: bool, met: &[&str]) {
         assert!(!found.contains_key(never), "{what}: not true: {never}\n{:?}", found.get(never));
     }
     for sometimes in met {
-        let path = found.get(sometimes).unwrap_or_else(|| panic!("{what}: it never came to this: {sometimes}"));
+        let path = found.get(sometimes).unwrap_or_else(|| panic!("{what}: never reached: {sometimes}"));
         println!("    {sometimes}: after {} steps", path.clone().into_actions().len());
     }
     assert!(bounds.in_flight == 0 || REFUSED.load(Relaxed) > refused, "{what}: no agent ever refused a push");
@@ -69,21 +69,21 @@ fn leaders_with_any_two_faults() {
 #[test]
 fn leaders_and_two_agents_with_any_fault() {
     let met =
-        ["a failover", "a barrier waits", "a push of the past is under way", "all have the newest of a second leader"];
+        ["a failover", "a barrier waits", "an outdated push is in flight", "all have the newest of a second leader"];
     holds("two agents", Bounds { ticks: 3 + 2 * deeper(), edits: 1, agents: 2, in_flight: 1, ..BOUNDS }, false, &met);
 }
 
 #[test]
 fn leaders_and_an_agent_with_two_edits_and_any_fault() {
     let met =
-        ["a failover", "a barrier waits", "a push of the past is under way", "all have the newest of a second leader"];
+        ["a failover", "a barrier waits", "an outdated push is in flight", "all have the newest of a second leader"];
     holds("two edits", Bounds { ticks: 3 + deeper(), edits: 2, agents: 1, in_flight: 1, ..BOUNDS }, false, &met);
 }
 
 #[test]
 fn every_state_converges_once_faults_stop() {
     let bounds = Bounds { edits: 1, agents: 1, in_flight: 1, ..BOUNDS };
-    holds("settles", bounds, true, &["a failover", "a late write is still under way"]);
+    holds("settles", bounds, true, &["a failover", "a late write is in flight"]);
 }
 
 #[test]
@@ -126,5 +126,5 @@ fn deleting_the_lease_can_repeat_an_epoch_but_no_agent_rolls_back() {
     for never in &NEVER[1..] {
         assert!(!found.contains_key(never), "after a deletion: not true: {never}\n{:?}", found.get(never));
     }
-    assert!(found.contains_key("an agent is beyond its leader"), "nobody had to go above an epoch");
+    assert!(found.contains_key("an agent is beyond its leader"), "no leader had to skip an epoch");
 }

@@ -71,13 +71,11 @@ impl Model for Leaders {
             sometimes("a write lost the race", |_, state| {
                 state.controllers.iter().any(|one| one.request == Some(Request::Conflict))
             }),
-            sometimes("a late write is still under way", |_, state| {
-                state.controllers.iter().any(|one| one.late.is_some())
-            }),
+            sometimes("a late write is in flight", |_, state| state.controllers.iter().any(|one| one.late.is_some())),
             sometimes("a barrier waits", |_, state| {
                 state.controllers.iter().any(|one| one.term.is_some_and(|term| term.needs.is_some()))
             }),
-            sometimes("a push of the past is under way", |_, state| {
+            sometimes("an outdated push is in flight", |_, state| {
                 let serves = state.controllers.iter().filter(|one| one.leads(state.now)).find_map(Controller::newest);
                 state.in_flight.iter().any(|(_, push)| serves.is_some_and(|newest| push.epoch < newest.epoch))
             }),

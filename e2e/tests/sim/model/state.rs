@@ -24,7 +24,6 @@ pub struct Bounds {
     pub edits: u8,
     /// The total number of stalls, dropped messages, late writes and controller exits.
     pub faults: u8,
-    /// Agents that there are.
     pub agents: usize,
     /// The number of pushes in flight.
     pub in_flight: usize,
@@ -32,10 +31,9 @@ pub struct Bounds {
     pub deletion: bool,
 }
 
-/// What is wrong on purpose.
+/// A deliberate bug that the checker must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutation {
-    /// Nothing.
     Nothing,
     /// Agents accept every push.
     NoFence,
@@ -53,7 +51,6 @@ pub enum Mutation {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Violation {
-    /// Two led in one epoch.
     TwoInOneEpoch,
     VersionWentBack,
     ObjectWentBack,
@@ -69,17 +66,15 @@ pub enum Request {
     Conflict,
 }
 
-/// A write of the Lease.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Write {
     pub record: Arc<Record>,
     pub over: Option<(String, String)>,
 }
 
-/// What a leader serves.
+/// A period of leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Term {
-    /// Its epoch.
     pub epoch: u8,
     /// Counts from 1.
     pub generation: u8,
@@ -87,16 +82,13 @@ pub struct Term {
     pub needs: Option<Versions>,
 }
 
-/// One controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Controller {
     /// Which process it is.
     pub life: u8,
-    /// As it ships.
     pub elector: Arc<Elector>,
-    /// Its round is held up.
+    /// The election round is delayed.
     pub stalled: bool,
-    /// At most one.
     pub request: Option<Request>,
     /// A timed-out write that can still take effect.
     pub late: Option<Write>,
@@ -106,7 +98,6 @@ pub struct Controller {
     pub term: Option<Term>,
 }
 
-/// Everything.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
     /// The tick.
@@ -117,9 +108,7 @@ pub struct State {
     pub written: u8,
     /// The objects at the API server.
     pub objects: Versions,
-    /// The controllers.
     pub controllers: [Controller; CONTROLLERS],
-    /// The agents.
     pub agents: Vec<Agent>,
     /// Pushes with their destination agent.
     pub in_flight: Vec<(usize, Push)>,
@@ -137,10 +126,10 @@ pub struct State {
     pub refused: u8,
 }
 
-/// Where a round is held up.
+/// Where a round stalls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Where {
-    /// Before anything is asked.
+    /// Before the request is sent.
     Before,
     /// On the way to the API server.
     Asked,
@@ -153,7 +142,6 @@ pub enum Where {
 pub enum Action {
     /// Time advances, once every controller is idle or stalled.
     Pass,
-    /// Somebody edits an object.
     Edit(usize),
     /// A watch shows the next version of an object.
     Watch(usize, usize),
@@ -196,7 +184,6 @@ fn elector(life: u8, mutation: Mutation) -> Arc<Elector> {
     Arc::new(Elector::new(Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms }))
 }
 
-/// A process that begins.
 pub fn controller(life: u8, mutation: Mutation) -> Controller {
     // The first list may come from a cache that is as old as the cluster.
     let view = [0; OBJECTS];
@@ -226,7 +213,6 @@ impl Controller {
         matches!(elector.state(), ElectionState::Leading { .. })
     }
 
-    /// What it would push.
     pub fn newest(&self) -> Option<Push> {
         let Term { epoch, generation, needs } = self.term?;
         let leads = matches!(self.elector.state(), ElectionState::Leading { .. });
@@ -256,7 +242,6 @@ impl State {
         }
     }
 
-    /// What may happen.
     pub fn actions(&self, bounds: &Bounds, mutation: Mutation, actions: &mut Vec<Action>) {
         if self.violation.is_some() {
             return;

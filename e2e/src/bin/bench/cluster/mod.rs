@@ -84,7 +84,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         let joined = AgentGroup::start(
             environment.runtime.handle(),
             options.replicas,
-            &environment.trust,
+            &environment.ca_file,
             &environment.tokens[..agents],
         )?;
         served(&joined)?;

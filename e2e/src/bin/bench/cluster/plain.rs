@@ -107,7 +107,7 @@ impl Drop for Plain {
 /// Returns a client that has the same relay overhead as the controllers.
 async fn through_a_relay(environment: &Environment, from: SocketAddr) -> Result<(Client, Relay)> {
     let relay = Relay::bind(from, environment.config.api).await?;
-    let kubeconfig = environment.folder.path().join("plain-kubeconfig");
+    let kubeconfig = environment.dir.path().join("plain-kubeconfig");
     environment.config.kubeconfig_through(from, &kubeconfig)?;
     let api_server = ApiServer { kubeconfig: Some(kubeconfig), context: None };
     Ok((api_server.client().await?, relay))

@@ -1,4 +1,4 @@
-//! An agent without processes: the shipped session and core, over a proxy that agrees to everything at once.
+//! This module runs the production agent against a stub proxy that accepts everything immediately.
 
 use std::sync::Arc;
 
@@ -11,12 +11,11 @@ use proxy_api::Digest;
 use proxy_api::admin::{ConfigResponse, ReloadResponse};
 use push::agent_session::Timings;
 
-/// See the module.
 pub(super) struct Agent {
     agent: state_machine::Agent,
     /// What `scalwsd` would run.
     runs: ConfigResponse,
-    /// The root of the transfer that is under way.
+    /// The root of the transfer in progress.
     loads: Option<Digest>,
     /// Encoded, for the controller.
     answers: Vec<Vec<u8>>,
@@ -25,7 +24,7 @@ pub(super) struct Agent {
 }
 
 impl Agent {
-    /// An agent on an empty volume, with its Hello to be taken by [`Agent::answers`].
+    /// Creates an agent with an empty volume and queues its Hello.
     pub(super) fn connect() -> Result<Agent> {
         let mut agent = state_machine::Agent::open(VolumeImage::default(), "counts", 0);
         let root = agent.core.facts().root;
@@ -45,12 +44,10 @@ impl Agent {
         Ok(agent)
     }
 
-    /// What it has to say since the last time.
     pub(super) fn answers(&mut self) -> Vec<Vec<u8>> {
         std::mem::take(&mut self.answers)
     }
 
-    /// Takes one encoded message and does all that follows.
     pub(super) fn receive(&mut self, message: &[u8]) -> Result<()> {
         self.handle(state_machine::Input::Received(ControllerMessage::decode(message)?))
     }
@@ -77,7 +74,7 @@ impl Agent {
             }
             Effect::WriteKey { .. } | Effect::UnlinkKeys(_) | Effect::Cut { .. } => return Ok(()),
             Effect::Compact { .. } => {
-                // About as long as what is in it.
+                // Estimate the compacted length.
                 let lines = self
                     .agent
                     .core
@@ -112,7 +109,7 @@ impl Agent {
     }
 
     fn patch(&self, set: &str, base: Digest, add: &[Arc<str>], remove: &[Arc<str>]) -> Result<Input> {
-        let held = self.agent.core.member_set(set).with_context(|| format!("{set} is not held"))?;
+        let held = self.agent.core.member_set(set).with_context(|| format!("unknown member set {set}"))?;
         let result = if held.digest == base { Ok(Some(held.changed(set, add, remove).digest)) } else { bail!("{set}") };
         Ok(Input::MembersAnswered(result))
     }

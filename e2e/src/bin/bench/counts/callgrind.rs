@@ -10,8 +10,8 @@ use anyhow::{Context, Result, bail};
 
 /// Instructions by function, for functions whose names contain a word.
 pub(super) fn inclusive(arguments: &[String], word: &str) -> Result<BTreeMap<String, u64>> {
-    let folder = tempfile::tempdir()?;
-    let out = folder.path().join("out");
+    let dir = tempfile::tempdir()?;
+    let out = dir.path().join("out");
     let mut command = Command::new("valgrind");
     command.args(["--tool=callgrind", "--quiet"]).arg(format!("--toggle-collect=*{word}*"));
     command.arg(format!("--callgrind-out-file={}", out.display()));

@@ -1,6 +1,5 @@
 //! A chain takes one change from its file to an agent on a single thread, stage by stage.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -117,7 +116,7 @@ impl Chain {
         let settings = Settings::local(8080, 8443);
         let name: FleetName = settings.fleets.keys().next().context("no fleet")?.clone();
         let publisher = Publisher::new([name.clone()], 1, &mut Default::default());
-        let mut directory = Directory::open(workload.folder())?;
+        let mut directory = Directory::open(workload.dir())?;
         let mut translator = Translator::new(settings);
         let first = directory.rescan(Instant::now()).listed.context("nothing was listed")?;
         let outcome = translator.apply(first.changes);

@@ -71,8 +71,8 @@ pub(crate) struct Single {
 
 /// Makes sequential changes, spread over all routes.
 fn changes(kind: Kind, routes: usize, changes: usize, measured: bool) -> Result<Chain> {
-    let folder = tempfile::tempdir()?;
-    let workload = ManifestSet::write(folder.path(), routes, false)?;
+    let dir = tempfile::tempdir()?;
+    let workload = ManifestSet::write(dir.path(), routes, false)?;
     let mut chain = Chain::over(&workload, measured)?;
     for serial in 1..=changes {
         let number = serial.wrapping_mul(7_919) % routes;

@@ -68,9 +68,9 @@ pub(crate) fn run(options: &Options, pin: bool, plots: Option<&Path>) -> Result<
             if row.p99 <= FRESH && row.cpu <= row.took && row.kept_up(*rate) { "yes" } else { "no" }
         );
     }
-    if let Some(folder) = plots {
+    if let Some(dir) = plots {
         let (title, x) = ("Age of what agents acknowledge under churn".to_owned(), "member changes/s".to_owned());
-        Plot { title, x, y: "p99 ms".to_owned(), series }.write(folder, "push-churn")?;
+        Plot { title, x, y: "p99 ms".to_owned(), series }.write(dir, "push-churn")?;
     }
     Ok(())
 }

@@ -107,7 +107,7 @@ pub(crate) struct System {
     pub(crate) controller: Controller,
     pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) serial: u64,
-    pub(crate) folder: TempDir,
+    pub(crate) dir: TempDir,
 }
 
 #[derive(Default)]
@@ -124,16 +124,15 @@ struct Cost {
 impl System {
     /// Starts it and waits until every agent is current.
     pub(crate) fn start(routes: usize, one_host: bool, agents: usize, pin: bool) -> Result<System> {
-        let folder = tempfile::tempdir()?;
-        let workload = ManifestSet::write(&folder.path().join("manifests"), routes, one_host)?;
-        let supervisor = Supervisor::new(&folder.path().join("log"))?;
-        let controller = supervisor
-            .start(workload.folder(), &folder.path().join("state"), pin.then_some(0))
-            .context("controller")?;
+        let dir = tempfile::tempdir()?;
+        let workload = ManifestSet::write(&dir.path().join("manifests"), routes, one_host)?;
+        let supervisor = Supervisor::new(&dir.path().join("log"))?;
+        let controller =
+            supervisor.start(workload.dir(), &dir.path().join("state"), pin.then_some(0)).context("controller")?;
         let mut swarm = Swarm::new(pin.then_some(1))?;
         swarm.grow(&supervisor, agents)?;
         swarm.settled(1, routes, LIMIT)?;
-        Ok(System { workload, swarm, controller, supervisor, serial: 0, folder })
+        Ok(System { workload, swarm, controller, supervisor, serial: 0, dir })
     }
 
     /// Makes one change and waits for the last acknowledgement.
@@ -235,13 +234,13 @@ fn agents(options: &Options) -> Result<()> {
             );
         }
     }
-    if let Some(folder) = &options.plots {
+    if let Some(dir) = &options.plots {
         let names = ["endpoint p50", "endpoint p99", "route p50", "route p99"];
         let mut series: Vec<Series> =
             names.into_iter().zip(lines).map(|(name, points)| Series::measured(name, points)).collect();
         series.push(Series::aim("aim (endpoint p50)", AIMS.iter().map(|(count, ms)| point(*count, *ms)).collect()));
         let title = "From the rename of a manifest to the last acknowledgement".to_owned();
-        Plot { title, x: "agents".to_owned(), y: "ms".to_owned(), series }.write(folder, "push-agents")?;
+        Plot { title, x: "agents".to_owned(), y: "ms".to_owned(), series }.write(dir, "push-agents")?;
     }
     Ok(())
 }
@@ -277,7 +276,7 @@ fn routes(options: &Options) -> Result<()> {
             println!("| {name} | {kind} | {} | {} | {used:.0} | {p50} | {p99} |", median(&cost.down), median(&cost.up));
         }
     }
-    if let Some(folder) = &options.plots {
+    if let Some(dir) = &options.plots {
         let x = "routes".to_owned();
         let named = |points: [Vec<(f64, f64)>; 2]| {
             ["endpoint change", "route change"]
@@ -287,9 +286,9 @@ fn routes(options: &Options) -> Result<()> {
                 .collect()
         };
         let (title, y) = ("Bytes to an agent for one change".to_owned(), "bytes".to_owned());
-        Plot { title, x: x.clone(), y, series: named(bytes) }.write(folder, "push-bytes")?;
+        Plot { title, x: x.clone(), y, series: named(bytes) }.write(dir, "push-bytes")?;
         let (title, y) = ("Controller CPU time for one change".to_owned(), "microseconds".to_owned());
-        Plot { title, x, y, series: named(cpu) }.write(folder, "push-cpu")?;
+        Plot { title, x, y, series: named(cpu) }.write(dir, "push-cpu")?;
     }
     Ok(())
 }

@@ -24,19 +24,19 @@ pub(crate) fn run(agents: usize, routes: &[usize], changes: usize, plots: Option
     );
     let mut points = Vec::new();
     for routes in routes {
-        let folder = tempfile::tempdir()?;
-        let workload = ManifestSet::write(&folder.path().join("manifests"), *routes, false)?;
-        let supervisor = Supervisor::new(&folder.path().join("log"))?;
+        let dir = tempfile::tempdir()?;
+        let workload = ManifestSet::write(&dir.path().join("manifests"), *routes, false)?;
+        let supervisor = Supervisor::new(&dir.path().join("log"))?;
         let mut command = Command::new(std::env::current_exe()?);
         let enrollment = &supervisor.enrollment;
-        command.arg(VERB).arg(workload.folder()).arg(&enrollment.directory);
+        command.arg(VERB).arg(workload.dir()).arg(&enrollment.directory);
         command.args([enrollment.enroll.to_string(), enrollment.push.to_string()]);
         let controller = supervisor.start_command(command, None)?;
         let mut swarm = Swarm::new(None)?;
         let progress = std::sync::Arc::clone(swarm.progress());
         progress.expect(Mark::Serial(0));
         swarm.grow_naive(&supervisor, agents)?;
-        progress.wait_passed(agents, LIMIT).context("the first snapshot did not come")?;
+        progress.wait_passed(agents, LIMIT).context("the first snapshot did not arrive")?;
         let (mut latency, mut down) = (Samples::default(), Vec::new());
         let cpu = controller.cpu();
         for serial in 1..=changes as u64 {
@@ -44,7 +44,7 @@ pub(crate) fn run(agents: usize, routes: &[usize], changes: usize, plots: Option
             let before = swarm.meter().read();
             let began = Instant::now();
             controller.tell(&format!("{} {serial}", serial * 7_919 % *routes as u64))?;
-            let last = progress.wait_passed(agents, LIMIT).context("a snapshot did not come")?;
+            let last = progress.wait_passed(agents, LIMIT).context("a snapshot did not arrive")?;
             latency.add(last.saturating_duration_since(began));
             down.push((swarm.meter().read().down - before.down) / agents as u64);
         }
@@ -53,10 +53,10 @@ pub(crate) fn run(agents: usize, routes: &[usize], changes: usize, plots: Option
         println!("| {routes} | {} | {} | {:.0} |", millis(latency.median()), median(&down), used.as_secs_f64() * 1e6);
     }
     println!("(naive: the whole snapshot for each change; load {})", usage::load());
-    if let Some(folder) = plots {
+    if let Some(dir) = plots {
         let series = vec![Series::measured("whole snapshot", points)];
         let (title, x) = ("Naive: bytes to an agent for one endpoint change".to_owned(), "routes".to_owned());
-        Plot { title, x, y: "bytes".to_owned(), series }.write(folder, "push-naive")?;
+        Plot { title, x, y: "bytes".to_owned(), series }.write(dir, "push-naive")?;
     }
     Ok(())
 }

@@ -72,13 +72,13 @@ fn explain_matches_the_guide_and_reports_lagging_proxies() -> Result<()> {
     objects[1]["spec"]["tls"] = json!([{"hosts": ["a.test"], "secretName": "tls"}]);
     fixture.serve(&[objects, random::base_objects(&fixture)?].concat())?;
 
-    let (folder, controller) = (("--dir", &*fixture.path("manifests")), ("--state", &*fixture.path("state")));
+    let (dir, controller) = (("--dir", &*fixture.path("manifests")), ("--state", &*fixture.path("state")));
     for (arguments, wanted, part) in TYPED {
-        for source in [folder, controller] {
+        for source in [dir, controller] {
             let (code, text) = typed(arguments, source)?;
             ensure!(
                 code == Some(wanted) && text.contains(part),
-                "{arguments} {source:?} should end with {wanted} and say {part:?}: {code:?}\n{text}"
+                "{arguments} {source:?} should exit with {wanted} and print {part:?}: {code:?}\n{text}"
             );
         }
     }
@@ -113,9 +113,9 @@ fn explain_selects_the_fleet_by_host() -> Result<()> {
         one["spec"]["ingressClassName"] = json!(class);
         objects.push(one);
     }
-    let folder = tempfile::tempdir()?;
+    let dir = tempfile::tempdir()?;
     std::fs::write(
-        folder.path().join("all.json"),
+        dir.path().join("all.json"),
         json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string(),
     )?;
     for (arguments, part) in [
@@ -124,8 +124,8 @@ fn explain_selects_the_fleet_by_host() -> Result<()> {
         ("none.test", "no fleet has the host"),
         ("both.test --fleet scalws/inner", "Ingress/shop/b"),
     ] {
-        let (_, text) = typed(arguments, ("--dir", folder.path()))?;
-        ensure!(text.contains(part), "{arguments} should say {part:?}:\n{text}");
+        let (_, text) = typed(arguments, ("--dir", dir.path()))?;
+        ensure!(text.contains(part), "{arguments} should print {part:?}:\n{text}");
     }
     Ok(())
 }

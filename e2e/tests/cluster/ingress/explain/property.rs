@@ -15,7 +15,7 @@ use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::client::{Reply, Request};
 
 /// The default number of seeds.
-const WORLDS: u64 = 100;
+const SEEDS: u64 = 100;
 const REQUESTS: usize = 25;
 /// The outcomes that the random requests must cover.
 const KINDS: [&str; 27] = [
@@ -51,11 +51,11 @@ const KINDS: [&str; 27] = [
 #[test]
 fn explain_agrees_with_the_proxy() -> Result<()> {
     let Some(fixture) = IngressFixture::start("explain against the proxy")? else { return Ok(()) };
-    let worlds = std::env::var("SCALWS_EXPLAIN_WORLDS").map_or(Ok(WORLDS), |count| count.parse())?;
+    let seeds = std::env::var("SCALWS_EXPLAIN_SEEDS").map_or(Ok(SEEDS), |count| count.parse())?;
     let (base_objects, mut seen) = (random::base_objects(&fixture)?, BTreeMap::<String, usize>::new());
-    for seed in 0..worlds {
+    for seed in 0..seeds {
         let mut rng = Rng::new(seed);
-        let world = random::world(&fixture, &mut rng);
+        let world = random::objects(&fixture, &mut rng);
         fixture.serve(&[base_objects.as_slice(), &world].concat())?;
         let fleet = translated(&fixture)?;
         let resources = Resources::of_fleet(&fleet)?;
@@ -64,23 +64,23 @@ fn explain_agrees_with_the_proxy() -> Result<()> {
             let explanation = explain::explain(&resources, &to_explain(&request)?);
             let kinds = controller_agrees(&fixture, &fleet, &request, &explanation)
                 .and_then(|()| proxy_agrees(&fixture, &request, &explanation))
-                .with_context(|| format!("world {seed}: {}\n{request:?}\n{explanation:?}", serde_json::json!(world)))?;
+                .with_context(|| format!("seed {seed}: {}\n{request:?}\n{explanation:?}", serde_json::json!(world)))?;
             kinds.into_iter().for_each(|kind| *seen.entry(kind).or_default() += 1);
         }
     }
-    eprintln!("{worlds} worlds, {REQUESTS} requests to each: {seen:?}");
+    eprintln!("{seeds} seeds, {REQUESTS} requests each: {seen:?}");
     let missing: Vec<_> = KINDS.iter().filter(|kind| !seen.contains_key(**kind)).collect();
-    ensure!(missing.is_empty(), "no request came to {missing:?}");
+    ensure!(missing.is_empty(), "no request covered {missing:?}");
     Ok(())
 }
 
 fn translated(fixture: &IngressFixture) -> Result<FleetConfig> {
     let mut world = World::new(Settings::local(80, 443));
-    let mut folder = manifests::read(&fixture.path("manifests"))?;
-    for object in folder.objects() {
+    let mut dir = manifests::read(&fixture.path("manifests"))?;
+    for object in dir.objects() {
         world.apply(&Change::Put(Arc::clone(object)));
     }
-    let findings = folder.take_findings();
+    let findings = dir.take_findings();
     ensure!(findings.iter().all(|(_, findings)| findings.is_empty()), "an API server would refuse: {findings:?}");
     translate::translate(&world).fleets.into_values().next().context("no fleet")
 }

@@ -141,7 +141,7 @@ pub(super) fn base_objects(fixture: &IngressFixture) -> Result<Vec<Value>> {
 }
 
 /// The fleet and some Ingresses.
-pub(super) fn world(fixture: &IngressFixture, rng: &mut Rng) -> Vec<Value> {
+pub(super) fn objects(fixture: &IngressFixture, rng: &mut Rng) -> Vec<Value> {
     let settings = [
         ("forwarded", json!({"trustedProxies": ["192.0.2.99/32"]})),
         ("tls", json!({"defaultCertificate": "tls"})),

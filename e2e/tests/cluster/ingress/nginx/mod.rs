@@ -158,7 +158,7 @@ fn nginx_behaves_the_same_except_as_documented() -> Result<()> {
         }
     }
     let requests = seeds * REQUESTS;
-    eprintln!("{seeds} worlds, {requests} requests, {forwarded} forwarded; {same} the same as nginx, else {counts:#?}");
+    eprintln!("{seeds} seeds, {requests} requests, {forwarded} forwarded; {same} match nginx, others: {counts:#?}");
     ensure!(unexplained.is_empty(), "{} differences are not explained:\n{}", unexplained.len(), unexplained.join("\n"));
     counts.retain(|_, count| *count == 0);
     ensure!(counts.is_empty(), "these differences are explained, but do not occur: {:?}", counts.keys());

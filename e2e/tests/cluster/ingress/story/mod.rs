@@ -42,8 +42,8 @@ struct Story {
 }
 
 fn stories() -> Result<Vec<Story>> {
-    let folder = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/ingress/stories"))?;
-    let files: BTreeSet<_> = folder.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?;
+    let dir = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/ingress/stories"))?;
+    let files: BTreeSet<_> = dir.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?;
     let mut stories = Vec::new();
     for path in files.iter().filter(|path| !path.ends_with("README.md")) {
         let file = path.file_name().unwrap_or_default().display().to_string();
@@ -81,7 +81,7 @@ fn every_story_passes() -> Result<()> {
         }
     }
     eprintln!("{} of {} stories are true, with {requests} requests", stories.len() - failed.len(), stories.len());
-    ensure!(failed.is_empty(), "these are not (SCALWS_STORY=TEXT tells one alone):\n{}", failed.join("\n"));
+    ensure!(failed.is_empty(), "failed stories (select one with SCALWS_STORY=TEXT):\n{}", failed.join("\n"));
     ensure!(!fixture.up.logs().contains("restarted "), "a process died:\n{}", fixture.up.logs());
     Ok(())
 }
@@ -99,7 +99,7 @@ fn every_bug_hazard_and_seed_has_a_story() -> Result<()> {
         ensure!(missing.is_empty(), "no story is of the {kind}s {missing:?}");
         eprintln!("all {count} {kind}s have a story");
     }
-    ensure!(covered.is_empty(), "stories are of {covered:?}, which nobody knows");
+    ensure!(covered.is_empty(), "stories refer to unknown entries {covered:?}");
     Ok(())
 }
 
@@ -123,6 +123,6 @@ fn every_supported_annotation_has_a_story_that_fails_without_it() -> Result<()> 
     }
     ensure!(idle.is_empty(), "no story shows what these do: {idle:?}");
     let all = honoured.len();
-    eprintln!("all {all} honoured annotations have a story; {} make it untrue when left out", all - UNSEEN.len());
+    eprintln!("all {all} supported annotations have a story; {} make it fail when removed", all - UNSEEN.len());
     Ok(())
 }

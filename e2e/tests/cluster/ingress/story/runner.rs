@@ -131,10 +131,10 @@ impl<'a> Runner<'a> {
         }
         for (at, one) in found.iter().enumerate() {
             if one.split(' ').nth(1) != Some("Normal") && !step.findings.iter().any(|wanted| is(wanted, one)) {
-                faults.push(format!("nobody expected the warning {one:?}"));
+                faults.push(format!("unexpected warning {one:?}"));
             }
             if one.len() > FINDING_BYTES_MAX || one.contains(char::is_control) || found[..at].contains(one) {
-                faults.push(format!("a finding is too long, not escaped, or said twice: {one:?}"));
+                faults.push(format!("a finding is too long, unescaped or duplicated: {one:?}"));
             }
         }
         let message = |text: &&String| found.concat().contains(*text) || self.fixture.up.logs().contains(*text);
@@ -162,7 +162,7 @@ impl<'a> Runner<'a> {
             self.fixture.serve(there)?;
             let order: Vec<_> = there.iter().map(|one| one["metadata"]["name"].to_string()).collect();
             let outcome = self.outcome()?;
-            ensure!(outcome == *wanted, "in the order {} comes {outcome:?}, not {wanted:?}", order.join(" "));
+            ensure!(outcome == *wanted, "the order {} gives {outcome:?}, expected {wanted:?}", order.join(" "));
         }
         Ok(())
     }
