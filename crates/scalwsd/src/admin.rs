@@ -1,28 +1,32 @@
 //! The admin API on a unix socket (architecture, "scalwsd's admin API"): what the agent asks, and what people look at.
 
-use std::convert::Infallible;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{FromRequestParts, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
 use bytes::Bytes;
+use http::StatusCode;
 use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
+use http::request::Parts;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use proxy_api::admin::{
-    ErrorResponse, MembersResponse, PatchMembers, PutMembers, ReloadRequest, UpstreamResponse, UpstreamsResponse,
-};
+use percent_encoding::percent_decode_str;
+use proxy_api::Digest;
+use proxy_api::admin::{ErrorResponse, MembersResponse, PatchMembers, PutMembers, UpstreamResponse, UpstreamsResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::net::UnixListener;
+use tower::ServiceExt as _;
 
-use crate::loader::Loader;
-use crate::members::{Members, MembersError};
-use crate::proxy::Proxy;
+use crate::handler::Proxy;
+use crate::reload::Loader;
+use crate::upstream::member_sets::{Members, MembersError};
 
 /// The largest request body, in bytes: a set of 100,000 members fits.
 const BODY_MAX: usize = 16 << 20;
@@ -37,8 +41,6 @@ pub struct Admin {
     /// Counters.
     pub proxy: Arc<Proxy>,
 }
-
-type Answer = Response<Full<Bytes>>;
 
 /// Opens the socket. A stale one of a dead process is replaced; only this user may connect.
 ///
@@ -61,6 +63,20 @@ pub fn bind(path: &Path) -> io::Result<UnixListener> {
 impl Admin {
     /// Answers until the future is dropped.
     pub async fn serve(self, listener: UnixListener) {
+        let set = get(get_set).put(put_set).patch(patch_set).delete(delete_set);
+        let router = Router::new()
+            .route("/v1/reload", post(reload))
+            .route("/v1/drain", post(drain))
+            .route("/v1/config", get(async |admin: State<Admin>| json(StatusCode::OK, &admin.loader.config())))
+            .route("/v1/upstreams", get(list_sets))
+            .route("/v1/upstreams/", set.clone())
+            .route("/v1/upstreams/{*set}", set)
+            .route("/healthz", get("ok\n"))
+            .route("/readyz", get(ready))
+            .route("/metrics", get(metrics))
+            .method_not_allowed_fallback(async || error(StatusCode::METHOD_NOT_ALLOWED, "method not allowed"))
+            .fallback(async || error(StatusCode::NOT_FOUND, "no such endpoint"))
+            .with_state(self);
         loop {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
@@ -70,12 +86,9 @@ impl Admin {
                     continue;
                 }
             };
-            let admin = self.clone();
+            let router = router.clone();
             tokio::spawn(async move {
-                let service = service_fn(move |request| {
-                    let admin = admin.clone();
-                    async move { Ok::<_, Infallible>(admin.answer(request).await) }
-                });
+                let service = service_fn(move |request| router.clone().oneshot(request));
                 let connection = hyper::server::conn::http1::Builder::new();
                 if let Err(error) = connection.serve_connection(TokioIo::new(stream), service).await {
                     tracing::debug!(%error, "an admin connection ended");
@@ -84,96 +97,78 @@ impl Admin {
         }
     }
 
-    async fn answer(&self, request: Request<Incoming>) -> Answer {
-        let (head, body) = request.into_parts();
-        let path = head.uri.path();
-        if let Some(set) = path.strip_prefix("/v1/upstreams/") {
-            let Some(set) = decode(set) else {
-                return error(StatusCode::BAD_REQUEST, "the set's name is not percent-encoded UTF-8");
-            };
-            return self.upstream(&head.method, &set, body).await;
-        }
-        match (&head.method, path) {
-            (&Method::POST, "/v1/reload") => match read::<ReloadRequest>(body).await {
-                Ok(request) => match self.loader.reload(&request).await {
-                    Ok(answer) => json(StatusCode::OK, &answer),
-                    Err(unusable) => json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors: unusable.0 }),
-                },
-                Err(answer) => answer,
-            },
-            (&Method::POST, "/v1/drain") => {
-                self.loader.drain().await;
-                text(StatusCode::ACCEPTED, format!("draining; {} connections are open\n", self.proxy.open()))
-            }
-            (&Method::GET, "/v1/config") => json(StatusCode::OK, &self.loader.config()),
-            (&Method::GET, "/v1/upstreams") => {
-                let (root, sets) = self.members.digests();
-                json(StatusCode::OK, &UpstreamsResponse { root: Some(root), sets })
-            }
-            (&Method::GET, "/healthz") => text(StatusCode::OK, "ok\n"),
-            (&Method::GET, "/readyz") => {
-                if self.loader.is_ready() {
-                    text(StatusCode::OK, "ok\n")
-                } else if self.loader.is_draining() {
-                    text(StatusCode::SERVICE_UNAVAILABLE, "draining\n")
-                } else {
-                    text(StatusCode::SERVICE_UNAVAILABLE, "nothing is loaded yet\n")
-                }
-            }
-            (&Method::GET, "/metrics") => {
-                let mut answer = text(StatusCode::OK, self.proxy.metrics.text());
-                let kind = HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
-                answer.headers_mut().insert(CONTENT_TYPE, kind);
-                answer
-            }
-            (_, "/v1/reload" | "/v1/drain" | "/v1/config" | "/v1/upstreams" | "/healthz" | "/readyz" | "/metrics") => {
-                error(StatusCode::METHOD_NOT_ALLOWED, "not with this method")
-            }
-            _ => error(StatusCode::NOT_FOUND, "there is no such call"),
-        }
-    }
-
-    async fn upstream(&self, method: &Method, set: &str, body: Incoming) -> Answer {
-        let shared = |texts: Vec<String>| texts.into_iter().map(Arc::from).collect::<Vec<Arc<str>>>();
-        let result = match *method {
-            Method::GET => {
-                return match self.members.get(set) {
-                    Some(found) => {
-                        let members = found.members.iter().map(ToString::to_string).collect();
-                        json(StatusCode::OK, &UpstreamResponse { digest: found.digest, members })
-                    }
-                    None => error(StatusCode::NOT_FOUND, "there is no such set"),
-                };
-            }
-            Method::PUT => match read::<PutMembers>(body).await {
-                Ok(put) => self.members.put(set, shared(put.members)),
-                Err(answer) => return answer,
-            },
-            Method::PATCH => match read::<PatchMembers>(body).await {
-                Ok(patch) => self.members.patch(set, patch.base, &shared(patch.add), &shared(patch.remove)),
-                Err(answer) => return answer,
-            },
-            Method::DELETE => {
-                return if self.members.drop_set(set) {
-                    text(StatusCode::OK, "gone\n")
-                } else {
-                    error(StatusCode::NOT_FOUND, "there is no such set")
-                };
-            }
-            _ => return error(StatusCode::METHOD_NOT_ALLOWED, "not with this method"),
-        };
-        self.proxy.metrics.member_updates.inc();
+    fn set_updated(&self, result: Result<Digest, MembersError>) -> Response {
+        self.proxy.metrics().member_updates.inc();
         match result {
             Ok(digest) => json(StatusCode::OK, &MembersResponse { digest }),
             Err(MembersError::Base(digest)) => json(StatusCode::CONFLICT, &MembersResponse { digest }),
-            Err(refused) => error(StatusCode::BAD_REQUEST, &refused.to_string()),
+            Err(invalid) => error(StatusCode::BAD_REQUEST, &invalid.to_string()),
         }
     }
 }
 
-async fn read<T: DeserializeOwned>(body: Incoming) -> Result<T, Answer> {
-    let bytes = match Limited::new(body, BODY_MAX).collect().await {
-        Ok(body) => body.to_bytes(),
+async fn reload(admin: State<Admin>, body: Body) -> Result<Response, Response> {
+    Ok(match admin.loader.reload(&read(body).await?).await {
+        Ok(response) => json(StatusCode::OK, &response),
+        Err(rejected) => json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors: rejected.0 }),
+    })
+}
+
+async fn drain(admin: State<Admin>) -> impl IntoResponse {
+    admin.loader.drain().await;
+    (StatusCode::ACCEPTED, format!("draining; {} connections are open\n", admin.proxy.connections.count()))
+}
+
+async fn ready(admin: State<Admin>) -> impl IntoResponse {
+    if admin.loader.is_ready() {
+        (StatusCode::OK, "ok\n")
+    } else if admin.loader.is_draining() {
+        (StatusCode::SERVICE_UNAVAILABLE, "draining\n")
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "no configuration is loaded yet\n")
+    }
+}
+
+async fn metrics(admin: State<Admin>) -> impl IntoResponse {
+    ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], admin.proxy.metrics().text())
+}
+
+async fn list_sets(admin: State<Admin>) -> Response {
+    let (root, sets) = admin.members.digests();
+    json(StatusCode::OK, &UpstreamsResponse { root: Some(root), sets })
+}
+
+async fn get_set(admin: State<Admin>, SetName(name): SetName) -> Response {
+    let Some(set) = admin.members.get(&name) else { return error(StatusCode::NOT_FOUND, "no such member set") };
+    let members = set.members.iter().map(ToString::to_string).collect();
+    json(StatusCode::OK, &UpstreamResponse { digest: set.digest, members })
+}
+
+async fn put_set(admin: State<Admin>, SetName(name): SetName, body: Body) -> Result<Response, Response> {
+    let PutMembers { members } = read(body).await?;
+    Ok(admin.set_updated(admin.members.put(&name, shared(members))))
+}
+
+async fn patch_set(admin: State<Admin>, SetName(name): SetName, body: Body) -> Result<Response, Response> {
+    let PatchMembers { base, add, remove } = read(body).await?;
+    Ok(admin.set_updated(admin.members.patch(&name, base, &shared(add), &shared(remove))))
+}
+
+async fn delete_set(admin: State<Admin>, SetName(name): SetName) -> Response {
+    if admin.members.drop_set(&name) {
+        "deleted\n".into_response()
+    } else {
+        error(StatusCode::NOT_FOUND, "no such member set")
+    }
+}
+
+fn shared(members: Vec<String>) -> Vec<Arc<str>> {
+    members.into_iter().map(Arc::from).collect()
+}
+
+async fn read<T: DeserializeOwned>(body: Body) -> Result<T, Response> {
+    let bytes = match axum::body::to_bytes(body, BODY_MAX).await {
+        Ok(body) => body,
         Err(why) => return Err(error(StatusCode::PAYLOAD_TOO_LARGE, &why.to_string())),
     };
     // `curl -X POST` without a body means the same as an empty object.
@@ -181,48 +176,33 @@ async fn read<T: DeserializeOwned>(body: Incoming) -> Result<T, Answer> {
     serde_json::from_slice(&bytes).map_err(|e| error(StatusCode::BAD_REQUEST, &e.to_string()))
 }
 
-fn json(status: StatusCode, body: &impl Serialize) -> Answer {
-    let Ok(bytes) = serde_json::to_vec(body) else {
-        return text(StatusCode::INTERNAL_SERVER_ERROR, "the answer cannot be written\n");
-    };
-    let mut answer = Response::new(Full::new(bytes.into()));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    answer
+fn json(status: StatusCode, body: &impl Serialize) -> Response {
+    match serde_json::to_vec(body) {
+        Ok(bytes) => (status, [(CONTENT_TYPE, "application/json")], bytes).into_response(),
+        Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, "failed to serialize the response\n").into_response(),
+    }
 }
 
-fn error(status: StatusCode, why: &str) -> Answer {
+fn error(status: StatusCode, why: &str) -> Response {
     json(status, &ErrorResponse { errors: vec![why.to_owned()] })
 }
 
-fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
-    let mut answer = Response::new(Full::new(body.into()));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    answer
+/// The member set name in the request path. Unlike axum's `Path`, this rejects malformed percent-encoding.
+struct SetName(String);
+
+impl FromRequestParts<Admin> for SetName {
+    type Rejection = Response;
+
+    async fn from_request_parts(head: &mut Parts, _: &Admin) -> Result<SetName, Response> {
+        let name = head.uri.path().strip_prefix("/v1/upstreams/").and_then(decode).map(SetName);
+        name.ok_or_else(|| error(StatusCode::BAD_REQUEST, "the member set name must be percent-encoded UTF-8"))
+    }
 }
 
-/// Decodes one path segment. A `/` would begin another one.
 fn decode(segment: &str) -> Option<String> {
-    let bytes = segment.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while let Some(&byte) = bytes.get(at) {
-        at += 1;
-        match byte {
-            b'/' => return None,
-            b'%' => {
-                let digits = std::str::from_utf8(bytes.get(at..at + 2)?).ok()?;
-                if !digits.bytes().all(|b| b.is_ascii_hexdigit()) {
-                    return None;
-                }
-                out.push(u8::from_str_radix(digits, 16).ok()?);
-                at += 2;
-            }
-            byte => out.push(byte),
-        }
-    }
-    String::from_utf8(out).ok()
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    let valid = !segment.contains('/') && segment.split('%').skip(1).all(is_escape);
+    percent_decode_str(segment).decode_utf8().ok().filter(|_| valid).map(String::from)
 }
 
 #[cfg(test)]

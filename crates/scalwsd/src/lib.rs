@@ -1,46 +1,31 @@
-//! The ScalWS proxy: listeners, forwarding, pools, TLS and the admin API.
+//! `scalwsd` is the ScalWS proxy. Each module imports only the modules listed after it.
 //!
-//! [`loader`] turns resources into a [`snapshot::Snapshot`], which [`service`] looks at for every request. Member sets live
-//! beside it ([`members`]), so that they change without a reload.
+//! Configuration: [`app`] starts the process, [`admin`] receives the agent's calls, and [`reload`] builds a snapshot.
+//!
+//! Requests:
+//! - [`listener`] accepts connections and runs the TLS handshake and the HTTP server.
+//! - [`handler`] routes a request, checks its policies and runs its action.
+//! - [`snapshot`] is the immutable configuration: listeners, hosts and routes.
+//! - [`forward`] selects a pool and rewrites the request and the response.
+//! - [`telemetry`] records metrics, access logs and spans.
+//! - [`policy`] implements access control, rate limits and CORS.
+//! - [`upstream`] selects a member, connects, and applies timeouts and retries.
+//!
+//! Building blocks: [`peer`] (client connection state), [`tls`], [`protocol`] (HTTP validation, headers and bodies),
+//! [`resource`] (secret files and build errors) and [`clock`].
 
 pub mod admin;
-pub mod body;
-pub mod build;
-pub mod check;
-pub mod cli;
+pub mod app;
 pub mod clock;
-pub mod connection;
-pub mod dns;
-pub mod edge;
 pub mod forward;
-pub mod head_guard;
-pub mod headers;
-pub mod keys;
-pub mod listeners;
-pub mod listening;
-pub mod loader;
-pub mod member;
-mod member_stream;
-pub mod members;
-pub mod metrics;
-pub mod not_live;
-mod pipe;
-// Never in an optimised build: one of the whole workspace has the features of its tests.
-pub mod os;
-#[cfg(all(feature = "poison", debug_assertions))]
-pub mod poison;
+pub mod handler;
+pub mod listener;
+pub mod peer;
 pub mod policy;
-pub mod pool;
-pub mod proxy;
-pub mod proxy_protocol;
-pub mod route;
-pub mod run;
-pub mod service;
+pub mod protocol;
+pub mod reload;
+pub mod resource;
 pub mod snapshot;
-pub mod standalone;
-pub mod state;
+pub mod telemetry;
 pub mod tls;
-pub mod trace;
-pub mod tunnel;
-pub mod watch;
-pub mod worker;
+pub mod upstream;

@@ -15,7 +15,7 @@ use hyper::body::Incoming;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use scalwsd::head_guard::{Fault, Scanner};
+use scalwsd::protocol::head_guard::{Fault, Scanner};
 
 /// Longer inputs show nothing that shorter ones do not.
 const INPUT_BYTES_MAX: usize = 8 << 10;

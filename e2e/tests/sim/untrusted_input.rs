@@ -10,8 +10,8 @@ use http::header::{CONNECTION, HOST};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use proxy_api::Digest;
 use push::Secret;
-use scalwsd::edge::Authority;
-use scalwsd::headers::{Origin, prepare_request};
+use scalwsd::protocol::validate::Authority;
+use scalwsd::protocol::headers::{Origin, prepare_request};
 
 const TEXTS: [&str; 9] = [
     "name",
@@ -57,8 +57,8 @@ fn files(top: &Path) -> Result<Vec<PathBuf>> {
 fn the_connection_header_cannot_remove_proxy_headers() -> Result<()> {
     let authority = Authority { written: "shop.example".to_owned(), host: "shop.example".to_owned() };
     let client: IpAddr = [192, 0, 2, 7].into();
-    let listening = scalwsd::listening::Listening::default();
-    let origin = Origin::direct(router::Hop { address: client, https: true, port: 443 }, &authority, &listening);
+    let options = scalwsd::protocol::headers::ForwardingOptions::default();
+    let origin = Origin::direct(router::Hop { address: client, https: true, port: 443 }, &authority, &options);
     let prepared = |mut headers: HeaderMap| {
         headers.insert(HOST, HeaderValue::from_static("shop.example"));
         prepare_request(&mut headers, &origin, false);

@@ -6,7 +6,7 @@ use config::{Action, FragmentBody, HeaderMatch, PathMatch, RouteAction, Upstream
 use http::Request;
 use serde_json::{Value, json};
 
-use crate::site::{self, Edit, Site};
+use crate::fixture::{self, Edit, Site};
 
 const NETWORKS: usize = 2_000;
 const MATCHES: usize = 60;
@@ -30,10 +30,10 @@ pub(crate) async fn all(backend: &str, hosts: usize) -> Vec<Case> {
     for (name, path, body) in policies(&none.site) {
         let mut case = Case::new(name, backend, 1).await;
         case.asks_service = body.get("external").is_some();
-        case.load([site::policy("p", &body), case.routes(0, vec![("/", route(Some("p")))])]).await;
+        case.load([fixture::policy("p", &body), case.routes(0, vec![("/", route(Some("p")))])]).await;
         guarded.push(case);
         routes.push((path, route(Some(&path[1..]))));
-        beside.load([site::policy(&path[1..], &body), beside.routes(0, routes.clone())]).await;
+        beside.load([fixture::policy(&path[1..], &body), beside.routes(0, routes.clone())]).await;
     }
     let mut matches = Case::new("60 matches on one path, the last wins", backend, 1).await;
     matches.load([by_header(matches.site.http)]).await;
@@ -58,7 +58,7 @@ fn policies(site: &Site) -> [(&'static str, &'static str, Value); 5] {
         (
             "external auth",
             "/external",
-            json!({"external": {"pool": site::pool_name("app"), "target": [{"text": "/check"}]}}),
+            json!({"external": {"pool": fixture::pool_name("app"), "target": [{"text": "/check"}]}}),
         ),
     ]
 }
@@ -69,10 +69,12 @@ impl Case {
         let mut case = Case { name: name.to_owned(), site: Site::new().await, asks_service: false, hosts };
         case.site.members("app", &[backend]);
         case.site.write_key(USERS);
-        let mut edits = vec![site::pool("app", UpstreamProtocol::Http1)];
+        let mut edits = vec![fixture::pool("app", UpstreamProtocol::Http1)];
         for host in 0..hosts {
-            edits
-                .extend([site::host(case.site.http, &domain(host), None), case.routes(host, vec![("/", route(None))])]);
+            edits.extend([
+                fixture::host(case.site.http, &domain(host), None),
+                case.routes(host, vec![("/", route(None))]),
+            ]);
         }
         case.load(edits).await;
         case
@@ -83,7 +85,7 @@ impl Case {
     }
 
     fn routes(&self, host: usize, routes: Vec<(&str, RouteAction)>) -> Edit {
-        site::fragment(&[self.site.http], &domain(host), routes)
+        fixture::fragment(&[self.site.http], &domain(host), routes)
     }
 
     /// The host of a request. A prime step visits all, in an order that no cache likes.
@@ -112,17 +114,17 @@ fn domain(host: usize) -> String {
 }
 
 fn route(policy: Option<&str>) -> RouteAction {
-    let policies = policy.into_iter().map(site::policy_name).collect();
-    RouteAction { policies, ..site::act(Action::Forward(site::forward_to("app"))) }
+    let policies = policy.into_iter().map(fixture::policy_name).collect();
+    RouteAction { policies, ..fixture::act(Action::Forward(fixture::forward_to("app"))) }
 }
 
 fn by_header(port: u16) -> Edit {
-    let mut claims = site::claims(&[port], &domain(0), &vec![PathMatch::Prefix("/".to_owned()); MATCHES]);
+    let mut claims = fixture::claims(&[port], &domain(0), &vec![PathMatch::Prefix("/".to_owned()); MATCHES]);
     for (version, claim) in (1..).zip(&mut claims.matches) {
         claim
             .headers
             .push(HeaderMatch { name: "x-version".to_owned(), value: ValueMatch::Exact(format!("v{version:02}")) });
     }
     let body = json!(FragmentBody { actions: vec![route(None); MATCHES] });
-    site::raw(site::fragment_id(&domain(0)), Some(claims), &body.to_string())
+    fixture::raw(fixture::fragment_id(&domain(0)), Some(claims), &body.to_string())
 }

@@ -8,8 +8,8 @@
 mod alone;
 mod cases;
 #[allow(dead_code, reason = "the tests use more of it")]
-#[path = "../../tests/proxy/site.rs"]
-mod site;
+#[path = "../../tests/it/fixture.rs"]
+mod fixture;
 mod sockets;
 
 use std::time::{Duration, Instant};

@@ -7,12 +7,11 @@ use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, StatusCode};
 use router::RequestInfo;
 
-use super::destination::{Balancer, Canary, Shares};
+use super::destination::{Balancer, Canary, Destination, Shares};
 use super::error_pages::ErrorPages;
 use super::mirror::Mirror;
-use crate::headers::Changes;
-use crate::pool::{Limits, SendError};
-use crate::route::Pools;
+use crate::protocol::headers::{Changes, as_host};
+use crate::upstream::{Limits, Pool, Pools, SendError};
 
 /// Forwarding.
 #[derive(Debug)]
@@ -97,12 +96,6 @@ impl Forward {
     }
 }
 
-/// A text that a client had a hand in, if it is a host with or without a port.
-pub(super) fn as_host(text: String) -> Option<HeaderValue> {
-    router::authority(&text).ok()?;
-    text.try_into().ok()
-}
-
 impl Options {
     fn build(action: &ForwardAction, pools: &Pools) -> Result<Options, String> {
         let options = &action.options;
@@ -127,5 +120,32 @@ impl Options {
             cookie_domain: options.cookie_domain.clone().map(Box::new),
             cookie_path: options.cookie_path.clone().map(Box::new),
         })
+    }
+}
+
+impl Forward {
+    /// The pool of a share that is drawn by weight; none if that share answers by itself.
+    pub fn main_pool(&self) -> Option<&Pool> {
+        self.shares.draw().ok()
+    }
+
+    pub(super) async fn destination(&self, facts: &RequestInfo<'_>) -> Destination<'_> {
+        let options = self.options();
+        if let Some(canary) = &options.canary
+            && canary.takes(facts, &options.balancer)
+            && canary.pool.has_members().await
+        {
+            return canary.balancer.within(&canary.pool, facts);
+        }
+        let share = self.shares.draw();
+        if let Ok(pool) = share {
+            pool.targets.known().await;
+        }
+        let empty = || share.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
+        match (options.error_pages.as_ref().and_then(|pages| pages.stand_in()), share) {
+            (Some(pool), _) if empty() => Destination { stands_in: true, ..Destination::at(Ok(pool)) },
+            (_, Ok(pool)) => options.balancer.within(pool, facts),
+            (_, Err(status)) => Destination::at(Err(status)),
+        }
     }
 }

@@ -9,8 +9,8 @@ use config::{PoolName, SameSite};
 use http::HeaderValue;
 use router::RequestInfo;
 
-use crate::members::MemberList;
-use crate::pool::ring;
+use crate::upstream::member_sets::MemberList;
+use crate::upstream::ring;
 
 /// A [`config::Affinity`] for one Service.
 #[derive(Debug)]

@@ -7,10 +7,9 @@ use config::{Balancing, PoolName, Share, Template};
 use http::StatusCode;
 use router::{CanaryDecision, CanaryRule, RequestInfo};
 
-use super::Forward;
 use super::affinity::{Affinity, Session};
-use crate::pool::{Choice, Pool, SendError, ring};
-use crate::route::{self, Pools};
+use crate::protocol::final_status;
+use crate::upstream::{Choice, Pool, Pools, SendError, ring};
 
 /// Where one request goes.
 pub(super) struct Destination<'a> {
@@ -41,41 +40,14 @@ pub(super) enum Balancer {
 /// A [`config::Canary`], built.
 #[derive(Debug)]
 pub(super) struct Canary {
-    pool: Arc<Pool>,
-    balancer: Balancer,
+    pub(super) pool: Arc<Pool>,
+    pub(super) balancer: Balancer,
     rule: CanaryRule,
     sticky: bool,
 }
 
-impl Forward {
-    /// The pool of a share that is drawn by weight; none if that share answers by itself.
-    pub fn main_pool(&self) -> Option<&Pool> {
-        self.shares.draw().ok()
-    }
-
-    pub(super) async fn destination(&self, facts: &RequestInfo<'_>) -> Destination<'_> {
-        let options = self.options();
-        if let Some(canary) = &options.canary
-            && canary.takes(facts, &options.balancer)
-            && canary.pool.has_members().await
-        {
-            return canary.balancer.within(&canary.pool, facts);
-        }
-        let share = self.shares.draw();
-        if let Ok(pool) = share {
-            pool.targets.known().await;
-        }
-        let empty = || share.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
-        match (options.error_pages.as_ref().and_then(|pages| pages.stand_in()), share) {
-            (Some(pool), _) if empty() => Destination { stands_in: true, ..Destination::at(Ok(pool)) },
-            (_, Ok(pool)) => options.balancer.within(pool, facts),
-            (_, Err(status)) => Destination::at(Err(status)),
-        }
-    }
-}
-
 impl<'a> Destination<'a> {
-    fn at(pool: Result<&'a Pool, StatusCode>) -> Destination<'a> {
+    pub(super) fn at(pool: Result<&'a Pool, StatusCode>) -> Destination<'a> {
         Destination { pool, choice: Choice::LeastLoaded, session: None, stands_in: false }
     }
 
@@ -93,7 +65,7 @@ impl Shares {
     /// A share of a pool that is not live answers 503.
     pub(super) fn build(shares: &[Share], pools: &Pools) -> Result<Shares, String> {
         let build = |share: &Share| match share {
-            Share::Status { status, weight } => Ok((*weight, Err(route::status(*status)?))),
+            Share::Status { status, weight } => Ok((*weight, Err(final_status(*status)?))),
             Share::Pool { name, weight } => {
                 Ok((*weight, pools.get(&name.to_name()).cloned().ok_or(StatusCode::SERVICE_UNAVAILABLE)))
             }
@@ -101,7 +73,7 @@ impl Shares {
         shares.iter().map(build).collect::<Result<_, _>>().map(Shares)
     }
 
-    fn draw(&self) -> Result<&Pool, StatusCode> {
+    pub(super) fn draw(&self) -> Result<&Pool, StatusCode> {
         let total: u64 = self.0.iter().map(|(weight, _)| u64::from(*weight)).sum();
         self.at(if self.0.len() > 1 && total > 0 { rand::random_range(0..total) } else { 0 })
     }
@@ -137,7 +109,7 @@ impl Balancer {
         }
     }
 
-    fn within<'a>(&'a self, pool: &'a Pool, facts: &RequestInfo<'_>) -> Destination<'a> {
+    pub(super) fn within<'a>(&'a self, pool: &'a Pool, facts: &RequestInfo<'_>) -> Destination<'a> {
         let (choice, session) = match self {
             Balancer::LeastLoaded => (Choice::LeastLoaded, None),
             Balancer::RoundRobin(counter) => (Choice::Turn(counter), None),
@@ -176,7 +148,7 @@ impl Canary {
         })
     }
 
-    fn takes(&self, facts: &RequestInfo<'_>, main: &Balancer) -> bool {
+    pub(super) fn takes(&self, facts: &RequestInfo<'_>, main: &Balancer) -> bool {
         match self.rule.decide(facts) {
             _ if self.sticky && main.has_session(facts) => false,
             _ if self.sticky && self.balancer.has_session(facts) => true,

@@ -9,13 +9,14 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use tokio::time::Instant;
 
-use super::answer::{Flight, is_sent, passed_on};
-use crate::body::ResponseBody;
-use crate::headers::{Changes, remove_every_spelling};
+use super::fixed;
+use super::in_flight::{Flight, is_sent};
+use super::response::passed_on;
 use crate::policy::Admission;
-use crate::pool::{Answer, Pool};
-use crate::service::fixed;
-use crate::trace::Trace;
+use crate::protocol::body::ResponseBody;
+use crate::protocol::headers::{Changes, remove_every_spelling};
+use crate::telemetry::Trace;
+use crate::upstream::{Answer, Pool};
 
 /// How long a page may take to begin, and from one part to the next, in milliseconds.
 const LIMIT_MS: u64 = 10_000;

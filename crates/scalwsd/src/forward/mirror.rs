@@ -10,10 +10,9 @@ use http::{HeaderMap, HeaderName, Request};
 use router::RequestInfo;
 use tokio::sync::Semaphore;
 
-use super::action::as_host;
-use crate::body::RequestBody;
-use crate::headers::has_token;
-use crate::pool::Pool;
+use crate::protocol::body::RequestBody;
+use crate::protocol::headers::{as_host, has_token};
+use crate::upstream::Pool;
 
 /// How long a copy may take.
 const LIMIT: Duration = Duration::from_secs(10);

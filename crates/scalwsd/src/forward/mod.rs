@@ -2,11 +2,14 @@
 
 mod action;
 mod affinity;
-mod answer;
 mod destination;
 mod error_pages;
+mod in_flight;
+mod local_response;
 mod mirror;
-mod replace;
+mod response;
+mod response_rewrite;
+mod websocket;
 
 use std::pin::pin;
 
@@ -20,18 +23,15 @@ use hyper::upgrade::OnUpgrade;
 use router::RequestInfo;
 use tokio::time::Instant;
 
-pub use action::Forward;
-pub use answer::Flight;
-
-use crate::body::{BodyError, RequestBody, ResponseBody, Unread};
-use crate::headers::{self, Origin};
 use crate::policy::Admission;
-use crate::pool::{Answer, SendError, Tries};
-use crate::service::fixed;
-use crate::trace::Trace;
-use crate::tunnel;
+use crate::protocol::body::{BodyError, RequestBody, ResponseBody, Unread};
+use crate::protocol::headers::{self, Origin};
+use crate::telemetry::Trace;
+use crate::upstream::{Answer, SendError, Tries};
+pub use action::Forward;
 use destination::Destination;
-use replace::Replacements;
+pub use local_response::fixed;
+use response_rewrite::Replacements;
 
 /// The route that a request takes, and what matching it showed.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ pub struct Way<'a> {
 struct Plan<'a> {
     to: Destination<'a>,
     deadline: Option<Instant>,
-    websocket: Option<tunnel::Asked>,
+    websocket: Option<websocket::Asked>,
     replacements: Option<Box<Replacements<'a>>>,
     /// The request for an error page, but for its status.
     page: Option<Box<Request<Bytes>>>,
@@ -107,7 +107,7 @@ impl<'a> Way<'a> {
         Plan {
             deadline: self.forward.limits.deadline(),
             to: self.forward.destination(&facts).await,
-            websocket: tunnel::asked_for(head),
+            websocket: websocket::asked_for(head),
             replacements: Replacements::of(self.forward.options(), &facts),
             page: None,
         }
@@ -201,7 +201,7 @@ impl<'a> Way<'a> {
         let options = self.forward.options();
         let (choice, retry, head_bytes) = (plan.to.choice, &options.retry, options.head_bytes);
         let tries = Tries { pool, choice, limits, deadline, retry, retries: *retries, head_bytes, progress };
-        tries.run(request, Some(trace)).await
+        tries.run(request, trace).await
     }
 }
 

@@ -9,20 +9,9 @@ use router::RequestInfo;
 
 use super::cors::Cors;
 use super::external::Heard;
-use super::{Denial, Policy, Reason, Slot};
+use super::{Applicant, Denial, Policy, Reason, Slot};
 use crate::clock;
-use crate::headers::{self, Origin, X_REQUEST_ID};
-use crate::snapshot::HostTable;
-
-/// A request that asks to be let in.
-pub struct Applicant<'a> {
-    /// What is believed of it.
-    pub facts: RequestInfo<'a>,
-    /// Where it came from.
-    pub origin: &'a Origin<'a>,
-    /// The routes of its host, one of which may lead to its authentication service.
-    pub host: &'a HostTable,
-}
+use crate::protocol::headers::{self, X_REQUEST_ID};
 
 /// How a request that is not denied goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use http::header::{
     HeaderValue, VARY,
 };
 
-use crate::headers::has_token;
-use crate::not_live::Fault;
+use crate::protocol::headers::has_token;
+use crate::resource::Fault;
 
 /// [`config::Cors`], built.
 #[derive(Debug)]

@@ -2,11 +2,7 @@
 
 use std::borrow::Cow;
 
-use http::{HeaderName, HeaderValue, Response, StatusCode};
-
-use crate::body::ResponseBody;
-use crate::service::fixed;
-use crate::trace::Trace;
+use http::{HeaderName, HeaderValue, StatusCode};
 
 /// What denied a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,12 +34,12 @@ impl Reason {
 /// A request that is not let in.
 #[derive(Debug)]
 pub struct Denial {
-    reason: Reason,
-    status: StatusCode,
+    pub(crate) reason: Reason,
+    pub(crate) status: StatusCode,
     /// For the access log.
-    why: Cow<'static, str>,
+    pub(crate) why: Cow<'static, str>,
     /// A challenge, or a location.
-    headers: Vec<(HeaderName, HeaderValue)>,
+    pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Denial {
@@ -65,14 +61,5 @@ impl Denial {
             _ => {}
         }
         self
-    }
-
-    /// Counts it, and answers.
-    pub fn answer(self, mut trace: Trace) -> Response<ResponseBody> {
-        trace.proxy().metrics.denied(self.reason);
-        trace.because(self.why);
-        let mut response = fixed(trace, self.status);
-        response.headers_mut().extend(self.headers);
-        response
     }
 }

@@ -7,17 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use config::{AuthMethod, ExternalAuth, Piece, Template, UrlTemplate};
 use http::header::{
-    CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, LOCATION, SET_COOKIE, TRAILER, WWW_AUTHENTICATE,
+    CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, SET_COOKIE, TRAILER, WWW_AUTHENTICATE,
 };
 use http::{Method, Request, StatusCode};
 use router::RequestInfo;
 
 use super::{Applicant, Denial, Reason};
-use crate::headers::{self, X_FORWARDED_PROTO, X_REQUEST_ID};
-use crate::not_live::Fault;
-use crate::pool::Pool;
-use crate::route::{self, Action, Pools};
-use crate::snapshot::HostTable;
+use crate::protocol::headers::{self, X_FORWARDED_PROTO, X_REQUEST_ID};
+use crate::resource::Fault;
+use crate::upstream::{Pool, Pools};
 
 /// How long the service may take, with all tries.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
@@ -133,7 +131,7 @@ impl External {
         *request.headers_mut() = self.headers(&facts)?;
         let pool = match &self.service {
             Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
-            Service::OwnHost => route_within(applicant.host, &asking, &mut request)?,
+            Service::OwnHost => applicant.host.route_subrequest(&asking, &mut request).map_err(failed)?,
         };
         Ok((pool, request))
     }
@@ -184,32 +182,6 @@ fn believed_headers(applicant: &Applicant<'_>, id: &mut Option<HeaderValue>) -> 
     *id = Some(headers::prepare_request(&mut headers, applicant.origin, false));
     applicant.origin.pass_certificate(&mut headers);
     headers
-}
-
-/// The pool that a host sends a subrequest to. The subrequest gets the target and the Host that the route gives it.
-fn route_within<'a>(
-    host: &'a HostTable,
-    asking: &RequestInfo<'_>,
-    request: &mut Request<Bytes>,
-) -> Result<&'a Pool, Denial> {
-    // Without headers, and without the canary below: no client chooses who judges it.
-    let found = host.route(asking.method, asking.path, &HeaderMap::new(), asking.query()).map_err(failed)?;
-    let found = found.ok_or_else(|| failed("the host has no route to the service"))?;
-    let route = route::of(&found).ok_or_else(|| failed("the route to the service is not live"))?;
-    if !route.policies.iter().all(|policy| policy.admits_address(asking.client)) {
-        return Err(failed("the route to the service asks for credentials itself, or does not allow the address"));
-    }
-    let Action::Forward(forward) = &route.action else {
-        return Err(failed("the route to the service does not forward"));
-    };
-    let asking = RequestInfo { captures: found.captures.as_ref(), ..*asking };
-    if let Some(target) = forward.target(&asking, found.covered).map_err(failed)? {
-        *request.uri_mut() = target.into();
-    }
-    if let Some(host) = forward.host(&asking).map_err(failed)? {
-        request.headers_mut().insert(HOST, host);
-    }
-    forward.main_pool().ok_or_else(|| failed("the route to the service leads to no pool"))
 }
 
 fn failed(why: impl Display) -> Denial {

@@ -5,14 +5,15 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use config::PolicyName;
 use http::StatusCode;
+use parking_lot::{Mutex, MutexGuard};
 use router::Networks;
 
 use super::{Denial, Reason};
-use crate::not_live::Fault;
+use crate::resource::Fault;
 
 /// Parts of the counters, each with its own lock.
 const SHARDS: usize = 64;
@@ -72,7 +73,7 @@ impl Default for Counters {
 
 impl Counters {
     fn shard(&self, key: Key) -> MutexGuard<'_, Shard> {
-        self.shards[self.hasher.hash_one(key) as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[self.hasher.hash_one(key) as usize % SHARDS].lock()
     }
 }
 
@@ -192,7 +193,7 @@ mod tests {
         assert_eq!(passing(&limits, 0), 4);
         let (flooded, light) = (limits.rates[0].id, (!limits.rates[0].id, address(0)));
         for shard in &limits.counters.shards {
-            shard.lock().unwrap().due.insert(light, 1);
+            shard.lock().due.insert(light, 1);
         }
         let shard = || limits.counters.shard((limits.id, address(0)));
         shard().due.extend((3..=SHARD_MAX).map(|n| ((flooded, address(n)), 60_000_000_000)));

@@ -11,19 +11,21 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use config::{Name, PolicyBody, PolicyName, Satisfy};
-use router::Networks;
+use http::Request;
+use router::{Networks, RequestInfo};
 
-pub use self::admission::{Admission, Admitted, Applicant};
+pub use self::admission::{Admission, Admitted};
 use self::basic::{Basic, Verifiers};
 use self::cors::Cors;
 pub use self::denial::{Denial, Reason};
 use self::external::External;
 pub use self::limits::Slot;
 use self::limits::{Counters, Limits};
-use crate::keys::Keys;
-use crate::not_live::Fault;
-use crate::route::Pools;
+use crate::protocol::headers::Origin;
+use crate::resource::{Fault, Keys};
+use crate::upstream::{Pool, Pools};
 
 /// A policy that is live.
 #[derive(Debug)]
@@ -88,4 +90,23 @@ impl Policies {
     pub(crate) fn remove(&mut self, name: &PolicyName) {
         self.live.remove(&name.to_name());
     }
+}
+
+/// A request that asks to be let in.
+pub struct Applicant<'a> {
+    /// What is believed of it.
+    pub facts: RequestInfo<'a>,
+    /// Where it came from.
+    pub origin: &'a Origin<'a>,
+    /// The routes of its host, one of which may lead to its authentication service.
+    pub host: &'a dyn SubrequestRouter,
+}
+
+/// Routes an authentication subrequest within the host of the original request.
+pub trait SubrequestRouter: Sync {
+    /// Returns the pool for the subrequest, and applies the route's path and `Host` rewrites to it.
+    ///
+    /// # Errors
+    /// Fails unless a live route forwards the subrequest without requiring credentials.
+    fn route_subrequest(&self, info: &RequestInfo<'_>, request: &mut Request<Bytes>) -> Result<&Pool, String>;
 }

@@ -9,8 +9,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::PrivateKeyDer;
 
-use crate::keys::Keys;
-use crate::not_live::Fault;
+use crate::resource::{Fault, Keys};
 
 /// Reads a certificate resource.
 ///

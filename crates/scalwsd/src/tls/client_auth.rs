@@ -14,10 +14,10 @@ use rustls_pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
 use webpki::RawPublicKeyEntity;
 use x509_parser::parse_x509_certificate;
 
-use super::authorities::Authorities;
+use super::ca_bundle::Authorities;
 use super::distinguished_name::rfc4514;
-use crate::edge::Reject;
-use crate::headers::CertificateHeaders;
+use crate::protocol::headers::CertificateHeaders;
+use crate::protocol::validate::Reject;
 
 /// What a host asks of clients.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl ClientAuth {
     }
 
     /// Judges the chain of a client that has proven to hold the key of its first certificate.
-    pub(super) fn judge(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Verdict {
+    pub(crate) fn judge(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Verdict {
         let depth = self.written.depth.unwrap_or(1);
         let checked =
             chain.first().map(|_| self.authorities.verify(chain, webpki::KeyUsage::client_auth(), depth, now));

@@ -1,16 +1,13 @@
 //! TLS towards clients: what a handshake for a name gets, and what all handshakes share.
 
-pub mod authorities;
+pub mod ca_bundle;
 pub mod certificate;
 pub mod client_auth;
 mod distinguished_name;
-pub mod handshake;
-mod hello;
-pub mod passthrough;
 
 use std::sync::{Arc, OnceLock};
 
-use config::{ListenerBody, TlsVersions, UnknownName};
+use config::{ListenerBody, TlsVersions};
 use rustls::crypto::CryptoProvider;
 use rustls::server::{NoServerSessionStorage, ProducesTickets};
 use rustls::version::{TLS12, TLS13};
@@ -18,7 +15,6 @@ use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
 
 use certificate::Candidates;
 use client_auth::ClientAuth;
-use passthrough::Passthrough;
 
 /// What all listeners share.
 #[derive(Debug)]
@@ -29,22 +25,6 @@ pub struct Tls {
     self_made: OnceLock<Result<Arc<Candidates>, String>>,
 }
 
-/// What a host's handshakes get.
-#[derive(Clone, Debug)]
-pub enum Handshake {
-    /// TLS ends here; HTTP follows.
-    Terminate {
-        /// Its own certificates; without, the listener's default.
-        certificates: Option<Arc<Candidates>>,
-        /// Client certificates, if they are asked for.
-        client_auth: Option<Arc<ClientAuth>>,
-    },
-    /// A member makes the handshake.
-    Passthrough(Arc<Passthrough>),
-    /// Nothing (alert `unrecognized_name`).
-    Refuse,
-}
-
 /// The listener's part of a handshake. It is joined with the host's for each connection, so no host holds a stale copy.
 #[derive(Debug)]
 pub struct Termination {
@@ -52,8 +32,6 @@ pub struct Termination {
     /// All but the certificates, for hosts that ask for no client certificate.
     template: ServerConfig,
     default: Option<Arc<Candidates>>,
-    /// What a name that no host covers gets.
-    unknown: Handshake,
 }
 
 impl Tls {
@@ -98,11 +76,7 @@ impl Tls {
         template.send_tls13_tickets = 2;
         // Early data could be replayed (RFC 8446 section 8).
         template.max_early_data_size = 0;
-        let unknown = match body.unknown_name {
-            UnknownName::Default => Handshake::Terminate { certificates: None, client_auth: None },
-            UnknownName::Refuse => Handshake::Refuse,
-        };
-        Ok(Termination { versions, template, default, unknown })
+        Ok(Termination { versions, template, default })
     }
 
     /// The certificate that this process made for itself.
@@ -116,7 +90,11 @@ impl Tls {
 
 impl Termination {
     /// The configuration of one handshake; nothing if there is no certificate for it.
-    fn server(&self, own: Option<&Arc<Candidates>>, client_auth: Option<&Arc<ClientAuth>>) -> Option<ServerConfig> {
+    pub(crate) fn server(
+        &self,
+        own: Option<&Arc<Candidates>>,
+        client_auth: Option<&Arc<ClientAuth>>,
+    ) -> Option<ServerConfig> {
         let certificates = Arc::clone(own.or(self.default.as_ref())?);
         let Some(client_auth) = client_auth.cloned() else {
             let mut server = self.template.clone();

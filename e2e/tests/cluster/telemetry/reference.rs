@@ -57,7 +57,7 @@ fn all_in(text: &str, registry: &impl Debug) -> Result<Vec<Row>> {
 
 /// Every metric of controller, proxy and agent.
 pub(crate) fn declared() -> Result<[Vec<Row>; 3]> {
-    let (proxy, agent) = (scalwsd::metrics::Metrics::new(), agent::status::Status::default());
+    let (proxy, agent) = (scalwsd::telemetry::Metrics::new(), agent::status::Status::default());
     Ok([
         controller::declared_metrics(),
         all_in(&proxy.text(), &proxy)?,

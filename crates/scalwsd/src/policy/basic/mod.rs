@@ -13,11 +13,11 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use proxy_api::admin::codes;
 use zeroize::Zeroizing;
 
-pub(super) use self::verifier::Verifiers;
 use self::verifier::{Verdict, Verifier};
 use super::{Denial, Reason};
-use crate::keys::Keys;
-use crate::not_live::Fault;
+use crate::resource::{Fault, Keys};
+
+pub(super) use self::verifier::Verifiers;
 
 /// The longest name, and the longest password, in bytes; `htpasswd` writes no longer ones. The cost of a hash grows with the password.
 const FIELD_MAX: usize = 256;

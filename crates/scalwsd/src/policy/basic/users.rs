@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use ring::hmac;
 use subtle::ConstantTimeEq;
 
@@ -54,7 +54,7 @@ impl Users {
     pub(super) fn remembers(&self, credentials: &Credentials, now_ms: u64) -> bool {
         let shown = hmac::sign(&self.key, &credentials.text);
         let Ok(user) = self.find(credentials.name()) else { return false };
-        match &mut *user.login.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &mut *user.login.lock() {
             Some((right, used_ms))
                 if bool::from(right.as_ref().ct_eq(shown.as_ref())) && now_ms < *used_ms + REMEMBERED_MS =>
             {
@@ -74,8 +74,7 @@ impl Users {
         if !right {
             return Err("the password is wrong");
         }
-        *user.login.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some((hmac::sign(&self.key, &credentials.text), now_ms));
+        *user.login.lock() = Some((hmac::sign(&self.key, &credentials.text), now_ms));
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use super::Credentials;
 use super::users::Users;
 use crate::clock;
-use crate::keys::Keys;
+use crate::resource::Keys;
 
 /// How many logins to one file may wait. A browser opens a page with a hundred at once.
 const WAITING_MAX: usize = 256;

@@ -1,0 +1,152 @@
+//! WebSocket over HTTP/1.1 (RFC 6455): the handshake is forwarded and checked, then bytes are piped both ways.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http::header::{
+    CONNECTION, HeaderMap, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE,
+};
+use http::request::Parts;
+use http::{Method, Response, StatusCode, Version};
+use hyper::body::Incoming;
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+
+use super::fixed;
+use super::in_flight::Flight;
+use crate::protocol::body::ResponseBody;
+use crate::protocol::headers::has_token;
+use crate::protocol::pipe::{Piped, pipe};
+
+/// What RFC 6455 section 1.3 appends to the key.
+const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+
+/// A client asks for WebSocket.
+#[derive(Debug)]
+pub(super) struct Asked {
+    /// What the member must answer.
+    accept: String,
+}
+
+/// Whether a request asks for WebSocket. Every other `Upgrade` is ignored, as RFC 9110 section 7.8 allows: a protocol that
+/// is not known here would lead around every route.
+pub(super) fn asked_for(head: &Parts) -> Option<Asked> {
+    let mut keys = head.headers.get_all(SEC_WEBSOCKET_KEY).iter();
+    let key = keys.next()?;
+    let asked = head.version == Version::HTTP_11
+        && head.method == Method::GET
+        && keys.next().is_none()
+        && has_token(&head.headers, &CONNECTION, "upgrade")
+        && head.headers.get_all(UPGRADE).iter().count() == 1
+        && head.headers.get(UPGRADE)?.as_bytes().eq_ignore_ascii_case(b"websocket")
+        && head.headers.get(SEC_WEBSOCKET_VERSION)?.as_bytes() == b"13";
+    asked.then(|| Asked { accept: accept_of(key.as_bytes()) })
+}
+
+fn accept_of(key: &[u8]) -> String {
+    // SHA-1 is what the RFC asks for; nothing secret depends on it.
+    let mut hash = ring::digest::Context::new(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY);
+    hash.update(key);
+    hash.update(GUID.as_bytes());
+    STANDARD.encode(hash.finish())
+}
+
+impl Asked {
+    /// Asks the member.
+    pub(super) fn ask(&self, headers: &mut HeaderMap) {
+        headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+        headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+    }
+}
+
+/// Answers 101 and pipes, if the member's answer is the right one.
+pub(super) fn open(
+    asked: Asked,
+    mut flight: Flight,
+    mut response: Response<Incoming>,
+    client: OnUpgrade,
+    idle_ms: u64,
+) -> Response<ResponseBody> {
+    let headers = response.headers();
+    let right = headers.get(SEC_WEBSOCKET_ACCEPT).is_some_and(|a| a.as_bytes() == asked.accept.as_bytes())
+        && has_token(headers, &UPGRADE, "websocket")
+        && has_token(headers, &CONNECTION, "upgrade");
+    if !right {
+        flight.trace.because("the member's WebSocket handshake is not the answer to the client's");
+        return fixed(flight.trace, StatusCode::BAD_GATEWAY);
+    }
+    let member = hyper::upgrade::on(&mut response);
+    flight.trace.answered(StatusCode::SWITCHING_PROTOCOLS);
+    // From here on there are no request heads on this connection any more.
+    flight.trace.peer.taken_over();
+    let mut answer = Response::new(ResponseBody::fixed(""));
+    *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    *answer.headers_mut() = std::mem::take(response.headers_mut());
+    crate::protocol::headers::remove_hop_by_hop(answer.headers_mut());
+    asked.ask(answer.headers_mut());
+    tokio::spawn(async move {
+        let telemetry = Arc::clone(flight.trace.telemetry());
+        telemetry.metrics.tunnels_active.inc();
+        let piped = match tokio::try_join!(client, member) {
+            Ok((client, member)) => pipe(TokioIo::new(client), TokioIo::new(member), idle_ms).await,
+            Err(error) => Piped { why: Some(error.to_string()), ..Piped::default() },
+        };
+        telemetry.metrics.tunnels_active.dec();
+        flight.trace.sent(piped.sent, true);
+        if let Some(why) = piped.why {
+            flight.trace.because(why);
+        }
+        // The connection to the member is used up.
+        drop(flight);
+    });
+    answer
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http::Request;
+
+    #[test]
+    fn the_accept_value_is_that_of_the_rfc() {
+        assert_eq!(accept_of(b"dGhlIHNhbXBsZSBub25jZQ=="), "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
+    }
+
+    fn asked(changes: &[(&str, Option<&str>)]) -> bool {
+        let mut request = Request::builder()
+            .header("connection", "keep-alive, Upgrade")
+            .header("upgrade", "WebSocket")
+            .header("sec-websocket-version", "13")
+            .header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==")
+            .body(())
+            .unwrap();
+        for (name, value) in changes {
+            match value {
+                Some(value) => {
+                    let name = http::HeaderName::try_from(*name).unwrap();
+                    request.headers_mut().insert(name, HeaderValue::from_str(value).unwrap())
+                }
+                None => request.headers_mut().remove(*name),
+            };
+        }
+        asked_for(&request.into_parts().0).is_some()
+    }
+
+    #[test]
+    fn only_a_whole_websocket_handshake_is_one() {
+        assert!(asked(&[]));
+        for change in [
+            ("connection", Some("keep-alive")),
+            ("connection", None),
+            ("upgrade", Some("h2c")),
+            ("upgrade", Some("websocket, h2c")),
+            ("upgrade", None),
+            ("sec-websocket-version", Some("8")),
+            ("sec-websocket-version", None),
+            ("sec-websocket-key", None),
+        ] {
+            assert!(!asked(&[change]), "{change:?}");
+        }
+    }
+}

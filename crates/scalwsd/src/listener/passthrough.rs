@@ -1,0 +1,69 @@
+//! TLS that is passed through: a member gets the client's bytes as they are, from the first on.
+
+use std::time::{Instant, SystemTime};
+
+use http::StatusCode;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+
+use super::connection::Arrival;
+use crate::handler::Proxy;
+use crate::protocol::pipe::pipe;
+use crate::snapshot::Passthrough;
+use crate::telemetry::access_log::{Line, Time, milliseconds};
+
+/// Milliseconds to a connection with a member.
+const CONNECT_MS: u64 = 5_000;
+/// Milliseconds without a byte in either direction. Long, because nothing is known of what is spoken inside.
+const IDLE_MS: u64 = 3_600_000;
+
+/// A connection whose ClientHello was read.
+pub(super) struct Begun {
+    pub(super) stream: TcpStream,
+    /// The name in it.
+    pub(super) name: String,
+    /// What was taken from the stream.
+    pub(super) taken: Vec<u8>,
+}
+
+impl Passthrough {
+    /// Serves a connection to its end and logs it. A drain waits for it: there is no way to ask for an orderly end.
+    pub(super) async fn serve(&self, proxy: &Proxy, mut begun: Begun, arrival: Arrival) {
+        let (started, name) = (Instant::now(), std::mem::take(&mut begun.name));
+        let mut line = Line {
+            time: Time(SystemTime::now()),
+            client: Some(arrival.client.into()),
+            port: arrival.listener.port,
+            protocol: "TLS",
+            tls: true,
+            host: &name,
+            complete: true,
+            ..Line::default()
+        };
+        let (status, why) = if self.policies.iter().all(|policy| policy.admits_address(arrival.client.ip())) {
+            self.splice(proxy, begun, &mut line).await
+        } else {
+            (StatusCode::FORBIDDEN, Some("the client's address is not let in".to_owned()))
+        };
+        let duration_ms = milliseconds(started.elapsed());
+        let line = Line { status: status.as_u16(), why: why.as_deref(), duration_ms, ..line };
+        proxy.telemetry.access_log.log(&line, arrival.accepted_by.options.access_log);
+    }
+
+    /// Gives the status that a request would have had, and what went wrong.
+    async fn splice(&self, proxy: &Proxy, begun: Begun, line: &mut Line<'_>) -> (StatusCode, Option<String>) {
+        let (member, load) = match self.pool.stream(CONNECT_MS).await {
+            Ok(connected) => connected,
+            Err(error) => return (error.status(), Some(error.to_string())),
+        };
+        line.member = Some(load.member().address.to_string());
+        let Begun { mut stream, taken, .. } = begun;
+        let (rest, to_client) = stream.split();
+        let client = tokio::io::join(taken.as_slice().chain(rest), to_client);
+        proxy.metrics().tunnels_active.inc();
+        let piped = pipe(client, member, IDLE_MS).await;
+        proxy.metrics().tunnels_active.dec();
+        (line.bytes, line.request_bytes) = (piped.sent, piped.received);
+        (StatusCode::OK, piped.why)
+    }
+}

@@ -1,0 +1,99 @@
+//! The PROXY protocol, versions 1 and 2: a load balancer says whose connection it passes on.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use ppp::{v1, v2};
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+
+/// How long a header may take.
+const LIMIT: Duration = Duration::from_secs(10);
+/// The most bytes of a header of version 1 (section 2.1 of the protocol).
+const TEXT_BYTES_MAX: usize = 107;
+/// The most bytes of addresses and extensions in a header of version 2.
+const BINARY_BYTES_MAX: u16 = 4096;
+
+/// The connection that the client made.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Announced {
+    /// Its source.
+    pub client: SocketAddr,
+    /// The port that it was made to.
+    pub port: u16,
+}
+
+/// Reads a header and not a byte more. Nothing if it names no client, as that of a health check does.
+///
+/// # Errors
+/// When anything else comes, or it takes too long.
+pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Option<Announced>> {
+    let reading = async {
+        // Shorter than any header; in version 2 the length follows.
+        let mut header = vec![0; 14];
+        stream.read_exact(&mut header).await?;
+        if header.starts_with(v2::PROTOCOL_PREFIX) {
+            read_binary(stream, header).await
+        } else if header.starts_with(v1::PROTOCOL_PREFIX.as_bytes()) {
+            read_text(stream, header).await
+        } else {
+            Err(io::Error::other("something else came"))
+        }
+    };
+    tokio::time::timeout(LIMIT, reading).await?
+}
+
+async fn read_text(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Option<Announced>> {
+    while !header.ends_with(b"\n") {
+        if header.len() >= TEXT_BYTES_MAX {
+            return Err(io::Error::other("it is too long"));
+        }
+        let mut ahead = [0; TEXT_BYTES_MAX];
+        let there = stream.peek(&mut ahead).await?;
+        // At least one, so that the end of the stream is noticed.
+        let wanted = ahead.iter().position(|byte| *byte == b'\n').map_or(there.max(1), |at| at + 1);
+        read_more(stream, &mut header, wanted).await?;
+    }
+    if !header.is_ascii() || !header.ends_with(b"\r\n") {
+        return Err(io::Error::other("it is no line of ASCII"));
+    }
+    Ok(match v1::Header::try_from(header.as_slice()).map_err(io::Error::other)?.addresses {
+        v1::Addresses::Tcp4(addresses) => Some(addresses.into()),
+        v1::Addresses::Tcp6(addresses) => Some(addresses.into()),
+        v1::Addresses::Unknown => None,
+    })
+}
+
+async fn read_binary(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Option<Announced>> {
+    let length = stream.read_u16().await?;
+    if length > BINARY_BYTES_MAX {
+        return Err(io::Error::other("it is too long"));
+    }
+    header.extend(length.to_be_bytes());
+    read_more(stream, &mut header, length.into()).await?;
+    let header = v2::Header::try_from(header.as_slice()).map_err(io::Error::other)?;
+    Ok(match (header.command, header.addresses) {
+        (v2::Command::Proxy, v2::Addresses::IPv4(addresses)) => Some(addresses.into()),
+        (v2::Command::Proxy, v2::Addresses::IPv6(addresses)) => Some(addresses.into()),
+        _ => None,
+    })
+}
+
+async fn read_more(stream: &mut TcpStream, header: &mut Vec<u8>, bytes: usize) -> io::Result<()> {
+    let before = header.len();
+    header.resize(before + bytes, 0);
+    stream.read_exact(&mut header[before..]).await.map(drop)
+}
+
+impl From<v1::IPv4> for Announced {
+    fn from(addresses: v1::IPv4) -> Announced {
+        Announced { client: (addresses.source_address, addresses.source_port).into(), port: addresses.destination_port }
+    }
+}
+
+impl From<v1::IPv6> for Announced {
+    fn from(addresses: v1::IPv6) -> Announced {
+        Announced { client: (addresses.source_address, addresses.source_port).into(), port: addresses.destination_port }
+    }
+}

@@ -1,0 +1,104 @@
+//! An answer that is read ahead of its client, so that a slow client does not hold a member up.
+
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use hyper::body::{Body, Frame};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::AbortHandle;
+
+use super::{ResponseBody, Watch};
+use crate::protocol::body::budget::{self, Grant};
+use crate::protocol::body::{BodyError, Polled};
+
+/// The most bytes of one answer that wait for the client.
+const AHEAD_MAX: u32 = 1 << 20;
+/// The most parts, however small.
+const FRAMES_MAX: usize = 1024;
+
+/// The client's end of such an answer.
+pub struct ReadAhead {
+    frames: mpsc::Receiver<Result<Frame<Bytes>, BodyError>>,
+    room: Room,
+    reader: AbortHandle,
+    length: Option<u64>,
+    bytes: u64,
+    complete: bool,
+    watch: Option<Box<dyn Watch>>,
+    _grant: Option<Grant>,
+}
+
+/// Bytes that may yet be read ahead.
+#[derive(Clone)]
+struct Room {
+    left: Arc<Semaphore>,
+    size: u32,
+}
+
+impl Room {
+    /// A frame that is larger than all of it passes alone.
+    fn taken_by(&self, frame: &Frame<Bytes>) -> u32 {
+        u32::try_from(frame.data_ref().map_or(0, Bytes::len)).unwrap_or(u32::MAX).min(self.size)
+    }
+}
+
+impl ResponseBody {
+    /// Reads up to a MiB ahead, if the budget has it. `watch` learns what the client took.
+    pub fn read_ahead(self, watch: Box<dyn Watch>) -> ResponseBody {
+        let (length, complete) = (self.size_hint().exact(), self.is_end_stream());
+        let wanted = length.and_then(|length| u32::try_from(length).ok()).unwrap_or(AHEAD_MAX).min(AHEAD_MAX);
+        let grant = budget::ANSWERS.grant(wanted as usize);
+        let size = if grant.is_some() { wanted } else { 1 };
+        let room = Room { left: Arc::new(Semaphore::new(size as usize)), size };
+        let (sender, frames) = mpsc::channel(FRAMES_MAX);
+        let reader = tokio::spawn(read(self, room.clone(), sender)).abort_handle();
+        let ahead = ReadAhead { frames, room, reader, length, bytes: 0, complete, watch: Some(watch), _grant: grant };
+        ResponseBody::ReadAhead(Box::new(ahead))
+    }
+}
+
+async fn read(mut body: ResponseBody, room: Room, frames: mpsc::Sender<Result<Frame<Bytes>, BodyError>>) {
+    while let Some(frame) = body.frame().await {
+        let failed = frame.is_err();
+        if let Ok(taken) = room.left.acquire_many(frame.as_ref().map_or(0, |frame| room.taken_by(frame))).await {
+            taken.forget();
+        }
+        if frames.send(frame).await.is_err() || failed {
+            return;
+        }
+    }
+}
+
+impl ReadAhead {
+    pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Polled {
+        let frame = ready!(self.frames.poll_recv(cx)).transpose()?;
+        if let Some(frame) = &frame {
+            self.room.left.add_permits(self.room.taken_by(frame) as usize);
+        }
+        match frame.as_ref().and_then(Frame::data_ref) {
+            Some(data) => self.bytes += data.len() as u64,
+            None => self.complete = true,
+        }
+        Poll::Ready(frame.map(Ok))
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.complete
+    }
+
+    /// The bytes that are still to come, if the member said how many there are.
+    pub(super) fn left(&self) -> Option<u64> {
+        self.length.map(|length| length.saturating_sub(self.bytes))
+    }
+}
+
+impl Drop for ReadAhead {
+    fn drop(&mut self) {
+        self.reader.abort();
+        if let Some(watch) = self.watch.take() {
+            watch.ended(self.bytes, self.complete || self.left() == Some(0));
+        }
+    }
+}

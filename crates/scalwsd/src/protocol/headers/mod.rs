@@ -1,0 +1,342 @@
+//! Header rules of a proxy: what ends at this hop, and what tells the upstream where a request came from.
+
+mod origin;
+
+use bytes::Bytes;
+use http::header::{
+    AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, EXPECT, FORWARDED, HOST, HeaderMap,
+    HeaderName, HeaderValue, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, SET_COOKIE, TE, TRANSFER_ENCODING, UPGRADE,
+};
+pub use origin::{CertificateHeaders, ForwardingOptions, Origin};
+
+const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
+const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
+const HTTP2_SETTINGS: HeaderName = HeaderName::from_static("http2-settings");
+/// What CGI programs take for the variable HTTP_PROXY (CVE-2016-5385).
+const PROXY: HeaderName = HeaderName::from_static("proxy");
+
+/// `X-Forwarded-For`
+pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+/// `X-Forwarded-Host`
+pub const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+/// `X-Forwarded-Port`
+pub const X_FORWARDED_PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
+/// `X-Forwarded-Proto`
+pub const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+/// `X-Forwarded-Scheme`
+pub const X_FORWARDED_SCHEME: HeaderName = HeaderName::from_static("x-forwarded-scheme");
+/// `X-Scheme`
+pub const X_SCHEME: HeaderName = HeaderName::from_static("x-scheme");
+/// `X-Real-IP`
+pub const X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
+/// `X-Request-ID`
+pub const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+
+/// Headers that concern one connection only (RFC 9110 section 7.6.1), whether `Connection` names them or not.
+const HOP_BY_HOP: [HeaderName; 8] =
+    [CONNECTION, KEEP_ALIVE, PROXY_CONNECTION, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, TE, TRANSFER_ENCODING, UPGRADE];
+
+/// Headers that `Connection` cannot take away: they are meant for the other end, or are set here.
+fn is_protected(name: &HeaderName) -> bool {
+    [AUTHORIZATION, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, FORWARDED, HOST, SET_COOKIE].contains(name)
+        || name.as_str().starts_with("x-forwarded-")
+        || [X_REAL_IP, X_REQUEST_ID, X_SCHEME].contains(name)
+}
+
+/// Removes what ends at this hop.
+pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    let mut named = Vec::new();
+    for value in headers.get_all(CONNECTION) {
+        for token in value.as_bytes().split(|b| *b == b',') {
+            if let Ok(name) = HeaderName::from_bytes(token.trim_ascii())
+                && !HOP_BY_HOP.contains(&name)
+                && !is_protected(&name)
+            {
+                named.push(name);
+            }
+        }
+    }
+    for name in HOP_BY_HOP.iter().chain(&named) {
+        headers.remove(name);
+    }
+}
+
+/// Whether a comma-separated list in any line of this header holds the token, whatever its case.
+pub fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> bool {
+    let tokens = headers.get_all(name).iter().flat_map(|value| value.as_bytes().split(|b| *b == b','));
+    tokens.map(<[u8]>::trim_ascii).any(|t| t.eq_ignore_ascii_case(token.as_bytes()))
+}
+
+/// Whether a header is one in which proxies tell each other of the client.
+fn is_forwarding(name: &str) -> bool {
+    name.starts_with("x-forwarded-") || name == "forwarded"
+}
+
+/// Whether a header comes from this proxy or not at all, however much the peer is trusted.
+fn is_own(name: &str) -> bool {
+    name.starts_with("ssl-client-")
+        || name.starts_with("x-original-forwarded-")
+        || ["x-real-ip", "x-scheme"].contains(&name)
+}
+
+/// A byte of a name as programs read it that make variables of headers (RFC 3875 section 4.1.18).
+fn plain(byte: u8) -> u8 {
+    if byte.is_ascii_alphanumeric() { byte } else { b'-' }
+}
+
+fn is_plain(name: &str) -> bool {
+    name.bytes().all(|byte| plain(byte) == byte)
+}
+
+fn read_alike(one: &str, other: &HeaderName) -> bool {
+    one.bytes().map(plain).eq(other.as_str().bytes().map(plain))
+}
+
+/// Whether a name has nothing odd but `_`, and cannot be taken for a header that the proxy decides.
+fn has_harmless_underscores(name: &str, changes: &Changes) -> bool {
+    let read = name.replace('_', "-");
+    let decided = [CONTENT_LENGTH, X_REQUEST_ID].iter().chain(&HOP_BY_HOP).any(|decided| decided == read.as_str());
+    let changed =
+        changes.set.iter().map(|(set, _)| set).chain(&changes.remove).any(|changed| read_alike(name, changed));
+    is_plain(&read) && !(is_own(&read) || is_forwarding(&read) || decided || changed)
+}
+
+pub(crate) fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
+    let names: Vec<HeaderName> = headers.keys().filter(|name| unwanted(name.as_str())).cloned().collect();
+    for name in names {
+        headers.remove(name);
+    }
+}
+
+/// Removes a header and all that a program could take for it, such as `x_user` for `x-user`.
+pub fn remove_every_spelling(headers: &mut HeaderMap, name: &HeaderName) {
+    remove_where(headers, |other| read_alike(other, name));
+}
+
+/// Removes from the trailers of a request what only its head may say: some upstreams merge the two (RFC 9110 section 6.5.1).
+pub fn clean_trailers(trailers: &mut HeaderMap) {
+    remove_where(trailers, |name| {
+        !is_plain(name) || is_own(name) || is_forwarding(name) || ["host", "proxy", "x-request-id"].contains(&name)
+    });
+}
+
+/// Prepares the headers that a client sent for the upstream; gives the request's id.
+///
+/// What is said of the client is replaced by what is believed. Names with more than letters, digits and `-` are dropped,
+/// because many programs cannot tell other characters from `-`.
+pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bool) -> HeaderValue {
+    let options = origin.options;
+    let (hearsay, trusted) = (origin.hearsay(headers), options.trust.trusts_all_headers(origin.peer));
+    // Before ours are set, so that no client can name ours in Connection.
+    let trailers = keep_te && has_token(headers, &TE, "trailers");
+    remove_hop_by_hop(headers);
+    remove_where(headers, |name| {
+        if is_plain(name) {
+            is_own(name) || (is_forwarding(name) && !trusted)
+        } else {
+            !(options.underscores && has_harmless_underscores(name, &options.request_headers))
+        }
+    });
+    // Expect is answered by this proxy itself when it starts to read the body (RFC 9110 section 10.1.1).
+    for name in &[PROXY, HTTP2_SETTINGS, EXPECT] {
+        headers.remove(name);
+    }
+    if trailers {
+        headers.insert(TE, HeaderValue::from_static("trailers"));
+    }
+    join_cookies(headers);
+    origin.tell(headers, hearsay);
+    let id = match headers.get(X_REQUEST_ID) {
+        Some(id) if !id.is_empty() && id.len() <= 128 && id.as_bytes().iter().all(u8::is_ascii_graphic) => id.clone(),
+        _ => new_request_id(),
+    };
+    headers.insert(X_REQUEST_ID, id.clone());
+    options.request_headers.apply(headers);
+    id
+}
+
+/// HTTP/2 clients send a line for each cookie, and many programs read only one (RFC 9113 section 8.2.3).
+fn join_cookies(headers: &mut HeaderMap) {
+    let lines = headers.get_all(COOKIE);
+    if lines.iter().nth(1).is_some()
+        && let Ok(line) = lines.iter().map(HeaderValue::as_bytes).collect::<Vec<_>>().join(&b"; "[..]).try_into()
+    {
+        headers.insert(COOKIE, line);
+    }
+}
+
+fn text(text: String) -> HeaderValue {
+    // An address or an authority that was checked: both are plain ASCII.
+    HeaderValue::from_maybe_shared(Bytes::from(text)).unwrap_or(HeaderValue::from_static(""))
+}
+
+/// A random id of 32 hexadecimal digits.
+pub fn new_request_id() -> HeaderValue {
+    text(format!("{:032x}", rand::random::<u128>()))
+}
+
+/// Changes to headers, read once.
+#[derive(Clone, Debug, Default)]
+pub struct Changes {
+    remove: Box<[HeaderName]>,
+    set: Box<[(HeaderName, HeaderValue)]>,
+    add: Box<[(HeaderName, HeaderValue)]>,
+}
+
+impl Changes {
+    /// Reads them.
+    ///
+    /// # Errors
+    /// Names what is no header name or value.
+    pub fn compile(changes: &config::HeaderChanges) -> Result<Changes, String> {
+        let name =
+            |text: &String| HeaderName::from_bytes(text.as_bytes()).map_err(|_| format!("{text:?} is no header name"));
+        let pair = |(n, v): &(String, String)| {
+            let value = HeaderValue::from_str(v).map_err(|_| format!("the value of header {n:?} cannot be sent"))?;
+            Ok::<_, String>((name(n)?, value))
+        };
+        Ok(Changes {
+            remove: changes.remove.iter().map(name).collect::<Result<_, _>>()?,
+            set: changes.set.iter().map(pair).collect::<Result<_, _>>()?,
+            add: changes.add.iter().map(pair).collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// Applies them: remove, set, add.
+    pub fn apply(&self, headers: &mut HeaderMap) {
+        for name in &self.remove {
+            headers.remove(name);
+        }
+        for (name, value) in &self.set {
+            headers.insert(name.clone(), value.clone());
+        }
+        for (name, value) in &self.add {
+            headers.append(name.clone(), value.clone());
+        }
+    }
+}
+
+/// A text that a client had a hand in, if it is a host with or without a port.
+pub(crate) fn as_host(text: String) -> Option<HeaderValue> {
+    router::authority(&text).ok()?;
+    text.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::validate::Authority;
+    use router::Hop;
+
+    fn map(pairs: &[(&str, &str)]) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        for (name, value) in pairs {
+            headers.append(HeaderName::try_from(*name).unwrap(), HeaderValue::from_str(value).unwrap());
+        }
+        headers
+    }
+
+    fn prepared(pairs: &[(&str, &str)]) -> HeaderMap {
+        let authority = Authority { written: "a.example:8080".to_owned(), host: "a.example".to_owned() };
+        let client = Hop { address: "192.0.2.7".parse().unwrap(), https: true, port: 8443 };
+        let mut headers = map(pairs);
+        prepare_request(&mut headers, &Origin::direct(client, &authority, &ForwardingOptions::default()), true);
+        headers
+    }
+
+    #[test]
+    fn what_ends_at_this_hop_does_not_reach_the_upstream() {
+        let headers = prepared(&[
+            ("connection", "close, X-Mine"),
+            ("connection", "x-more"),
+            ("keep-alive", "1"),
+            ("proxy-connection", "x"),
+            ("transfer-encoding", "chunked"),
+            ("upgrade", "foo"),
+            ("http2-settings", "x"),
+            ("proxy", "evil"),
+            ("expect", "100-continue"),
+            ("x-mine", "1"),
+            ("x-more", "1"),
+            ("kept", "1"),
+        ]);
+        assert!(headers.contains_key("kept"));
+        for gone in ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade", "http2-settings"] {
+            assert!(!headers.contains_key(gone), "{gone}");
+        }
+        for gone in ["x-mine", "x-more", "proxy", "expect"] {
+            assert!(!headers.contains_key(gone), "{gone}");
+        }
+    }
+
+    #[test]
+    fn a_client_cannot_take_away_or_invent_what_the_proxy_says() {
+        let headers = prepared(&[
+            ("connection", "x-forwarded-for, x-real-ip, host, authorization, cookie"),
+            ("host", "a.example:8080"),
+            ("authorization", "Basic x"),
+            ("cookie", "a=b"),
+            ("x-forwarded-for", "6.6.6.6"),
+            ("x-forwarded-prefix", "/evil"),
+            ("x_forwarded_for", "6.6.6.6"),
+            ("x-real_ip", "6.6.6.6"),
+            ("x-real-ip", "6.6.6.6"),
+            ("forwarded", "for=6.6.6.6"),
+            ("x-scheme", "ftp"),
+        ]);
+        let get = |name: &str| headers.get_all(name).iter().map(|v| v.to_str().unwrap()).collect::<Vec<_>>();
+        assert_eq!(get("x-forwarded-for"), ["192.0.2.7"]);
+        assert_eq!(get("x-real-ip"), ["192.0.2.7"]);
+        assert_eq!(get("x-forwarded-host"), ["a.example:8080"]);
+        assert_eq!(get("x-forwarded-port"), ["8443"]);
+        assert_eq!(get("x-forwarded-proto"), ["https"]);
+        assert_eq!(get("x-scheme"), ["https"]);
+        assert_eq!(
+            (get("host"), get("authorization"), get("cookie")),
+            (vec!["a.example:8080"], vec!["Basic x"], vec!["a=b"])
+        );
+        for gone in ["forwarded", "x_forwarded_for", "x-real_ip", "x-forwarded-prefix"] {
+            assert!(!headers.contains_key(gone), "{gone}");
+        }
+    }
+
+    #[test]
+    fn te_is_kept_only_as_trailers_and_only_where_it_is_asked_for() {
+        assert_eq!(prepared(&[("te", "gzip, trailers;q=1, Trailers")]).get("te").unwrap(), "trailers");
+        assert!(!prepared(&[("te", "gzip")]).contains_key("te"));
+        let authority = Authority { written: "a".to_owned(), host: "a".to_owned() };
+        let client = Hop { address: "::1".parse().unwrap(), https: false, port: 80 };
+        let mut headers = map(&[("te", "trailers")]);
+        prepare_request(&mut headers, &Origin::direct(client, &authority, &ForwardingOptions::default()), false);
+        assert!(!headers.contains_key("te"));
+    }
+
+    #[test]
+    fn a_request_id_is_kept_if_it_is_harmless_and_made_otherwise() {
+        assert_eq!(prepared(&[("x-request-id", "abc-1")]).get(X_REQUEST_ID).unwrap(), "abc-1");
+        for made in [&[][..], &[("x-request-id", "")], &[("x-request-id", "a b")]] {
+            assert_eq!(prepared(made).get(X_REQUEST_ID).unwrap().len(), 32);
+        }
+    }
+
+    #[test]
+    fn changes_remove_then_set_then_add() {
+        let pair = |n: &str, v: &str| (n.to_owned(), v.to_owned());
+        let changes = config::HeaderChanges {
+            remove: vec!["a".to_owned(), "b".to_owned()],
+            set: vec![pair("b", "1"), pair("c", "2")],
+            add: vec![pair("c", "3")],
+        };
+        let mut headers = map(&[("a", "x"), ("b", "x"), ("c", "x"), ("c", "y")]);
+        Changes::compile(&changes).unwrap().apply(&mut headers);
+        let mut all: Vec<_> = headers.iter().map(|(n, v)| (n.as_str(), v.to_str().unwrap())).collect();
+        // The order of names means nothing, that of the values of one name does.
+        all.sort_by_key(|(name, _)| *name);
+        assert_eq!(all, [("b", "1"), ("c", "2"), ("c", "3")]);
+        assert!(
+            Changes::compile(&config::HeaderChanges { remove: vec!["a b".to_owned()], ..Default::default() }).is_err()
+        );
+        let evil = config::HeaderChanges { set: vec![pair("a", "x\r\ny: z")], ..Default::default() };
+        assert!(Changes::compile(&evil).is_err());
+    }
+}

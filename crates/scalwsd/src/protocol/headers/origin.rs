@@ -1,0 +1,148 @@
+//! Where a request came from, and the headers that tell it to the upstream.
+
+use std::net::IpAddr;
+
+use http::header::{HeaderMap, HeaderName, HeaderValue};
+use http::request::Parts;
+use router::{Captures, Hop, RequestInfo, TrustedProxies};
+
+use super::{
+    Changes, X_FORWARDED_FOR, X_FORWARDED_HOST, X_FORWARDED_PORT, X_FORWARDED_PROTO, X_FORWARDED_SCHEME, X_REAL_IP,
+    X_SCHEME, text,
+};
+use crate::protocol::validate::Authority;
+
+const X_ORIGINAL_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-original-forwarded-for");
+const X_ORIGINAL_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-original-forwarded-host");
+const SSL_CLIENT_VERIFY: HeaderName = HeaderName::from_static("ssl-client-verify");
+const SSL_CLIENT_SUBJECT_DN: HeaderName = HeaderName::from_static("ssl-client-subject-dn");
+const SSL_CLIENT_ISSUER_DN: HeaderName = HeaderName::from_static("ssl-client-issuer-dn");
+const SSL_CLIENT_CERT: HeaderName = HeaderName::from_static("ssl-client-cert");
+
+/// The listener options that determine the client address and the headers of forwarded requests.
+#[derive(Debug, Default)]
+pub struct ForwardingOptions {
+    /// Peers whose word about the client counts.
+    pub trust: TrustedProxies,
+    /// Backends get the list of addresses of such a peer, not the client alone.
+    pub append_forwarded: bool,
+    /// The port by which clients reach it, if that is not its own.
+    pub public_port: Option<u16>,
+    /// Headers with `_` in their names are passed on.
+    pub underscores: bool,
+    /// Changes to every request that is forwarded.
+    pub request_headers: Changes,
+}
+
+/// Where a request came from, as far as that is believed.
+#[derive(Clone, Copy, Debug)]
+pub struct Origin<'a> {
+    /// The client's address.
+    pub client: IpAddr,
+    /// Whether the client used https, be it to a proxy before this one.
+    pub https: bool,
+    /// The port that the client connected to.
+    pub port: u16,
+    /// The address of the connection: the client's, or a proxy's.
+    pub peer: IpAddr,
+    /// Whether the connection has TLS.
+    pub tls: bool,
+    /// What the request is addressed to.
+    pub authority: &'a Authority,
+    /// The options of the listener.
+    pub options: &'a ForwardingOptions,
+    /// What came of asking for a client certificate, if the host does.
+    pub certificate: Option<&'a CertificateHeaders>,
+}
+
+/// What upstreams are told of a client's certificate, in the forms of nginx.
+#[derive(Debug)]
+pub struct CertificateHeaders {
+    /// `SUCCESS`, `NONE`, or `FAILED:` and the reason.
+    pub verify: HeaderValue,
+    /// Its subject (RFC 4514).
+    pub subject: Option<HeaderValue>,
+    /// Its issuer.
+    pub issuer: Option<HeaderValue>,
+    /// Itself, in percent-encoded PEM.
+    pub pem: Option<HeaderValue>,
+}
+
+/// What a trusted peer said of the request's way.
+#[derive(Default)]
+pub(super) struct Hearsay {
+    addresses: Option<HeaderValue>,
+    hosts: Option<HeaderValue>,
+    authority: Option<String>,
+}
+
+impl<'a> Origin<'a> {
+    /// A client that made the connection itself and was asked for no certificate.
+    pub fn direct(client: Hop, authority: &'a Authority, options: &'a ForwardingOptions) -> Origin<'a> {
+        let Hop { address, https, port } = client;
+        Origin { client: address, https, port, peer: address, tls: https, authority, options, certificate: None }
+    }
+
+    /// The request as templates and policies see it; `path` is its normal form.
+    pub fn facts<'f>(&'f self, head: &'f Parts, path: &'f str, captures: Option<&'f Captures>) -> RequestInfo<'f> {
+        RequestInfo {
+            client: self.client,
+            https: self.https,
+            method: head.method.as_str(),
+            host: &self.authority.host,
+            authority: &self.authority.written,
+            target: head.uri.path_and_query().map_or("/", |target| target.as_str()),
+            path,
+            headers: &head.headers,
+            captures,
+        }
+    }
+
+    /// Adds `ssl-client-cert` to prepared headers, if the client showed a certificate.
+    pub fn pass_certificate(&self, headers: &mut HeaderMap) {
+        set(headers, SSL_CLIENT_CERT, self.certificate.and_then(|certificate| certificate.pem.clone()));
+    }
+
+    pub(super) fn hearsay(&self, headers: &HeaderMap) -> Hearsay {
+        let trust = &self.options.trust;
+        let Some(header) = trust.address_header(self.peer) else { return Hearsay::default() };
+        Hearsay {
+            addresses: joined(headers.get_all(header)),
+            hosts: joined(headers.get_all(X_FORWARDED_HOST)).filter(|_| trust.trusts_all_headers(self.peer)),
+            authority: trust.authority(self.peer, headers).map(str::to_owned),
+        }
+    }
+
+    pub(super) fn tell(&self, headers: &mut HeaderMap, hearsay: Hearsay) {
+        let client = text(self.client.to_string());
+        let list = hearsay.addresses.as_ref().filter(|_| self.options.append_forwarded);
+        let list = list.and_then(|list| joined([list, &text(self.peer.to_string())]));
+        let scheme = HeaderValue::from_static(if self.https { "https" } else { "http" });
+        headers.insert(X_FORWARDED_FOR, list.unwrap_or_else(|| client.clone()));
+        headers.insert(X_REAL_IP, client);
+        headers.insert(X_FORWARDED_HOST, text(hearsay.authority.unwrap_or_else(|| self.authority.written.clone())));
+        headers.insert(X_FORWARDED_PORT, HeaderValue::from(self.port));
+        headers.insert(X_FORWARDED_PROTO, scheme.clone());
+        headers.insert(X_FORWARDED_SCHEME, scheme.clone());
+        headers.insert(X_SCHEME, scheme);
+        set(headers, X_ORIGINAL_FORWARDED_FOR, hearsay.addresses);
+        set(headers, X_ORIGINAL_FORWARDED_HOST, hearsay.hosts);
+        if let Some(certificate) = self.certificate {
+            headers.insert(SSL_CLIENT_VERIFY, certificate.verify.clone());
+            set(headers, SSL_CLIENT_SUBJECT_DN, certificate.subject.clone());
+            set(headers, SSL_CLIENT_ISSUER_DN, certificate.issuer.clone());
+        }
+    }
+}
+
+fn set(headers: &mut HeaderMap, name: HeaderName, value: Option<HeaderValue>) {
+    if let Some(value) = value {
+        headers.insert(name, value);
+    }
+}
+
+/// Several lines as one (RFC 9110 section 5.3); nothing if that is empty.
+fn joined<'v>(lines: impl IntoIterator<Item = &'v HeaderValue>) -> Option<HeaderValue> {
+    let lines: Vec<&[u8]> = lines.into_iter().map(HeaderValue::as_bytes).collect();
+    HeaderValue::try_from(lines.join(&b", "[..])).ok().filter(|line| !line.is_empty())
+}

@@ -1,0 +1,213 @@
+//! Building resources: from a body that reads to what requests use, or to the reason why it is not live.
+
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use config::{
+    Body, HostBody, HostTls, ListenerBody, ListenerName, ListenerProtocol, Loaded, MemberSource, Name, PoolBody,
+    Transport, TypedName, UnknownName,
+};
+use proxy_api::admin::codes;
+use router::Fragment;
+
+use super::{Batch, State};
+use crate::resource::{Fault, Keys};
+use crate::snapshot::{Handshake, Host, Listener, Listening, Passthrough, Speaks, route};
+use crate::tls::Tls;
+use crate::tls::ca_bundle::Authorities;
+use crate::tls::certificate::{self, Candidates};
+use crate::tls::client_auth::ClientAuth;
+use crate::upstream::dns::Resolver;
+use crate::upstream::member_sets::Members;
+use crate::upstream::{MemberTls, Pool};
+
+/// What building needs from outside.
+#[derive(Debug)]
+pub struct Builder {
+    /// TLS settings.
+    pub tls: Arc<Tls>,
+    /// Member sets.
+    pub members: Arc<Members>,
+    /// Names that are resolved.
+    pub resolver: Arc<Resolver>,
+    /// Secrets.
+    pub keys: Keys,
+}
+
+impl Builder {
+    /// Builds one resource into the state. What is not live leaves what requests see of it: claims, and 503.
+    pub(crate) fn build(&self, loaded: Loaded, state: &mut State, batch: &mut Batch) -> Result<(), Fault> {
+        let Loaded { id, name, claims, state: body, .. } = loaded;
+        let (body, fault) = match body {
+            config::State::Live(body) => (Some(body), None),
+            config::State::NotLive { code, message } => (None, Some(Fault { code, message })),
+            // The translator has told the owner already; what it sent is live as it is.
+            config::State::Disabled(_) => (None, None),
+        };
+        let built = match (name, body) {
+            (TypedName::Listener(name), Some(Body::Listener(body))) => {
+                let built = self.listener(name, &body, state).map(Arc::new);
+                state.set_listener(name, built.as_ref().ok().cloned());
+                built.map(drop)
+            }
+            (TypedName::Listener(name), _) => {
+                state.set_listener(name, None);
+                Ok(())
+            }
+            (TypedName::Certificate(name), Some(Body::Certificate(body))) => {
+                state.certificates.remove(&name);
+                certificate::load(&body, &self.keys).map(|certificate| {
+                    state.certificates.insert(name, certificate);
+                })
+            }
+            (TypedName::Certificate(name), _) => {
+                state.certificates.remove(&name);
+                Ok(())
+            }
+            (TypedName::Pool(_), Some(Body::Pool(body))) => {
+                state.pools.remove(&id.name);
+                self.pool(&body, state).map(|pool| {
+                    state.pools.insert(id.name, Arc::new(pool));
+                })
+            }
+            (TypedName::Pool(_), _) => {
+                state.pools.remove(&id.name);
+                Ok(())
+            }
+            (TypedName::Policy(name), Some(Body::Policy(body))) => {
+                state.policies.build(&name, &body, &state.pools, &self.keys)
+            }
+            (TypedName::Policy(name), _) => {
+                state.policies.remove(&name);
+                Ok(())
+            }
+            (TypedName::Host(name), body) => {
+                let built = match body {
+                    Some(Body::Host(body)) => self.host(&body, state, batch).map(Host::Live),
+                    _ => Ok(Host::Dead),
+                };
+                let host = built.as_ref().map_or(Host::Dead, Host::clone);
+                batch.router.push(router::Change::Host(name, host));
+                built.map(drop)
+            }
+            (TypedName::Fragment(_), body) => {
+                let body = match &body {
+                    Some(Body::Fragment(body)) => Some(body),
+                    _ => None,
+                };
+                // `config::load` gives claims with every fragment.
+                claims.map_or(Ok(()), |claims| fragment(id.name, claims, body, state, batch))
+            }
+        };
+        fault.map_or(built, Err)
+    }
+
+    fn listener(&self, name: ListenerName, body: &ListenerBody, state: &State) -> Result<Listener, Fault> {
+        if name.transport == Transport::Udp {
+            return Err(Fault::unsupported("UDP listeners are not built yet"));
+        }
+        let speaks = match body.protocol {
+            ListenerProtocol::Http => Speaks::Http,
+            ListenerProtocol::Raw => return Err(Fault::unsupported("raw listeners are not built yet")),
+            ListenerProtocol::Tls => {
+                let default = match &body.default_certificate {
+                    None => Some(self.tls.self_made().map_err(Fault::invalid)?),
+                    // A default certificate that is not live is not replaced by another one.
+                    Some(name) => candidates(std::slice::from_ref(name), state),
+                };
+                let termination = self.tls.termination(body, default).map_err(|e| Fault::invalid(e.to_string()))?;
+                let unknown = match body.unknown_name {
+                    UnknownName::Default => Handshake::Terminate { certificates: None, client_auth: None },
+                    UnknownName::Refuse => Handshake::Refuse,
+                };
+                Speaks::Tls(Box::new(termination), unknown)
+            }
+        };
+        Ok(Listener { speaks, options: Listening::build(&body.options, &state.pools).map_err(Fault::invalid)? })
+    }
+
+    fn host(&self, body: &HostBody, state: &State, batch: &mut Batch) -> Result<Option<Handshake>, Fault> {
+        Ok(Some(match &body.tls {
+            None => return Ok(None),
+            Some(HostTls::Terminate { certificates: names, fallback, client_auth }) => {
+                let client_auth = client_auth.as_ref().map(|auth| self.client_auth(auth, batch)).transpose()?;
+                // Where clients prove who they are, no other certificate steps in for one that was named.
+                let falls_back = *fallback == UnknownName::Default && (client_auth.is_none() || names.is_empty());
+                match candidates(names, state) {
+                    None if !falls_back => Handshake::Refuse,
+                    certificates => Handshake::Terminate { certificates, client_auth },
+                }
+            }
+            Some(HostTls::Stream { .. }) => return Err(Fault::unsupported("TLS to a stream is not built yet")),
+            Some(HostTls::Passthrough { pool, policies }) => {
+                match state.pools.get(&pool.to_name()).cloned().zip(state.policies.all(policies)) {
+                    Some((pool, policies)) => Handshake::Passthrough(Arc::new(Passthrough { pool, policies })),
+                    None => Handshake::Refuse,
+                }
+            }
+        }))
+    }
+
+    fn client_auth(&self, auth: &config::ClientAuth, batch: &mut Batch) -> Result<Arc<ClientAuth>, Fault> {
+        let digest = &auth.ca_bundle;
+        let fault = |code, why: &str| Fault {
+            code,
+            message: format!("the file of authorities {digest} cannot be used: {why}"),
+        };
+        let authorities = match batch.authorities.entry(digest.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(place) => {
+                let pem = self.keys.read(digest).map_err(|why| fault(codes::KEY_MISSING, &why))?;
+                let read = Authorities::read(&pem, self.tls.provider()).map_err(|why| fault(codes::INVALID, &why))?;
+                place.insert(Arc::new(read))
+            }
+        };
+        ClientAuth::build(auth, Arc::clone(authorities)).map(Arc::new).map_err(Fault::invalid)
+    }
+
+    fn pool(&self, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
+        let live = |name: &config::CertificateName| {
+            let missing = || Fault::missing(format!("its client certificate {} is not live", name.to_name()));
+            state.certificates.get(name).map(Arc::clone).ok_or_else(missing)
+        };
+        let tls = body.tls.as_ref().map(|tls| {
+            let certificate = tls.client_certificate.as_ref().map(live).transpose()?;
+            MemberTls::build(tls, body.protocol, certificate, &self.keys).map(Box::new)
+        });
+        let tls = tls.transpose()?;
+        let targets = match &body.members {
+            MemberSource::Set(name) => self.members.targets(name.to_name().as_str()),
+            MemberSource::Dns { host, port } => self.resolver.targets(host, *port),
+        };
+        Ok(Pool { protocol: body.protocol, targets, tls })
+    }
+}
+
+/// Those of these certificates that are live; nothing if none is.
+fn candidates(names: &[config::CertificateName], state: &State) -> Option<Arc<Candidates>> {
+    let live: Vec<_> = names.iter().filter_map(|name| state.certificates.get(name).map(Arc::clone)).collect();
+    (!live.is_empty()).then(|| Arc::new(Candidates(live)))
+}
+
+fn fragment(
+    name: Name,
+    claims: config::Claims,
+    body: Option<&config::FragmentBody>,
+    state: &State,
+    batch: &mut Batch,
+) -> Result<(), Fault> {
+    let built = body.map(|body| {
+        #[cfg(all(feature = "poison", debug_assertions))]
+        crate::reload::poison::look_at(body)?;
+        route::build(&claims, body, &state.pools, &state.policies)
+    });
+    let (routes, fault) = match built {
+        Some(Ok(routes)) => (Some(routes), None),
+        Some(Err(why)) => (None, Some(Fault::invalid(why))),
+        None => (None, None),
+    };
+    let fragment = Fragment::new(name, claims, routes);
+    let unbuilt = fragment.unbuilt().first().map(|u| Fault::invalid(format!("matches[{}]: {}", u.claim, u.why)));
+    batch.router.push(router::Change::Fragment(fragment));
+    fault.or(unbuilt).map_or(Ok(()), Err)
+}

@@ -1,0 +1,154 @@
+//! Routes, built: what happens to a request that a match won.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use config::{FragmentBody, Redirect, RouteAction, UrlTemplate};
+use http::header::HOST;
+use http::{HeaderMap, Request, StatusCode};
+use router::RequestInfo;
+
+use super::HostTable;
+use crate::forward::Forward;
+use crate::policy::{Policies, Policy, SubrequestRouter};
+use crate::protocol::final_status;
+use crate::protocol::headers::Changes;
+use crate::upstream::{Pool, Pools};
+
+/// The actions of a fragment, by number of the match; or nothing, and every match answers 503. Matches of one action share it.
+pub type Routes = Option<Box<[Arc<Route>]>>;
+
+/// One route.
+#[derive(Debug)]
+pub struct Route {
+    /// On a connection without TLS: redirect to https first.
+    pub to_https: Option<ToHttps>,
+    /// On a connection without TLS: 403.
+    pub tls_only: bool,
+    /// What a request must pass.
+    pub policies: Box<[Arc<Policy>]>,
+    /// The main thing.
+    pub action: Action,
+    /// Changes to the answer's headers.
+    pub response_headers: Changes,
+    /// What is recorded of a request, if not a line in the access log alone.
+    pub recording: Option<Box<config::Recording>>,
+}
+
+/// The redirect from http to https.
+#[derive(Clone, Copy, Debug)]
+pub struct ToHttps {
+    /// Its status.
+    pub status: StatusCode,
+    /// The port of the https listener.
+    pub port: u16,
+    /// The path loses a `/` at its end.
+    pub trim_slash: bool,
+}
+
+/// What a route does.
+#[derive(Debug)]
+pub enum Action {
+    /// Forward.
+    Forward(Box<Forward>),
+    /// Redirect.
+    Redirect {
+        /// What changes.
+        redirect: Box<Redirect>,
+        /// Its status.
+        status: StatusCode,
+    },
+    /// Redirect to a URL.
+    RedirectTo(StatusCode, Box<UrlTemplate>),
+    /// A fixed answer.
+    Respond(StatusCode),
+    /// 503: something it needs is not live.
+    Unavailable,
+}
+
+/// The route of a match that won, if it is live.
+pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Route> {
+    let routes = found.fragment.payload().as_ref().filter(|_| found.built)?;
+    routes.get(found.claim).map(|route| &**route)
+}
+
+/// Builds the routes of a fragment.
+///
+/// `pools` has those that are live; a share of another pool answers 503. So does a route with a policy that is not live.
+///
+/// # Errors
+/// A sentence when the body cannot be built.
+pub fn build(
+    claims: &config::Claims,
+    body: &FragmentBody,
+    pools: &Pools,
+    policies: &Policies,
+) -> Result<Box<[Arc<Route>]>, String> {
+    if claims.matches.len() != body.actions.len() {
+        return Err(format!("{} matches and {} actions", claims.matches.len(), body.actions.len()));
+    }
+    let mut routes: Vec<Arc<Route>> = Vec::with_capacity(body.actions.len());
+    for (number, action) in body.actions.iter().enumerate() {
+        // Mostly all paths of an object lead to the same.
+        let before = number.checked_sub(1).and_then(|before| Some((body.actions.get(before)?, routes.get(before)?)));
+        let route = match before {
+            Some((same, route)) if same == action => Arc::clone(route),
+            _ => Arc::new(build_one(action, pools, policies).map_err(|why| format!("actions[{number}]: {why}"))?),
+        };
+        routes.push(route);
+    }
+    Ok(routes.into())
+}
+
+fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<Route, String> {
+    let policies = policies.all(&route.policies);
+    let action = match &route.action {
+        _ if policies.is_none() => Action::Unavailable,
+        config::Action::RedirectTo { status: code, url } => {
+            Action::RedirectTo(final_status(*code)?, Box::new(url.clone()))
+        }
+        config::Action::Respond(code) => Action::Respond(final_status(*code)?),
+        config::Action::Redirect(redirect) => {
+            Action::Redirect { redirect: Box::new(redirect.clone()), status: final_status(redirect.status)? }
+        }
+        config::Action::Forward(forward) => Action::Forward(Box::new(Forward::build(forward, pools)?)),
+    };
+    let to_https = match &route.to_https {
+        Some(to) => Some(ToHttps { status: final_status(to.status)?, port: to.port, trim_slash: to.trim_slash }),
+        None => None,
+    };
+    let response_headers =
+        Changes::compile(&route.response_headers).map_err(|why| format!("responseHeaders: {why}"))?;
+    let recording = (route.recording != config::Recording::default()).then(|| Box::new(route.recording.clone()));
+    Ok(Route {
+        to_https,
+        tls_only: route.tls_only,
+        policies: policies.unwrap_or_default(),
+        action,
+        response_headers,
+        recording,
+    })
+}
+
+impl SubrequestRouter for HostTable {
+    fn route_subrequest(&self, info: &RequestInfo<'_>, request: &mut Request<Bytes>) -> Result<&Pool, String> {
+        // Header matches and canaries are ignored, so that a client cannot choose its authentication service.
+        let found = self.route(info.method, info.path, &HeaderMap::new(), info.query()).map_err(|e| e.to_string())?;
+        let found = found.ok_or("the host has no route to the service")?;
+        let route = of(&found).ok_or("the route to the service is not live")?;
+        if !route.policies.iter().all(|policy| policy.admits_address(info.client)) {
+            return Err("the route to the service requires credentials or denies the client address".into());
+        }
+        let Action::Forward(forward) = &route.action else {
+            return Err("the route to the service does not forward".into());
+        };
+        let info = RequestInfo { captures: found.captures.as_ref(), ..*info };
+        if let Some(target) = forward.target(&info, found.covered).map_err(|e| e.to_string())? {
+            *request.uri_mut() = target.into();
+        }
+        if let Some(host) = forward.host(&info).map_err(|e| e.to_string())? {
+            request.headers_mut().insert(HOST, host);
+        }
+        Ok(forward.main_pool().ok_or("the route to the service has no pool")?)
+    }
+}

@@ -1,0 +1,131 @@
+//! Spans on their way to a collector (OTLP/HTTP): one batch at a time, and lost rather than waited for.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use config::Traces;
+use http::Request;
+use http::header::CONTENT_TYPE;
+use parking_lot::{Mutex, MutexGuard};
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+
+use super::Metrics;
+use crate::upstream::Pool;
+
+/// The most bytes of the spans that wait, and so of a batch.
+const BATCH_BYTES_MAX: usize = 2 << 20;
+/// How long spans are gathered for a batch.
+const GATHERING: Duration = Duration::from_millis(100);
+/// How long a collector may take for one.
+const LIMIT: Duration = Duration::from_secs(10);
+
+/// Where the spans of a listener go.
+#[derive(Debug)]
+pub struct Collector {
+    /// While it is not live, spans are lost; traces go on to backends all the same.
+    pool: Option<Arc<Pool>>,
+    resource: Value,
+    sampled_per_million: u32,
+    waiting: Mutex<Waiting>,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    /// Each in JSON.
+    spans: Vec<String>,
+    bytes: usize,
+    /// A task sends them. There is none while nothing waits.
+    attended: bool,
+}
+
+/// An attribute whose value is a text.
+pub(super) fn text_attribute(key: &str, text: &str) -> Value {
+    json!({"key": key, "value": {"stringValue": text}})
+}
+
+impl Collector {
+    /// As a listener says it, with its pool if that is live.
+    pub fn new(traces: &Traces, pool: Option<Arc<Pool>>) -> Collector {
+        let resource = json!({"attributes": [text_attribute("service.name", &traces.service_name)]});
+        Collector { pool, resource, sampled_per_million: traces.sampled_per_million, waiting: Mutex::default() }
+    }
+
+    /// Draws whether a trace that begins here is recorded.
+    pub(super) fn samples(&self) -> bool {
+        rand::random_range(0..1_000_000) < self.sampled_per_million
+    }
+
+    /// Takes a span in JSON, or counts it as lost.
+    pub(super) fn take(self: &Arc<Self>, span: String, metrics: &Arc<Metrics>) {
+        let mut waiting = self.waiting();
+        if waiting.bytes + span.len() > BATCH_BYTES_MAX {
+            metrics.spans_dropped.inc();
+            return;
+        }
+        waiting.bytes += span.len();
+        waiting.spans.push(span);
+        // Requests also end when the runtime does.
+        if !waiting.attended
+            && let Ok(runtime) = Handle::try_current()
+        {
+            waiting.attended = true;
+            runtime.spawn(Arc::clone(self).attend(Arc::clone(metrics)));
+        }
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock()
+    }
+
+    async fn attend(self: Arc<Self>, metrics: Arc<Metrics>) {
+        loop {
+            tokio::time::sleep(GATHERING).await;
+            let Some(batch) = self.next_batch() else { return };
+            if let Err(error) = self.send(&batch).await {
+                metrics.spans_dropped.inc_by(batch.len() as u64);
+                tracing::warn!(%error, repeats = true, "spans of requests are lost");
+            }
+        }
+    }
+
+    fn next_batch(&self) -> Option<Vec<String>> {
+        let mut waiting = self.waiting();
+        let spans = std::mem::take(&mut *waiting).spans;
+        waiting.attended = !spans.is_empty();
+        waiting.attended.then_some(spans)
+    }
+
+    async fn send(&self, spans: &[String]) -> Result<(), String> {
+        let pool = self.pool.as_ref().ok_or("the collector's pool is not live")?;
+        let body = format!(
+            r#"{{"resourceSpans":[{{"resource":{},"scopeSpans":[{{"scope":{{"name":"scalwsd"}},"spans":[{}]}}]}}]}}"#,
+            self.resource,
+            spans.join(",")
+        );
+        let request = Request::post("/v1/traces").header(CONTENT_TYPE, "application/json").body(Bytes::from(body));
+        let response = pool.send(request.map_err(|e| e.to_string())?, LIMIT).await.map_err(|e| e.to_string())?;
+        let status = response.status();
+        response.into_body().discard();
+        if status.is_success() { Ok(()) } else { Err(format!("the collector answers {status}")) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn while_a_batch_is_under_way_only_one_more_waits_and_the_rest_is_counted() {
+        let waiting = Mutex::new(Waiting { attended: true, ..Waiting::default() });
+        let collector = Arc::new(Collector { pool: None, resource: Value::Null, sampled_per_million: 0, waiting });
+        let metrics = Arc::new(Metrics::new());
+        for round in 1..=2 {
+            for _ in 0..7 {
+                collector.take("x".repeat(BATCH_BYTES_MAX / 4), &metrics);
+            }
+            assert_eq!((collector.next_batch().unwrap().len(), metrics.spans_dropped.get()), (4, 3 * round));
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Records requests in metrics, the access log and trace spans.
+
+pub mod access_log;
+pub mod collector;
+mod metrics;
+mod request_record;
+mod span;
+
+use std::io;
+use std::sync::Arc;
+
+use access_log::{AccessLog, Destination};
+pub use metrics::Metrics;
+pub use request_record::Trace;
+
+/// The telemetry outputs of the process. Span collectors are configured per listener.
+#[derive(Debug)]
+pub struct Telemetry {
+    /// The Prometheus metrics.
+    pub metrics: Arc<Metrics>,
+    /// The access log.
+    pub access_log: AccessLog,
+}
+
+impl Telemetry {
+    /// Registers the metrics and opens the access log.
+    ///
+    /// # Errors
+    /// Fails if the log file cannot be opened.
+    pub fn new(access_log: &Destination) -> io::Result<Telemetry> {
+        let metrics = Arc::new(Metrics::new());
+        Ok(Telemetry { access_log: AccessLog::open(access_log, Arc::clone(&metrics))?, metrics })
+    }
+}

@@ -1,0 +1,242 @@
+//! What is remembered of a request until it is over: then it is counted and recorded, whatever ended it.
+
+use std::borrow::Cow;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use config::{AccessLogFormat, Name, Recording};
+use http::header::{HeaderMap, REFERER, USER_AGENT};
+use http::request::Parts;
+use http::{HeaderValue, Method, StatusCode, Uri, Version};
+
+use super::Telemetry;
+use super::access_log::{Client, Line, Time, cut, milliseconds};
+use super::collector::Collector;
+use super::span::Span;
+use crate::peer::Peer;
+use crate::policy::Slot;
+use crate::protocol::body::Progress;
+use crate::protocol::validate::Authority;
+use crate::upstream::AttemptObserver;
+
+/// The status in the log for a client that left before its answer (nginx's number).
+const CLIENT_LEFT: u16 = 499;
+
+/// One request. When it is dropped the request is over.
+#[derive(Debug)]
+pub struct Trace {
+    telemetry: Arc<Telemetry>,
+    /// Its places among the requests that its client may have under way.
+    pub slots: Vec<Slot>,
+    /// Who asks.
+    pub peer: Arc<Peer>,
+    time: SystemTime,
+    started: Instant,
+    version: Version,
+    method: Method,
+    target: Uri,
+    agent: Option<HeaderValue>,
+    client: IpAddr,
+    format: AccessLogFormat,
+    for_nginx: Option<Box<ForNginx>>,
+    span: Option<Box<Span>>,
+    /// What it is addressed to.
+    pub authority: Option<Authority>,
+    /// The id that the upstream sees.
+    pub id: Option<HeaderValue>,
+    /// The fragment whose route it took.
+    pub fragment: Option<Name>,
+    /// The member that was tried last.
+    pub member: Option<SocketAddr>,
+    /// How often members were tried.
+    pub tries: u32,
+    /// How far its body is.
+    pub progress: Option<Arc<Progress>>,
+    why: Option<String>,
+    status: Option<StatusCode>,
+    bytes: u64,
+    complete: bool,
+}
+
+/// What only the line of ingress-nginx says of a request.
+#[derive(Debug)]
+struct ForNginx {
+    referer: Option<HeaderValue>,
+    head_bytes: u64,
+}
+
+impl ForNginx {
+    fn of(head: &Parts) -> Box<ForNginx> {
+        let target = head.uri.path_and_query().map_or(0, |target| target.as_str().len());
+        let lines = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len());
+        let bytes = head.method.as_str().len() + target + "  HTTP/1.1\r\n\r\n".len() + lines.sum::<usize>();
+        Box::new(ForNginx { referer: head.headers.get(REFERER).cloned(), head_bytes: bytes as u64 })
+    }
+}
+
+impl Trace {
+    /// A request that begins.
+    pub fn new(
+        telemetry: Arc<Telemetry>,
+        peer: Arc<Peer>,
+        head: &Parts,
+        client: IpAddr,
+        format: AccessLogFormat,
+    ) -> Trace {
+        telemetry.metrics.requests_active.inc();
+        let format = if telemetry.telemetry.access_log.is_on() { format } else { AccessLogFormat::Off };
+        let agent = if format == AccessLogFormat::Off { None } else { head.headers.get(USER_AGENT).cloned() };
+        Trace {
+            peer,
+            time: SystemTime::now(),
+            started: Instant::now(),
+            version: head.version,
+            method: head.method.clone(),
+            target: head.uri.clone(),
+            agent,
+            client,
+            format,
+            for_nginx: (format == AccessLogFormat::IngressNginx).then(|| ForNginx::of(head)),
+            span: None,
+            authority: None,
+            id: None,
+            fragment: None,
+            member: None,
+            tries: 0,
+            slots: Vec::new(),
+            progress: None,
+            why: None,
+            status: None,
+            bytes: 0,
+            complete: true,
+            telemetry,
+        }
+    }
+
+    /// Records as the route of this fragment says. A span puts its `traceparent` into the request's headers.
+    pub fn record(
+        &mut self,
+        recording: &Recording,
+        fragment: &Name,
+        collector: Option<&Arc<Collector>>,
+        headers: &mut HeaderMap,
+    ) {
+        if recording.unlogged {
+            self.format = AccessLogFormat::Off;
+        }
+        if let Some((wanted, collector)) = recording.span.as_ref().zip(collector) {
+            self.span = Span::begin(wanted, collector, headers).map(Box::new);
+            // Without an access log nobody has kept these.
+            self.fragment = Some(fragment.clone());
+            self.agent = headers.get(USER_AGENT).cloned();
+        }
+    }
+
+    /// What all connections share.
+    pub fn telemetry(&self) -> &Arc<Telemetry> {
+        &self.telemetry
+    }
+
+    /// The method.
+    pub fn method(&self) -> &Method {
+        &self.method
+    }
+
+    /// The answer has this status.
+    pub fn answered(&mut self, status: StatusCode) {
+        self.status = Some(status);
+    }
+
+    /// Why the proxy itself answers, or what went wrong. The last one counts.
+    pub fn because(&mut self, why: impl Into<String>) {
+        self.why = Some(why.into());
+    }
+
+    /// How the answer's body ended.
+    pub fn sent(&mut self, bytes: u64, complete: bool) {
+        self.bytes = bytes;
+        self.complete = complete;
+    }
+
+    /// Writes the line and the span of a request that is over.
+    fn write(&self, duration: Duration, received: u64) {
+        let (id, agent) = (text(self.id.as_ref()), text(self.agent.as_ref()));
+        let referer = text(self.for_nginx.as_ref().and_then(|more| more.referer.as_ref()));
+        let peer = Client::from(self.peer.client);
+        let direct = peer.address == self.client;
+        let target = match self.target.path_and_query() {
+            Some(path) if self.version == Version::HTTP_2 => path.to_string(),
+            _ => self.target.to_string(),
+        };
+        let line = Line {
+            time: Time(self.time),
+            client: Some(if direct { peer } else { Client { address: self.client, port: None } }),
+            peer: (!direct).then_some(peer),
+            port: self.peer.listener.port,
+            protocol: match self.version {
+                Version::HTTP_2 => "HTTP/2.0",
+                Version::HTTP_10 => "HTTP/1.0",
+                _ => "HTTP/1.1",
+            },
+            tls: self.peer.tls,
+            method: cut(self.method.as_str()),
+            host: self.authority.as_ref().map_or("", |a| cut(&a.written)),
+            target: cut(&target),
+            status: self.status.map_or(CLIENT_LEFT, |s| s.as_u16()),
+            bytes: self.bytes,
+            request_bytes: received,
+            duration_ms: milliseconds(duration),
+            id: &id,
+            fragment: self.fragment.as_ref().map(ToString::to_string),
+            member: self.member.map(|m| m.to_string()),
+            tries: self.tries,
+            why: self.why.as_deref(),
+            complete: self.complete,
+            agent: cut(&agent),
+            referer: cut(&referer),
+            head_bytes: self.for_nginx.as_ref().map_or(0, |more| more.head_bytes),
+        };
+        self.telemetry.access_log.log(&line, self.format);
+        if let Some(span) = &self.span {
+            span.end(&line, duration, &self.telemetry.metrics);
+        }
+    }
+}
+
+impl Drop for Trace {
+    fn drop(&mut self) {
+        let metrics = &self.telemetry.metrics;
+        let duration = self.started.elapsed();
+        metrics.requests_active.dec();
+        metrics.duration.observe(duration.as_secs_f64());
+        metrics.bytes_sent.inc_by(self.bytes);
+        let received = self.progress.as_ref().map_or(0, |p| p.bytes());
+        metrics.bytes_received.inc_by(received);
+        if let Some(status) = self.status {
+            metrics.answered(status);
+        }
+        if self.format != AccessLogFormat::Off || self.span.is_some() {
+            self.write(duration, received);
+        }
+    }
+}
+
+fn text(value: Option<&HeaderValue>) -> Cow<'_, str> {
+    String::from_utf8_lossy(value.map_or(b"", HeaderValue::as_bytes))
+}
+
+impl AttemptObserver for Trace {
+    fn on_attempt(&mut self, member: SocketAddr) {
+        self.member = Some(member);
+        self.tries += 1;
+    }
+
+    fn on_retry(&self) {
+        self.telemetry.metrics.retries.inc();
+    }
+
+    fn on_connect_error(&self) {
+        self.telemetry.metrics.connect_errors.inc();
+    }
+}

@@ -1,0 +1,163 @@
+//! Connections to one member: made, kept, and used again only on the terms on which they were made.
+
+use std::time::Duration;
+
+use futures_util::future::{Either, FutureExt};
+use http::{Request, Response};
+use hyper::body::Incoming;
+use hyper::client::conn::{TrySendError, http1, http2};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::oneshot;
+
+use crate::clock;
+use crate::protocol::body::RequestBody;
+
+/// How many idle HTTP/1.1 connections are kept to one member on the same terms.
+const IDLE_MAX: usize = 128;
+/// How long a connection is kept that gets no request, in milliseconds.
+const IDLE_MS: u64 = 60_000;
+/// How long a kept connection may take to finish the request before. A member may answer and never read the rest.
+const FINISH: Duration = Duration::from_millis(250);
+
+/// What is fixed when a connection is made. Pools share members, but not whom they trust or as whom they come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Terms {
+    pub(super) http2: bool,
+    /// The identity of the TLS settings; 0 without TLS.
+    pub(super) tls: u64,
+    pub(super) head_bytes: u32,
+}
+
+/// A connection.
+#[derive(Debug)]
+pub(super) enum Sender {
+    /// It is closed soon after `_held` is dropped.
+    Http1 {
+        sender: http1::SendRequest<RequestBody>,
+        _held: oneshot::Sender<()>,
+    },
+    Http2(http2::SendRequest<RequestBody>),
+}
+
+/// The kept connections of one member, by their terms, the most recently used one last.
+#[derive(Debug, Default)]
+pub(crate) struct Connections(Mutex<Vec<(Terms, Vec<Kept>)>>);
+
+#[derive(Debug)]
+struct Kept {
+    sender: Sender,
+    used_ms: u64,
+}
+
+impl Sender {
+    pub(super) fn send(
+        &mut self,
+        request: Request<RequestBody>,
+    ) -> impl Future<Output = Result<Response<Incoming>, TrySendError<Request<RequestBody>>>> {
+        match self {
+            Sender::Http1 { sender, .. } => Either::Left(sender.try_send_request(request)),
+            Sender::Http2(sender) => Either::Right(sender.try_send_request(request)),
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        match self {
+            Sender::Http1 { sender, .. } => sender.is_closed(),
+            Sender::Http2(sender) => sender.is_closed(),
+        }
+    }
+}
+
+impl Kept {
+    fn is_usable(&self, now_ms: u64) -> bool {
+        self.used_ms + IDLE_MS >= now_ms && !self.sender.is_closed()
+    }
+}
+
+impl Connections {
+    /// A kept connection that can take a request. The member may have closed it all the same.
+    pub(super) async fn reuse(&self, terms: Terms) -> Option<Sender> {
+        loop {
+            let mut sender = self.take(terms)?;
+            let Sender::Http1 { sender: http1, .. } = &mut sender else { return Some(sender) };
+            if http1.is_ready() || tokio::time::timeout(FINISH, http1.ready()).await.ok()?.is_ok() {
+                return Some(sender);
+            }
+        }
+    }
+
+    fn take(&self, terms: Terms) -> Option<Sender> {
+        let now_ms = clock::now_ms();
+        let mut all = self.0.lock();
+        let (_, kept) = all.iter_mut().find(|(theirs, _)| *theirs == terms)?;
+        let Kept { sender, .. } = std::iter::from_fn(|| kept.pop()).find(|kept| kept.is_usable(now_ms))?;
+        if let Sender::Http2(shared) = &sender {
+            kept.push(Kept { sender: Sender::Http2(shared.clone()), used_ms: now_ms });
+        }
+        Some(sender)
+    }
+
+    pub(super) fn keep(&self, terms: Terms, sender: Sender) {
+        let new = Kept { sender, used_ms: clock::now_ms() };
+        let mut all = self.0.lock();
+        match all.iter_mut().find(|(theirs, _)| *theirs == terms) {
+            // Several requests may have connected at once; one connection is enough for those that come.
+            Some((_, kept)) if terms.http2 => *kept = vec![new],
+            Some((_, kept)) if kept.len() < IDLE_MAX => kept.push(new),
+            Some(_) => {}
+            None => all.push((terms, vec![new])),
+        }
+    }
+
+    /// Lets go of those that got no request for too long. One of HTTP/2 closes when its last request is over.
+    pub(crate) fn sweep(&self) {
+        let now_ms = clock::now_ms();
+        self.0.lock().retain_mut(|(_, kept)| {
+            kept.retain(|kept| kept.is_usable(now_ms));
+            !kept.is_empty()
+        });
+    }
+}
+
+pub(super) async fn handshake(
+    io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    terms: Terms,
+) -> hyper::Result<Sender> {
+    let io = TokioIo::new(io);
+    if !terms.http2 {
+        let (sender, connection) = http1::Builder::new().max_buf_size(terms.head_bytes as usize).handshake(io).await?;
+        let (held, released) = oneshot::channel();
+        // hyper would wait for ever to write to a member that does not read, and keep the client's body and connection meanwhile.
+        let given_up = released.then(|_| tokio::time::sleep(FINISH));
+        let mut connection = connection.with_upgrades();
+        drive(async move {
+            tokio::select! {
+                biased;
+                ended = &mut connection => ended,
+                () = given_up => Ok(()),
+            }
+        });
+        return Ok(Sender::Http1 { sender, _held: held });
+    }
+    let (sender, connection) = http2::Builder::new(TokioExecutor::new())
+        .timer(TokioTimer::new())
+        .adaptive_window(true)
+        // A member that is gone without a word must not hold requests for ever.
+        .keep_alive_interval(Duration::from_secs(20))
+        .keep_alive_timeout(Duration::from_secs(10))
+        .max_header_list_size(terms.head_bytes)
+        .handshake(io)
+        .await?;
+    drive(connection);
+    Ok(Sender::Http2(sender))
+}
+
+fn drive(connection: impl Future<Output = hyper::Result<()>> + Send + 'static) {
+    tokio::spawn(async move {
+        if let Err(error) = connection.await {
+            tracing::debug!(%error, "a connection to a member ended");
+        }
+    });
+}

@@ -1,0 +1,169 @@
+//! A pool: what is spoken to which members, and how a request reaches one of them.
+
+mod balancing;
+mod connections;
+pub mod dns;
+mod lease;
+pub mod member;
+pub mod member_sets;
+mod member_stream;
+mod retry;
+pub(crate) mod ring;
+mod timeouts;
+mod tls;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use config::{Name, Retry, Timeouts, UpstreamProtocol};
+use http::header::{CONTENT_LENGTH, HOST, TE};
+use http::uri::Scheme;
+use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+
+use crate::protocol::body::{RequestBody, ResponseBody};
+pub use balancing::Choice;
+pub use lease::Lease;
+use member::Load;
+use member_sets::Targets;
+use retry::RETRIES;
+pub use retry::{Answer, AttemptObserver, Tries};
+pub use timeouts::Limits;
+pub use tls::MemberTls;
+
+/// The pools that are live, by encoded name.
+pub type Pools = BTreeMap<Name, Arc<Pool>>;
+
+/// A pool that is live.
+#[derive(Debug)]
+pub struct Pool {
+    /// What is spoken.
+    pub protocol: UpstreamProtocol,
+    /// Its members now.
+    pub targets: Arc<Targets>,
+    /// TLS towards them.
+    pub tls: Option<Box<MemberTls>>,
+}
+
+/// Why there is no answer of a member.
+#[derive(Debug, thiserror::Error)]
+#[error("{why}")]
+pub struct SendError {
+    status: StatusCode,
+    why: String,
+}
+
+impl SendError {
+    /// With the status for the client and a sentence for the access log.
+    pub fn new(status: StatusCode, why: impl Into<String>) -> SendError {
+        SendError { status, why: why.into() }
+    }
+
+    /// What a client is answered.
+    pub fn status(&self) -> StatusCode {
+        self.status
+    }
+
+    fn no_member() -> SendError {
+        SendError::new(StatusCode::SERVICE_UNAVAILABLE, "the pool has no member")
+    }
+
+    pub(crate) fn unwritable() -> SendError {
+        SendError::new(StatusCode::BAD_REQUEST, "the request cannot be written for the upstream")
+    }
+}
+
+impl Pool {
+    /// Whether it has a member. Waits for the first lookup of a name.
+    pub async fn has_members(&self) -> bool {
+        self.targets.known().await;
+        !self.targets.load().is_empty()
+    }
+
+    /// What the pool is called in `Host` when nothing else is said: its name and port, or the address of a member.
+    pub fn authority(&self) -> Option<HeaderValue> {
+        match self.targets.authority() {
+            Some(authority) => authority.try_into().ok(),
+            None => self.targets.load().first()?.address.to_string().try_into().ok(),
+        }
+    }
+
+    /// Sends a request that the proxy made itself; its URI is a path and query. `limit` is for all, the answer's body too.
+    ///
+    /// # Errors
+    /// When no member answers in time.
+    pub async fn send(&self, request: Request<Bytes>, limit: Duration) -> Result<Response<ResponseBody>, SendError> {
+        let deadline = Instant::now() + limit;
+        let Answer { response, lease } = self.ask(request, deadline).await?;
+        Ok(response.map(|body| ResponseBody::upstream(body, 0, Some(deadline), Box::new(lease))))
+    }
+
+    /// As [`Pool::send`], up to the head of the answer.
+    pub(crate) async fn ask(&self, mut request: Request<Bytes>, deadline: Instant) -> Result<Answer, SendError> {
+        if tokio::time::timeout_at(deadline, self.has_members()).await != Ok(true) {
+            return Err(SendError::no_member());
+        }
+        let length = Some(request.body().len()).filter(|length| *length > 0 || !request.method().is_safe());
+        let headers = request.headers_mut();
+        headers.remove(CONTENT_LENGTH);
+        headers.extend(length.map(|length| (CONTENT_LENGTH, HeaderValue::from(length))));
+        if !headers.contains_key(HOST) {
+            headers.insert(HOST, self.authority().ok_or_else(SendError::no_member)?);
+        }
+        if self.protocol != UpstreamProtocol::H2 {
+            headers.remove(TE);
+        }
+        let tries = Tries {
+            pool: self,
+            choice: Choice::LeastLoaded,
+            limits: &Limits::from(&Timeouts { idle_ms: Some(0), ..Timeouts::default() }),
+            deadline: Some(deadline),
+            retry: &Retry::default(),
+            retries: RETRIES,
+            head_bytes: None,
+            progress: None,
+        };
+        tries.run(&mut request.map(RequestBody::from), &mut ()).await
+    }
+
+    /// A TCP connection to a member, and the load that counts it. `connect_ms` is for each try; 0 is without limit.
+    ///
+    /// # Errors
+    /// When no member takes one.
+    pub async fn stream(&self, connect_ms: u64) -> Result<(TcpStream, Load), SendError> {
+        self.targets.known().await;
+        let mut tried = Vec::new();
+        loop {
+            let load = self.choose(Choice::LeastLoaded, &tried).ok_or_else(SendError::no_member)?;
+            match load.member().connect(connect_ms).await {
+                Ok(stream) => {
+                    load.member().worked();
+                    return Ok((stream, load));
+                }
+                Err(_) if tried.len() < usize::from(RETRIES) => tried.push(load.member().address),
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Brings a request with a path and a `Host` into the form of the pool's protocol (RFC 9113 section 8.3.1).
+    fn address(&self, request: &mut Request<RequestBody>) -> Result<(), SendError> {
+        match self.protocol {
+            UpstreamProtocol::Http1 => *request.version_mut() = Version::HTTP_11,
+            UpstreamProtocol::H2 => {
+                let mut uri = std::mem::take(request.uri_mut()).into_parts();
+                uri.scheme = Some(if self.tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP });
+                uri.authority = request.headers_mut().remove(HOST).and_then(|host| host.as_bytes().try_into().ok());
+                *request.uri_mut() = Uri::from_parts(uri).map_err(|_| SendError::unwritable())?;
+                *request.version_mut() = Version::HTTP_2;
+            }
+            UpstreamProtocol::Raw => {
+                return Err(SendError::new(StatusCode::SERVICE_UNAVAILABLE, "the pool speaks no HTTP"));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,214 @@
+//! TLS towards members: whom a pool trusts, and as whom it comes.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use config::{BackendTls, TlsVersions, UpstreamProtocol};
+use proxy_api::admin::codes;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
+use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
+};
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use webpki::KeyUsage;
+
+use super::member::ConnectError;
+use super::member_stream::MemberStream;
+use crate::resource::{Fault, Keys};
+use crate::tls::ca_bundle::Authorities;
+
+static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
+
+/// The system's authorities, if it has any. They are read when the first pool needs them.
+static SYSTEM: LazyLock<Option<Arc<WebPkiServerVerifier>>> = LazyLock::new(|| {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&PROVIDER)).build().ok()
+});
+
+/// The TLS settings of a pool, built.
+#[derive(Debug)]
+pub struct MemberTls {
+    /// No other settings of this process have it, not even those of the same pool before a change. Never 0.
+    pub(super) identity: u64,
+    config: Arc<ClientConfig>,
+    name: ServerName<'static>,
+}
+
+impl MemberTls {
+    /// Builds the settings; `certificate` is the one that they name.
+    ///
+    /// # Errors
+    /// `key_missing` when the file of the authorities is not there; `invalid` when it or the name cannot be used.
+    pub fn build(
+        tls: &BackendTls,
+        protocol: UpstreamProtocol,
+        certificate: Option<Arc<CertifiedKey>>,
+        keys: &Keys,
+    ) -> Result<MemberTls, Fault> {
+        static NEXT: AtomicU64 = AtomicU64::new(1);
+        let alpn: &[u8] = match protocol {
+            UpstreamProtocol::Http1 => b"http/1.1",
+            UpstreamProtocol::H2 => b"h2",
+            UpstreamProtocol::Raw => return Err(Fault::unsupported("TLS to members of raw pools is not built yet")),
+        };
+        let name = ServerName::try_from(tls.server_name.clone())
+            .map_err(|e| Fault::invalid(format!("tls.serverName: {e}")))?;
+        let versions: &[_] = match tls.versions {
+            TlsVersions::Both => &[&TLS13, &TLS12],
+            TlsVersions::Tls12 => &[&TLS12],
+            TlsVersions::Tls13 => &[&TLS13],
+        };
+        let verifier = Verifier { trust: Trust::of(tls, keys)?, depth: tls.depth.unwrap_or(u8::MAX) };
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
+            .with_protocol_versions(versions)
+            .map_err(|e| Fault::invalid(format!("tls.versions: {e}")))?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let mut config = match certificate {
+            Some(certificate) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certificate))),
+            None => builder.with_no_client_auth(),
+        };
+        config.alpn_protocols = vec![alpn.to_vec()];
+        config.enable_sni = !tls.without_sni;
+        // Sessions are stored by name, which all members share, and a resumed one is not verified again.
+        config.resumption = Resumption::disabled();
+        Ok(MemberTls { identity: NEXT.fetch_add(1, Ordering::Relaxed), config: Arc::new(config), name })
+    }
+
+    /// Shakes hands within so many milliseconds; 0 is without limit.
+    pub(super) async fn connect(
+        &self,
+        stream: MemberStream,
+        address: SocketAddr,
+        ms: u64,
+    ) -> Result<TlsStream<MemberStream>, ConnectError> {
+        let limit = if ms == 0 { Duration::MAX } else { Duration::from_millis(ms) };
+        let handshake = TlsConnector::from(Arc::clone(&self.config)).connect(self.name.clone(), stream);
+        let result = tokio::time::timeout(limit, handshake).await.map_err(|_| ConnectError::Late { address, ms })?;
+        result.map_err(|error| ConnectError::Tls {
+            address,
+            name: self.name.to_str().into_owned(),
+            why: reason(&error),
+        })
+    }
+}
+
+/// Why a handshake failed, for the access log.
+fn reason(error: &std::io::Error) -> String {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(Error::InvalidCertificate(CertificateError::Other(why))) => format!("invalid peer certificate: {why}"),
+        // It may list the names of the member's certificate.
+        _ => config::text::sanitize(&error.to_string(), 300),
+    }
+}
+
+#[derive(Debug)]
+enum Trust {
+    Anyone,
+    System(Option<Arc<WebPkiServerVerifier>>),
+    /// With the authorities that a member may show as its own certificate.
+    Given(Box<Authorities>, Vec<CertificateDer<'static>>),
+}
+
+impl Trust {
+    fn of(tls: &BackendTls, keys: &Keys) -> Result<Trust, Fault> {
+        if tls.insecure_skip_verify {
+            return Ok(Trust::Anyone);
+        }
+        let Some(digest) = &tls.ca_bundle else { return Ok(Trust::System(SYSTEM.clone())) };
+        let pem = keys.read(digest).map_err(|why| Fault {
+            code: codes::KEY_MISSING,
+            message: format!("the file of authorities {digest} cannot be used: {why}"),
+        })?;
+        Trust::given(&pem).map_err(|why| Fault::invalid(format!("tls.caBundle: {why}")))
+    }
+
+    fn given(pem: &[u8]) -> Result<Trust, String> {
+        let authorities = Box::new(Authorities::read(pem, &PROVIDER)?);
+        // Only a chain is held against revocation lists.
+        let revokes = CertificateRevocationListDer::pem_slice_iter(pem).next().is_some();
+        Ok(Trust::Given(authorities, CertificateDer::pem_slice_iter(pem).flatten().filter(|_| !revokes).collect()))
+    }
+}
+
+#[derive(Debug)]
+struct Verifier {
+    trust: Trust,
+    depth: u8,
+}
+
+fn is_valid_at(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
+    let Ok((_, parsed)) = x509_parser::parse_x509_certificate(certificate) else { return false };
+    let (from, to) = (parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp());
+    i64::try_from(now.as_secs()).is_ok_and(|now| (from..=to).contains(&now))
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        match &self.trust {
+            Trust::Anyone => Ok(ServerCertVerified::assertion()),
+            Trust::System(None) => Err(Error::General("this system has no authorities; set SSL_CERT_FILE".to_owned())),
+            Trust::Given(authorities, pinned) => {
+                // Self-signed certificates are mostly marked as authorities, and so begin no chain.
+                if !(pinned.iter().any(|own| own == leaf) && is_valid_at(leaf, now)) {
+                    let chain: Vec<_> = std::iter::once(leaf).chain(intermediates).cloned().collect();
+                    let verified = authorities.verify(&chain, KeyUsage::server_auth(), self.depth, now);
+                    verified.map_err(|why| CertificateError::Other(OtherError(Arc::new(why))))?;
+                }
+                verify_server_name(&ParsedCertificate::try_from(leaf)?, name).map(|()| ServerCertVerified::assertion())
+            }
+            Trust::System(Some(chains)) => {
+                // A chain comes in order (RFC 8446 section 4.4.2): one that is too long does not reach its authority.
+                let allowed = intermediates.get(..usize::from(self.depth)).unwrap_or(intermediates);
+                chains.verify_server_cert(leaf, allowed, name, ocsp, now)
+            }
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        match self.trust {
+            // It proves nothing then, and would fail for certificates of version 1.
+            Trust::Anyone => Ok(HandshakeSignatureValid::assertion()),
+            _ => verify_tls12_signature(message, certificate, signed, &PROVIDER.signature_verification_algorithms),
+        }
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        match self.trust {
+            Trust::Anyone => Ok(HandshakeSignatureValid::assertion()),
+            _ => verify_tls13_signature(message, certificate, signed, &PROVIDER.signature_verification_algorithms),
+        }
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        PROVIDER.signature_verification_algorithms.supported_schemes()
+    }
+}

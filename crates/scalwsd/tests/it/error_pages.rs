@@ -1,0 +1,96 @@
+//! Error pages: which answers they replace, what their backend is told, and what is left when it fails.
+
+use config::{Canary, ErrorPages, ForwardAction, Share};
+
+use crate::backend::{Backend, answering, refusing};
+use crate::client::{connect, get, send};
+use crate::fixture::{Site, pool_name};
+
+const FORGED: &str = "POST /x?y HTTP/1.1\r\nHost: a.example\r\nAccept: text/css\r\nX-Code: 200\r\nX-Format: evil\r\n\
+                      X-Namespace: evil\r\nX-Service-Name: evil\r\nX-Original-URI: /evil\r\nRange: bytes=0-1\r\nContent-Length: 2\r\n\r\nhi";
+
+async fn site() -> Site {
+    let mut site = Site::new().await;
+    site.serve("pages", &[&Backend::start("pages").await.address], |_| {}).await;
+    site
+}
+
+fn pages(only_own: bool, when_empty: bool) -> impl Fn(&mut ForwardAction) {
+    move |forward| {
+        let (statuses, headers) = (vec![401, 413, 502, 503], vec![("x-namespace".into(), "t".into())]);
+        forward.options.error_pages =
+            Some(Box::new(ErrorPages { pool: pool_name("pages"), statuses, only_own, when_empty, headers }));
+    }
+}
+
+async fn member(status: u16) -> String {
+    answering(format!(
+        "HTTP/1.1 {status} X\r\nConnection: close\r\nWWW-Authenticate: Basic\r\nContent-Length: 6\r\n\r\nsecret"
+    ))
+    .await
+}
+
+/// The code that the backend for errors got, or the status if it was not asked.
+async fn outcome(site: &Site) -> String {
+    let reply = send(&mut connect(site.http).await, FORGED).await;
+    if reply.header("x-backend").is_none() {
+        return reply.status.to_string();
+    }
+    let told =
+        ["host", "x-format", "x-original-uri", "x-namespace", "x-service-name"].map(|name| reply.saw(name).concat());
+    assert_eq!(told, ["a.example", "text/css", "/x?y", "t", ""]);
+    let [method, target, body] =
+        ["method", "target", "body"].map(|part| reply.echo()[part].as_str().unwrap().to_owned());
+    assert_eq!(reply.saw("range").is_empty(), method == "GET", "only the request itself keeps its range");
+    format!("{} {method} {target} {body}", reply.saw("x-code").concat()).trim_end().to_owned()
+}
+
+#[tokio::test]
+async fn listed_statuses_get_a_page_whose_backend_believes_no_client() {
+    let (mut site, listed, unlisted, dead) = (site().await, member(401).await, member(404).await, refusing());
+    for (members, only_own, when_empty, wanted) in [
+        (&[listed.as_str()][..], false, true, "401 GET /"),
+        (&[&unlisted], false, true, "404"),
+        (&[&listed], true, true, "401"),
+        (&[&dead], true, true, "502 GET /"),
+        (&[], false, false, "503 GET /"),
+        (&[], false, true, "503 POST /x?y hi"),
+    ] {
+        site.serve("a.example", members, pages(only_own, when_empty)).await;
+        assert_eq!(outcome(&site).await, wanted);
+    }
+}
+
+#[tokio::test]
+async fn pages_cover_a_missing_service_the_body_limit_and_the_canary() {
+    let mut site = site().await;
+    site.serve("canary", &[&member(401).await], |_| {}).await;
+    let canary: fn(&mut ForwardAction) = |forward| {
+        let rule = serde_json::from_str(r#"{"weight": 1, "total": 1}"#).unwrap();
+        forward.options.canary =
+            Some(Box::new(Canary { pool: pool_name("canary"), balancing: Default::default(), rule }));
+    };
+    for (change, wanted) in [
+        (canary, "401 GET /"),
+        (|forward| forward.options.body_bytes = Some(1), "413 GET /"),
+        (|forward| forward.shares = vec![Share::Status { status: 503, weight: 1 }], "503 POST /x?y hi"),
+    ] {
+        let both = |forward: &mut ForwardAction| {
+            pages(false, true)(forward);
+            change(forward);
+        };
+        site.serve("a.example", &[&refusing()], both).await;
+        assert_eq!(outcome(&site).await, wanted);
+    }
+}
+
+#[tokio::test]
+async fn when_the_backend_for_errors_fails_too_the_first_status_stands() {
+    let mut site = site().await;
+    site.members("pages", &[&refusing()]);
+    site.serve("a.example", &[&member(401).await], pages(false, true)).await;
+    let reply = get(site.http, "a.example", "/").await;
+    assert_eq!((reply.body.as_str(), reply.header("www-authenticate")), ("401 Unauthorized\n", Some("Basic")));
+    site.members("a.example", &[]);
+    assert_eq!(outcome(&site).await, "503");
+}

@@ -1,0 +1,29 @@
+//! The proxy over real sockets on loopback: one worker in this process, backends and clients beside it.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod backend;
+mod client;
+mod fixture;
+
+mod balancing;
+mod binary;
+mod bodies;
+mod client_auth;
+mod draining;
+mod error_pages;
+mod forwarding;
+mod listener_options;
+mod members;
+mod mirrors;
+mod passthrough;
+mod policy;
+mod pools;
+mod reload;
+mod retries;
+mod rewriting;
+mod routing;
+mod telemetry;
+mod tls;
+mod validation;
+mod websocket;

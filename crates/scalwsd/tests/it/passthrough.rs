@@ -1,0 +1,106 @@
+//! TLS that is passed through: every byte goes to the member, of clients that are let in, and no request leads there.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use config::{HostTls, Kind, PolicyName, ResourceId, UpstreamProtocol};
+use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::backend::scripted;
+use crate::client::{Tls, connect, send, until, within};
+use crate::fixture::{Edit, Site, host, pool, pool_name, raw};
+use crate::telemetry::Log;
+
+/// Passes `p.example` to a member that sends back what it got, once the client has ended. Counts its connections.
+async fn pass(site: &mut Site, policies: Vec<PolicyName>) -> Arc<AtomicUsize> {
+    let (address, connections) = scripted(|_, mut stream| async move {
+        let mut got = Vec::new();
+        stream.read_to_end(&mut got).await.unwrap();
+        stream.write_all(&got).await.unwrap();
+    })
+    .await;
+    site.members("p", &[&address]);
+    let tls = HostTls::Passthrough { pool: pool_name("p"), policies };
+    site.commit([pool("p", UpstreamProtocol::Raw), host(site.https, "p.example", Some(tls))]).await;
+    connections
+}
+
+/// A ClientHello for `p.example`, in records of at most so many bytes (RFC 8446 section 5.1).
+fn hello(size: usize) -> Vec<u8> {
+    let client = rustls::ClientConnection::new(Arc::new(Tls::default().config()), "P.example".try_into().unwrap());
+    let mut record = Vec::new();
+    client.unwrap().write_tls(&mut record).unwrap();
+    record[5..]
+        .chunks(size)
+        .flat_map(|part| [&record[..3], &(part.len() as u16).to_be_bytes(), part].concat())
+        .collect()
+}
+
+async fn finish(mut stream: TcpStream, last: &[u8]) -> Vec<u8> {
+    stream.write_all(last).await.unwrap();
+    stream.shutdown().await.unwrap();
+    let mut got = Vec::new();
+    within(stream.read_to_end(&mut got)).await.unwrap();
+    got
+}
+
+#[tokio::test]
+async fn the_member_gets_every_byte_however_the_hello_is_cut_and_answers_after_a_half_close() {
+    let (mut site, mut log) = Log::site().await;
+    pass(&mut site, Vec::new()).await;
+    for (record, segment) in [(9999, 9999), (9999, 3), (40, 9999), (1, 7)] {
+        let mut stream = connect(site.https).await;
+        let sent = [hello(record), b"and what follows at once".to_vec()].concat();
+        for piece in sent.chunks(segment) {
+            stream.write_all(piece).await.unwrap();
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(finish(stream, b"").await, sent, "records of {record}, segments of {segment}");
+        let line = log.next_json().await;
+        let logged = ["protocol", "host", "status", "bytes", "request_bytes"].map(|field| &line[field]);
+        assert_eq!(json!(logged), json!(["TLS", "p.example", 200, sent.len(), sent.len()]));
+    }
+}
+
+#[tokio::test]
+async fn address_lists_hold_for_the_announced_client_and_a_missing_one_lets_nobody_in() {
+    let mut site = Site::new().await;
+    let name = PolicyName { namespace: "t".to_owned(), name: "p".to_owned(), variant: String::new() };
+    let id = ResourceId { kind: Kind::Policy, name: name.to_name() };
+    let connections = pass(&mut site, vec![name]).await;
+    site.listen_with(json!({"proxyProtocol": ["127.0.0.1"]})).await;
+    site.commit([raw(id.clone(), None, r#"{"allow":["1.1.1.1/32"]}"#)]).await;
+    let (port, hello) = (site.https, hello(9999));
+    let passes = async |client: &str| {
+        let header = format!("PROXY TCP4 {client} 2.2.2.2 9 443\r\n");
+        finish(connect(port).await, &[header.as_bytes(), &hello].concat()).await == hello
+    };
+    assert_eq!([passes("1.1.1.1").await, passes("6.6.6.6").await], [true, false]);
+    site.commit([Edit::Remove(id)]).await;
+    assert!(!passes("1.1.1.1").await, "a policy that is gone was skipped");
+    assert_eq!(connections.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
+async fn a_request_for_the_host_on_a_terminated_connection_is_misdirected() {
+    let mut site = Site::new().await;
+    pass(&mut site, Vec::new()).await;
+    let mut stream = Tls::default().connect(site.https, Some("other.example")).await.unwrap();
+    assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: p.example\r\n\r\n").await.status, 421);
+}
+
+#[tokio::test]
+async fn a_drain_waits_for_a_connection_and_does_not_cut_it() {
+    let mut site = Site::new().await;
+    let connections = pass(&mut site, Vec::new()).await;
+    let mut stream = connect(site.https).await;
+    stream.write_all(&hello(9999)).await.unwrap();
+    until(|| connections.load(Ordering::SeqCst) == 1).await;
+    site.worker.loader.drain().await;
+    assert_eq!(site.worker.proxy.connections.count(), 1);
+    assert!(finish(stream, b"late").await.ends_with(b"late"));
+    assert!(site.worker.drain(Duration::from_secs(20)).await);
+}

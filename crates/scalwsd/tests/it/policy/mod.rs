@@ -1,0 +1,138 @@
+//! Policies: one guarded host, and clients from any address of loopback.
+
+mod access;
+mod basic;
+mod cors;
+mod external;
+mod limits;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use config::{Action, Kind, ListenerName, ResourceId, RouteAction, UpstreamProtocol};
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::mpsc;
+
+use crate::backend::{Backend, read_head, scripted};
+use crate::client::{Reply, send, within};
+use crate::fixture::{Site, act, forward_to, fragment, host, policy, policy_name, pool, raw};
+
+/// A users file; the password is `open sesame`.
+const ALI: &str = "ali:{SHA}W8r/fyL/UzygmbNAjq2HbA67qac=";
+/// The headers that ask for WebSocket, and the answer that agrees.
+const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
+const UPGRADED: &str =
+    "101 Switching\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
+
+/// `a.example`, whose paths lead through the policy `p` to the pool `app`. The pool `auth` answers with the status in `X-Answer`.
+struct Guarded {
+    site: Site,
+    backend: Backend,
+    /// The heads of the requests to `auth`.
+    asked: mpsc::Receiver<String>,
+}
+
+impl Guarded {
+    async fn new() -> Guarded {
+        Guarded::on(Site::new().await).await
+    }
+
+    async fn on(mut site: Site) -> Guarded {
+        let backend = Backend::start("app").await;
+        let (heads, asked) = mpsc::channel(256);
+        site.members("app", &[&backend.address]);
+        site.members("auth", &[&scripted(move |_, stream| authenticate(stream, heads.clone())).await.0]);
+        let pools = ["app", "auth"].map(|name| pool(name, UpstreamProtocol::Http1));
+        site.commit(pools.into_iter().chain([host(site.http, "a.example", None)])).await;
+        let mut guarded = Guarded { site, backend, asked };
+        guarded.by(json!({})).await;
+        guarded.routes(vec![("/", guarded_route())]).await;
+        guarded
+    }
+
+    async fn routes(&mut self, routes: Vec<(&str, RouteAction)>) {
+        self.site.commit([fragment(&[self.site.http], "a.example", routes)]).await;
+    }
+
+    async fn by(&mut self, body: Value) {
+        assert_eq!(self.site.commit([policy("p", &body)]).await.not_live, []);
+    }
+
+    async fn listen(&mut self, options: Value) {
+        let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(self.site.http).to_name() };
+        let body = json!({"protocol": "http", "options": options});
+        assert_eq!(self.site.commit([raw(id, None, &body.to_string())]).await.not_live, []);
+    }
+
+    /// From now on `app` gives this status and these headers, and keeps the connection until the proxy ends it.
+    async fn app_answers(&self, answer: &'static str) {
+        let script = move |_, mut stream: TcpStream| async move {
+            while !read_head(&mut stream).await.is_empty() {
+                stream.write_all(format!("HTTP/1.1 {answer}\r\n\r\n").as_bytes()).await.unwrap();
+            }
+        };
+        self.site.members("app", &[&scripted(script).await.0]);
+    }
+
+    /// A connection from `127.0.0.{client}`.
+    async fn connect(&self, client: u8) -> TcpStream {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, client], 0).into()).unwrap();
+        within(socket.connect(([127, 0, 0, 1], self.site.http).into())).await.unwrap()
+    }
+
+    async fn ask(&self, client: u8, line: &str, headers: &[&str]) -> Reply {
+        send(&mut self.connect(client).await, &request(line, headers)).await
+    }
+
+    async fn get(&self, headers: &[&str]) -> Reply {
+        self.ask(1, "GET /", headers).await
+    }
+
+    fn denied(&self, reason: &str) -> u64 {
+        let series = format!("scalwsd_requests_denied_total{{reason=\"{reason}\"}} ");
+        self.site
+            .worker
+            .proxy
+            .metrics()
+            .text()
+            .lines()
+            .find_map(|line| line.strip_prefix(&series)?.parse().ok())
+            .unwrap()
+    }
+}
+
+async fn authenticate(mut stream: TcpStream, heads: mpsc::Sender<String>) {
+    let head = read_head(&mut stream).await;
+    let status = values(&head, "x-answer").pop().unwrap_or("200");
+    let answer = format!(
+        "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 6\r\nWWW-Authenticate: Bearer\r\nSet-Cookie: a=1\r\n\
+         Set-Cookie: b=2\r\nX-User: ali\r\nX-Forwarded-Groups: one\r\nX-Forwarded-Groups: two\r\nX-Unlisted: 1\r\n\r\nsecret"
+    );
+    heads.try_send(head).unwrap();
+    stream.write_all(answer.as_bytes()).await.unwrap();
+}
+
+fn guarded_route() -> RouteAction {
+    RouteAction { policies: vec![policy_name("p")], ..act(Action::Forward(forward_to("app"))) }
+}
+
+fn request(line: &str, headers: &[&str]) -> String {
+    let headers: String = headers.iter().flat_map(|header| [header, "\r\n"]).collect();
+    format!("{line} HTTP/1.1\r\nHost: a.example\r\n{headers}\r\n")
+}
+
+fn login(credentials: &str) -> String {
+    format!("Authorization: Basic {}", STANDARD.encode(credentials))
+}
+
+/// The values of a header in the head of a request.
+fn values<'h>(head: &'h str, name: &str) -> Vec<&'h str> {
+    head.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).collect()
+}
+
+/// The values of a header of an answer.
+fn lines<'r>(reply: &'r Reply, name: &str) -> Vec<&'r str> {
+    reply.headers.iter().filter(|(its, _)| its == name).map(|(_, value)| value.as_str()).collect()
+}
