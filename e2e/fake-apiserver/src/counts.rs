@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::request::Verb;
+use crate::api::request::Verb;
 
 /// Requests that came, answered or not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

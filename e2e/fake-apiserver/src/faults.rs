@@ -1,7 +1,7 @@
 //! What goes wrong on purpose, set by a test while requests come in.
 
-use crate::request::Verb;
-use crate::status::Failure;
+use crate::api::request::Verb;
+use crate::api::status::Failure;
 
 /// What a fault does to a request that it meets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,7 +155,7 @@ impl Faults {
 #[cfg(test)]
 mod tests {
     use super::{Admission, Fault, Faults, Met, What};
-    use crate::request::Verb;
+    use crate::api::request::Verb;
 
     #[test]
     fn a_fault_meets_only_what_it_names_and_only_so_often() {

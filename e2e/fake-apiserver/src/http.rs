@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -15,14 +15,15 @@ use hyper::body::Frame;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
+use crate::api::request::{Method, Request, Response};
 use crate::faults::Admission;
-use crate::request::{Method, Request, Response};
+use crate::server::watch::{Next, WatchId};
 use crate::server::{Reply, Server};
-use crate::watch::{Next, WatchId};
 
 /// The longest body of a request, in bytes; as the real one has it.
 const LONGEST_BODY: usize = 3 * 1024 * 1024;
@@ -66,7 +67,7 @@ impl Shared {
     }
 
     fn look<T>(&self, act: impl FnOnce(&mut Server) -> T) -> T {
-        act(&mut self.server.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.server.lock())
     }
 
     /// Answers a request; also for clients that need no socket.

@@ -8,33 +8,24 @@
 //! What it leaves out: validation and defaults of most kinds, server-side apply, JSON patch and strategic merge, tables,
 //! `deletecollection`, dry runs, authentication, and controllers (nobody makes EndpointSlices or schedules pods).
 
-mod accept;
-mod calendar;
+mod api;
 pub mod changes;
 mod counts;
-mod custom;
-mod discovery;
+mod crd;
 mod faults;
 pub mod http;
 mod kinds;
 mod object;
-mod query;
-mod read;
-mod request;
 pub mod script;
-mod seed;
-mod selector;
 mod server;
-mod status;
 mod store;
-mod target;
-mod watch;
-mod write;
+#[cfg(test)]
+mod tests;
 
+pub use api::request::{Method, Request, Response, Verb};
+pub use api::status::Failure;
 pub use counts::Counts;
 pub use faults::{Fault, FaultId, Faults, What};
 pub use kinds::{Generation, Kind};
-pub use request::{Method, Request, Response, Verb};
+pub use server::watch::{Next, WatchId};
 pub use server::{Admission, Call, Reply, Server, Settings};
-pub use status::Failure;
-pub use watch::{Next, WatchId};

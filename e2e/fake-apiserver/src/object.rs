@@ -4,7 +4,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use crate::calendar::rfc3339;
 use crate::kinds::{Generation, Kind};
 
 /// A text of the metadata; empty when it is not there.
@@ -93,7 +92,7 @@ fn fill(kind: &Kind, object: &mut Value) {
             }
         }
         "customresourcedefinitions.apiextensions.k8s.io" => {
-            let status = crate::custom::established(object);
+            let status = crate::crd::established(object);
             object["status"] = status;
         }
         _ => {}
@@ -179,12 +178,22 @@ pub(crate) fn merge(object: &mut Value, patch: Value) {
     }
 }
 
+/// Formats Unix milliseconds as an API timestamp, such as `2026-11-30T15:04:05Z`.
+pub(crate) fn rfc3339(milliseconds: u64) -> String {
+    jiff::Timestamp::from_second((milliseconds / 1000).cast_signed()).unwrap_or(jiff::Timestamp::MAX).to_string()
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::{merge, succeeds};
     use crate::kinds::{Kind, Kinds};
+
+    #[test]
+    fn timestamps_have_whole_seconds() {
+        assert_eq!(super::rfc3339(951_782_400_999), "2000-02-29T00:00:00Z");
+    }
 
     #[test]
     fn patches_merge_as_the_rfc_says() {

@@ -3,6 +3,7 @@
 //! `cargo xtask fuzz` drives them with libFuzzer; `cargo test -p fuzz` runs them over the inputs in `seeds/`.
 
 mod config_load;
+mod controller_ports;
 mod head_guard;
 mod journal_damage;
 mod journal_replay;
@@ -10,7 +11,6 @@ mod manifest;
 mod push_pair;
 mod push_server;
 mod router_paths;
-mod strangers;
 mod wire;
 
 /// One thing that is fuzzed.
@@ -32,11 +32,41 @@ pub const TARGETS: &[Target] = &[
     Target { name: "push-pair", run: push_pair::run },
     Target { name: "push-server", run: push_server::run },
     Target { name: "router-paths", run: router_paths::run },
-    Target { name: "strangers", run: strangers::run },
+    Target { name: "controller-ports", run: controller_ports::run },
     Target { name: "wire", run: wire::run },
 ];
 
 /// The target of this name.
 pub fn target(name: &str) -> Option<Target> {
     TARGETS.iter().copied().find(|target| target.name == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn every_target_has_seeds_and_holds_for_them() {
+        let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
+        for target in TARGETS {
+            let folder = seeds.join(target.name);
+            let mut inputs = 0;
+            for entry in std::fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display())) {
+                (target.run)(&std::fs::read(entry.unwrap().path()).unwrap());
+                inputs += 1;
+            }
+            assert!(inputs > 0, "{} is empty", folder.display());
+        }
+    }
+
+    #[test]
+    fn every_folder_of_seeds_belongs_to_a_target() {
+        let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
+        for entry in std::fs::read_dir(seeds).unwrap() {
+            let name = entry.unwrap().file_name().into_string().unwrap();
+            assert!(target(&name).is_some(), "{name} is no target");
+        }
+    }
 }

@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Api;
-use crate::request::{Method, Request, Response};
+use crate::api::request::{Method, Request, Response};
 
 /// Within this a server answers, and a watch says something that it has to say.
 const SOON: Duration = Duration::from_secs(20);

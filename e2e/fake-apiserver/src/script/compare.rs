@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::request::Response;
+use crate::api::request::Response;
 
 /// Versions and uids that were seen, in the order in which they came: the same object has the same label on both servers.
 #[derive(Debug, Default)]

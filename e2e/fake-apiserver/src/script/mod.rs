@@ -14,7 +14,7 @@ use std::future::Future;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::request::{Method, Request, Response};
+use crate::api::request::{Method, Request, Response};
 use compare::Labels;
 
 pub use differences::differences;

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
+use crate::api::status::Failure;
 use crate::kinds::Kind;
-use crate::status::Failure;
 
 /// What an object must be like. The default takes every object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,14 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::accept::Form;
-use crate::calendar::rfc3339;
-use crate::object::{born, has_finalizers, is_ending, merge, meta, succeeds, within};
-use crate::read::{give, versioned};
-use crate::request::{Request, Response};
-use crate::server::Server;
-use crate::status::{Failure, deleted};
-use crate::target::Resource;
+use super::Server;
+use super::read::{give, versioned};
+use crate::api::accept::Form;
+use crate::api::request::{Request, Response};
+use crate::api::status::{Failure, deleted};
+use crate::api::target::Resource;
+use crate::object::{born, has_finalizers, is_ending, merge, meta, rfc3339, succeeds, within};
 
 /// What the real one says when the version in a write is not the present one.
 const MODIFIED: &str = "the object has been modified; please apply your changes to the latest version and try again";

@@ -1,14 +1,11 @@
 //! Clients that list and watch always come to know what the server holds, whatever happens between.
 
-// Outside of test functions clippy does not know that this is a test.
-#![allow(clippy::unwrap_used)]
-
 use std::collections::BTreeMap;
 
-use fake_apiserver::{Method, Next, Reply, Request, Response, Server, Settings, WatchId};
 use proptest::collection::vec;
-use proptest::prelude::*;
 use serde_json::{Value, json};
+
+use crate::{Method, Next, Reply, Request, Response, Server, Settings, WatchId};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 /// A client follows all objects, those with a label, or those of one name.

@@ -1,10 +1,8 @@
 //! What only a clock brings about: bookmarks, ends, and watches that are too slow; and what a test does beside all requests.
 
-// Outside of test functions clippy does not know that this is a test.
-#![allow(clippy::unwrap_used)]
-
-use fake_apiserver::{Generation, Kind, Method, Next, Reply, Request, Response, Server, Settings, WatchId};
 use serde_json::{Value, json};
+
+use crate::{Generation, Kind, Method, Next, Reply, Request, Response, Server, Settings, WatchId};
 
 fn settings() -> Settings {
     Settings { bookmarks: 1000, watch_lasts: 10_000, watch_queue: 2, ..Settings::default() }

@@ -1,8 +1,8 @@
 //! What a path leads to.
 
+use crate::api::query::{decode, is_watch, pairs};
+use crate::api::request::{Method, Request, Verb};
 use crate::kinds::{Kind, Kinds};
-use crate::query::{decode, is_watch, pairs};
-use crate::request::{Method, Request, Verb};
 
 /// A resource, or one object of it.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ pub(crate) fn route(request: &Request, kinds: &Kinds) -> Route {
 }
 
 fn segments(path: &str) -> Vec<String> {
-    path.split('/').filter(|segment| !segment.is_empty()).map(|segment| decode(segment, false)).collect()
+    path.split('/').filter(|segment| !segment.is_empty()).map(decode).collect()
 }
 
 /// None where no kind is meant.
@@ -109,8 +109,8 @@ fn target(path: &[String], kinds: &Kinds) -> Option<Target> {
 #[cfg(test)]
 mod tests {
     use super::{Target, route};
+    use crate::api::request::{Method, Request, Verb};
     use crate::kinds::Kinds;
-    use crate::request::{Method, Request, Verb};
 
     fn read(method: Method, target: &str) -> (Verb, String) {
         let route = route(&Request::new(method, target), &Kinds::built_in());

@@ -1,8 +1,8 @@
 //! The query of a request: decoded, and the options of lists and watches in it.
 
+use crate::api::selector::Selector;
+use crate::api::status::Failure;
 use crate::kinds::Kind;
-use crate::selector::Selector;
-use crate::status::Failure;
 
 /// The options of a list or a watch.
 #[derive(Clone, Debug, Default)]
@@ -21,35 +21,13 @@ pub(crate) struct Options {
 }
 
 /// Decodes `%41` and, in queries, `+`.
-pub(crate) fn decode(text: &str, plus: bool) -> String {
-    let mut out = Vec::with_capacity(text.len());
-    let mut bytes = text.as_bytes().iter();
-    while let Some(&byte) = bytes.next() {
-        let rest = bytes.as_slice();
-        match byte {
-            b'+' if plus => out.push(b' '),
-            b'%' => match rest.get(..2).and_then(|hex| u8::from_str_radix(std::str::from_utf8(hex).ok()?, 16).ok()) {
-                Some(decoded) => {
-                    out.push(decoded);
-                    bytes.nth(1);
-                }
-                None => out.push(byte),
-            },
-            _ => out.push(byte),
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
+pub(crate) fn decode(text: &str) -> String {
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// The pairs of a query.
 pub(crate) fn pairs(query: &str) -> Vec<(String, String)> {
-    let pairs = query.split('&').filter(|pair| !pair.is_empty());
-    pairs
-        .map(|pair| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decode(name, true), decode(value, true))
-        })
-        .collect()
+    form_urlencoded::parse(query.as_bytes()).into_owned().collect()
 }
 
 /// Whether a query asks for a watch; also used before anything else of it is read.
@@ -156,9 +134,9 @@ mod tests {
 
     #[test]
     fn percent_signs_and_pluses_are_decoded_and_broken_ones_stay() {
-        assert_eq!(decode("a%20b%2Fc+d", true), "a b/c d");
-        assert_eq!(decode("a+b%2", false), "a+b%2");
-        assert_eq!(decode("%zz%", true), "%zz%");
+        assert_eq!(pairs("a%20b%2Fc+d")[0].0, "a b/c d");
+        assert_eq!(decode("a+b%2"), "a+b%2");
+        assert_eq!(pairs("%zz%")[0].0, "%zz%");
         let query = pairs("labelSelector=a%3Db&watch&x=");
         assert_eq!(query[0], ("labelSelector".to_owned(), "a=b".to_owned()));
         assert_eq!(query[1], ("watch".to_owned(), String::new()));

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::status::Failure;
+use crate::api::status::Failure;
 
 /// The form in which objects are answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,13 +7,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value, json};
 
-use crate::accept::{Form, metadata_of};
-use crate::query::Options;
-use crate::request::Response;
-use crate::server::Server;
-use crate::status::Failure;
+use super::Server;
+use crate::api::accept::{Form, metadata_of};
+use crate::api::query::Options;
+use crate::api::request::Response;
+use crate::api::status::Failure;
+use crate::api::target::Resource;
 use crate::store::Objects;
-use crate::target::Resource;
 
 /// What a resource has that nothing was ever written of.
 static NONE: Objects = Objects::new();

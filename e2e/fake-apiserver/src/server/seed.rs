@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::custom;
+use super::Server;
+use crate::api::status::Failure;
+use crate::api::target::Resource;
+use crate::crd;
 use crate::kinds::Kind;
 use crate::object::{born, meta, succeeds};
-use crate::server::Server;
-use crate::status::Failure;
 use crate::store::Change;
-use crate::target::Resource;
 
 impl Server {
     /// Creates an object or replaces it as a whole, status too; its namespace is made when it is missing. A given uid or
@@ -115,7 +115,7 @@ impl Server {
 
     /// A definition of custom resources came, changed or went.
     pub(crate) fn follow_definition(&mut self, change: &Change) {
-        let kind = |object: &Option<Arc<Value>>| object.as_deref().and_then(custom::kind_of);
+        let kind = |object: &Option<Arc<Value>>| object.as_deref().and_then(crd::kind_of);
         match (kind(&change.before), kind(&change.after)) {
             (_, Some(kind)) => self.define(kind),
             (Some(kind), None) => {

@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::api::request::Response;
 use crate::kinds::Kind;
-use crate::request::Response;
 
 /// A refusal, with what its `Status` object says.
 #[derive(Clone, Debug, PartialEq)]

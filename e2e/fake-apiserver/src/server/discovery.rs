@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::api::request::Response;
 use crate::kinds::{Kind, Kinds};
-use crate::request::Response;
 
 /// The answer to a `GET`, or what the real one says to a path that leads nowhere.
 pub(crate) fn answer(path: &[String], kinds: &Kinds) -> Response {

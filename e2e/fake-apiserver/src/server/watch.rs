@@ -6,15 +6,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::accept::{Form, metadata_of};
+use super::Server;
+use super::read::versioned;
+use crate::api::accept::{Form, metadata_of};
+use crate::api::query::Options;
+use crate::api::selector::Selector;
+use crate::api::status::Failure;
+use crate::api::target::Resource;
 use crate::object::meta;
-use crate::query::Options;
-use crate::read::versioned;
-use crate::selector::Selector;
-use crate::server::Server;
-use crate::status::Failure;
 use crate::store::Change;
-use crate::target::Resource;
 
 /// Names an open watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

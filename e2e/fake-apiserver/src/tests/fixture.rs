@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 
-use fake_apiserver::http::Running;
-use fake_apiserver::script::client::{Client, Stream, whole};
-use fake_apiserver::{Method, Request, Response, Server};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
+
+use crate::http::Running;
+use crate::script::client::{Client, Stream, whole};
+use crate::{Method, Request, Response, Server};
 
 /// Opens a connection.
 pub(crate) async fn connect(address: SocketAddr) -> Result<TcpStream, String> {

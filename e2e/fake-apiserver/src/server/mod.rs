@@ -1,17 +1,22 @@
 //! The server without I/O: requests and the time go in, answers and watches come out.
 
-use crate::accept::Form;
+mod discovery;
+mod read;
+mod seed;
+pub(crate) mod watch;
+mod write;
+
+use crate::api::accept::Form;
+use crate::api::query::Options;
+use crate::api::request::{Method, Request, Response, Verb};
+use crate::api::status::Failure;
+use crate::api::target::{Resource, Route, Target, route};
 use crate::counts::Counts;
-use crate::discovery;
 pub use crate::faults::Admission;
 use crate::faults::{Faults, Met};
 use crate::kinds::Kinds;
-use crate::query::Options;
-use crate::request::{Method, Request, Response, Verb};
-use crate::status::Failure;
 use crate::store::Store;
-use crate::target::{Resource, Route, Target, route};
-use crate::watch::{WatchId, Watches};
+use watch::{WatchId, Watches};
 
 /// How it behaves.
 #[derive(Clone, Debug)]
@@ -172,7 +177,7 @@ impl Server {
         let resource = at.kind.resource();
         let change = self.store.write(&resource, &at.key(), after);
         self.watches.tell(&change, self.settings.watch_queue);
-        if resource == crate::custom::DEFINITIONS {
+        if resource == crate::crd::DEFINITIONS {
             self.follow_definition(&change);
         }
     }

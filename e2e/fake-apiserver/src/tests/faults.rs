@@ -1,29 +1,19 @@
 //! Faults as a client over HTTP meets them.
 
-// Outside of test functions clippy does not know that this is a test.
-#![allow(clippy::unwrap_used)]
-
-mod port;
-
 use std::time::Duration;
 
-use fake_apiserver::http::Running;
-use fake_apiserver::{Fault, Method, Request, Server, Verb, What};
-use port::{MAPS, ask, config_map, get, start, watch};
 use serde_json::json;
+
+use super::fixture::{MAPS, ask, config_map, get, start, watch};
+use crate::http::Running;
+use crate::{Fault, Method, Request, Server, Verb, What};
 
 /// Longer than anything here takes.
 const SOON: Duration = Duration::from_secs(20);
 
 /// Waits until the server says so.
 async fn until(running: &Running, what: &str, holds: impl Fn(&mut Server) -> bool) {
-    let wait = async {
-        while !running.with(&holds) {
-            // sleep: the server tells nobody what it counts.
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    assert!(tokio::time::timeout(SOON, wait).await.is_ok(), "not in time: {what}");
+    testkit::until_async(SOON, what, async || running.with(&holds)).await;
 }
 
 fn name(event: &serde_json::Value) -> String {

@@ -1,16 +1,14 @@
 //! The script against this server, with and without sockets: it answers what the real one answered.
 
-// Outside of test functions clippy does not know that this is a test.
-#![allow(clippy::unwrap_used)]
-
 use std::collections::BTreeMap;
 
-use fake_apiserver::http::Running;
-use fake_apiserver::script::client::Client;
-use fake_apiserver::script::{Api, answers, differences, run};
-use fake_apiserver::{Next, Reply, Request, Response, Server, WatchId};
 use serde_json::Value;
 use tokio::net::TcpStream;
+
+use crate::http::Running;
+use crate::script::client::Client;
+use crate::script::{Api, answers, differences, run};
+use crate::{Next, Reply, Request, Response, Server, WatchId};
 
 /// The server without sockets; time is what the watches need to come to their end.
 #[derive(Default)]
