@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use fake_apiserver::http::Running;
-use fake_apiserver::{Fault, Kind, Server, Verb, What};
+use fake_apiserver::{Effect, Fault, Kind, Server, Verb};
 use proxy_api::admin::NotLive;
 use serde_json::{Value, json};
 use tokio_util::task::AbortOnDropHandle;
@@ -119,7 +119,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
 
 #[tokio::test]
 async fn a_failed_write_is_retried_but_an_applied_one_is_not() {
-    let faults = [What::Refuse(500, None), What::LoseAnswer];
+    let faults = [Effect::Reject(500, None), Effect::DropResponse];
     let fixture = Fixture::start(faults.map(|what| Fault::of(INGRESSES, what).verb(Verb::Patch).once())).await;
     until("the address is there, and nothing waits", || fixture.address() == "192.0.2.1" && fixture.depth() == 0).await;
     assert_eq!(fixture.count(Verb::Patch, INGRESSES), 2);
@@ -130,7 +130,7 @@ async fn a_failed_write_is_retried_but_an_applied_one_is_not() {
 
 #[tokio::test]
 async fn a_delayed_write_does_not_modify_an_ingress_that_changed_class() {
-    let fixture = Fixture::start([Fault::of(INGRESSES, What::Hang).verb(Verb::Patch)]).await;
+    let fixture = Fixture::start([Fault::of(INGRESSES, Effect::Hang).verb(Verb::Patch)]).await;
     until("it is on its way", || fixture.count(Verb::Patch, INGRESSES) == 1).await;
     let mut object = fixture.object(INGRESSES);
     object["spec"]["ingressClassName"] = "another".into();

@@ -46,7 +46,7 @@ impl fmt::Debug for Digest {
 
 /// A text that is no digest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a digest is 64 lower-case hexadecimal digits")]
+#[error("a digest must be 64 lowercase hexadecimal digits")]
 pub struct DigestError;
 
 impl FromStr for Digest {

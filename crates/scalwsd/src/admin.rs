@@ -49,7 +49,7 @@ pub struct Admin {
 pub fn bind(path: &Path) -> io::Result<UnixListener> {
     match std::os::unix::net::UnixStream::connect(path) {
         Ok(_) => {
-            let why = format!("another process answers on {}", path.display());
+            let why = format!("another process is listening on {}", path.display());
             return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
         }
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => std::fs::remove_file(path)?,
@@ -81,7 +81,7 @@ impl Admin {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, repeats = true, "an admin connection cannot be accepted");
+                    tracing::warn!(%error, repeats = true, "failed to accept an admin connection");
                     tokio::time::sleep(std::time::Duration::from_millis(50)).await;
                     continue;
                 }
@@ -91,7 +91,7 @@ impl Admin {
                 let service = service_fn(move |request| router.clone().oneshot(request));
                 let connection = hyper::server::conn::http1::Builder::new();
                 if let Err(error) = connection.serve_connection(TokioIo::new(stream), service).await {
-                    tracing::debug!(%error, "an admin connection ended");
+                    tracing::debug!(%error, "admin connection failed");
                 }
             });
         }
@@ -155,7 +155,7 @@ async fn patch_set(admin: State<Admin>, SetName(name): SetName, body: Body) -> R
 }
 
 async fn delete_set(admin: State<Admin>, SetName(name): SetName) -> Response {
-    if admin.members.drop_set(&name) {
+    if admin.members.remove(&name) {
         "deleted\n".into_response()
     } else {
         error(StatusCode::NOT_FOUND, "no such member set")

@@ -10,15 +10,15 @@ use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use router::redirect;
 
-use crate::forward::{self, fixed};
+use crate::forward::{self, local_response};
 use crate::peer::{OpenConnections, Peer};
-use crate::policy::{Admission, Admitted, Applicant, Denial, Reason};
-use crate::protocol::body::{ResponseBody, Unread};
+use crate::policy::{Admission, AdmissionRequest, Admitted, Denial, Reason};
+use crate::protocol::body::{ResponseBody, UnreadBody};
 use crate::protocol::headers::Origin;
 use crate::protocol::validate;
 use crate::snapshot::route::{self, Action, Route, Routes};
 use crate::snapshot::{Handshake, Host, HostTable, Listener, Snapshot};
-use crate::telemetry::{Metrics, Telemetry, Trace};
+use crate::telemetry::{Metrics, RequestRecord, Telemetry};
 use crate::tls::client_auth;
 
 /// The state that all connections share.
@@ -54,9 +54,9 @@ pub(crate) struct Handler {
 
 /// A request, taken apart. Its head is lent: each future that owned it would have room for it twice.
 struct Exchange<'a> {
-    trace: Trace,
+    record: RequestRecord,
     head: &'a mut Parts,
-    body: Unread,
+    body: UnreadBody,
     upgrade: OnUpgrade,
 }
 
@@ -76,42 +76,47 @@ impl Handler {
         let (mut head, body) = request.into_parts();
         // Everything below looks at this one picture, whatever is loaded meanwhile.
         let snapshot = self.proxy.snapshot.load_full();
-        let listening = &snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by).options;
-        let client = peer.first_hop(&listening.forwarding, &head.headers);
-        let mut trace = Trace::new(
+        let options = &snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by).options;
+        let client = peer.first_hop(&options.forwarding, &head.headers);
+        let mut record = RequestRecord::new(
             Arc::clone(&self.proxy.telemetry),
             Arc::clone(&peer),
             &head,
             client.address,
-            listening.access_log,
+            options.access_log,
         );
-        let authority = match validate::check(&head, peer.next_fault(), peer.tls) {
+        let authority = match validate::check(&head, peer.next_violation(), peer.tls) {
             Ok(authority) => authority,
             Err(reject) => {
                 self.proxy.metrics().rejected.inc();
-                trace.because(reject.why);
-                return listening.answer(closing(fixed(trace, reject.status), head.version), client.https);
+                record.set_reason(reject.why);
+                return options.decorate(
+                    with_connection_close(local_response(record, reject.status), head.version),
+                    client.https,
+                );
             }
         };
-        let body = Unread::new(body, &head.headers);
-        trace.authority = Some(authority.clone());
-        let origin = peer.origin(client, &authority, &listening.forwarding);
-        let routed = match find_route(&snapshot, &authority.host, &head, &mut trace) {
+        let body = UnreadBody::new(body, &head.headers);
+        record.authority = Some(authority.clone());
+        let origin = peer.origin(client, &authority, &options.forwarding);
+        let routed = match find_route(&snapshot, &authority.host, &head, &mut record) {
             Ok(routed) => routed,
-            Err(status) => return listening.answer(unrouted(trace, status, head.version), client.https),
+            Err(status) => return options.decorate(unrouted(record, status, head.version), client.https),
         };
         if let Some(recording) = &routed.route.recording {
-            trace.record(recording, routed.found.fragment.name(), listening.collector.as_ref(), &mut head.headers);
+            record.configure(recording, routed.found.fragment.name(), options.collector.as_ref(), &mut head.headers);
         }
         let mut admission = Admission::new(&routed.route.policies, &head.headers);
-        let mut response = match admit(&routed, &origin, &head, &mut admission, &mut trace).await {
-            Ok(()) => act(&routed, &origin, &admission, Exchange { trace, head: &mut head, body, upgrade }).await,
-            Err(Instead::Redirect(status, location)) => redirected(trace, status, location),
-            Err(Instead::Preflight) => fixed(trace, StatusCode::NO_CONTENT),
-            Err(Instead::Denied(denial)) => denied(trace, denial),
+        let mut response = match admit(&routed, &origin, &head, &mut admission, &mut record).await {
+            Ok(()) => {
+                run_action(&routed, &origin, &admission, Exchange { record, head: &mut head, body, upgrade }).await
+            }
+            Err(EarlyResponse::Redirect(status, location)) => redirected(record, status, location),
+            Err(EarlyResponse::Preflight) => local_response(record, StatusCode::NO_CONTENT),
+            Err(EarlyResponse::Denied(denial)) => denied(record, denial),
         };
         // Every answer of a route comes by here: the backend's, the proxy's own, and 101.
-        response = listening.answer(response, client.https);
+        response = options.decorate(response, client.https);
         routed.route.response_headers.apply(response.headers_mut());
         admission.decorate(&mut response);
         response
@@ -123,61 +128,61 @@ fn find_route<'a>(
     snapshot: &'a Snapshot,
     host: &str,
     head: &Parts,
-    trace: &mut Trace,
+    record: &mut RequestRecord,
 ) -> Result<Routed<'a>, StatusCode> {
-    let path = router::normalize(head.uri.path()).map_err(|error| ambiguous(trace, &error))?.into_owned();
-    let table = find_host(snapshot, host, trace)?;
+    let path = router::normalize(head.uri.path()).map_err(|error| ambiguous(record, &error))?.into_owned();
+    let table = find_host(snapshot, host, record)?;
     let found = table
         .route(head.method.as_str(), &path, &head.headers, head.uri.query())
-        .map_err(|error| ambiguous(trace, &error))?
-        .ok_or_else(|| because(trace, "no such route", StatusCode::NOT_FOUND))?;
-    if trace.telemetry().access_log.is_on() {
-        trace.fragment = Some(found.fragment.name().clone());
+        .map_err(|error| ambiguous(record, &error))?
+        .ok_or_else(|| reject(record, "no such route", StatusCode::NOT_FOUND))?;
+    if record.telemetry().access_log.is_on() {
+        record.fragment = Some(found.fragment.name().clone());
     }
     let route =
-        route::of(&found).ok_or_else(|| because(trace, "the route is not live", StatusCode::SERVICE_UNAVAILABLE))?;
+        route::of(&found).ok_or_else(|| reject(record, "the route is not live", StatusCode::SERVICE_UNAVAILABLE))?;
     Ok(Routed { host: table, route, found, path })
 }
 
 /// The routes of a host that this connection may ask.
-fn find_host<'a>(snapshot: &'a Snapshot, host: &str, trace: &mut Trace) -> Result<&'a HostTable, StatusCode> {
-    let Some(table) = snapshot.router.find_host(trace.peer.listener, host) else {
-        return Err(because(trace, "no such host", StatusCode::NOT_FOUND));
+fn find_host<'a>(snapshot: &'a Snapshot, host: &str, record: &mut RequestRecord) -> Result<&'a HostTable, StatusCode> {
+    let Some(table) = snapshot.router.find_host(record.peer.listener, host) else {
+        return Err(reject(record, "no such host", StatusCode::NOT_FOUND));
     };
     match table.host().map(|host| &**host) {
-        Some(Host::Live(Some(Handshake::Terminate { client_auth: asked, .. }))) => {
-            let admitted = client_auth::admit(asked.as_deref(), trace.peer.verdict.as_deref());
-            admitted.map(|()| &**table).map_err(|reject| because(trace, reject.why, reject.status))
+        Some(Host::Live(Some(Handshake::Terminate { client_auth: required, .. }))) => {
+            let admitted = client_auth::admit(required.as_deref(), record.peer.client_auth.as_deref());
+            admitted.map(|()| &**table).map_err(|error| reject(record, error.why, error.status))
         }
-        Some(Host::Live(_)) if !trace.peer.tls => Ok(table),
+        Some(Host::Live(_)) if !record.peer.tls => Ok(table),
         // A handshake for this host would have been refused or passed through: this connection was made for another one.
-        _ if trace.peer.tls => Err(because(trace, "the host takes no handshakes", StatusCode::MISDIRECTED_REQUEST)),
-        _ => Err(because(trace, "the host is not live", StatusCode::SERVICE_UNAVAILABLE)),
+        _ if record.peer.tls => Err(reject(record, "the host does not terminate TLS", StatusCode::MISDIRECTED_REQUEST)),
+        _ => Err(reject(record, "the host is not live", StatusCode::SERVICE_UNAVAILABLE)),
     }
 }
 
 /// The answer to a request that took no route.
-fn unrouted(trace: Trace, status: StatusCode, version: Version) -> Response<ResponseBody> {
+fn unrouted(record: RequestRecord, status: StatusCode, version: Version) -> Response<ResponseBody> {
     if status != StatusCode::MISDIRECTED_REQUEST {
-        return fixed(trace, status);
+        return local_response(record, status);
     }
     // Only a new handshake helps, and many clients make none while they have a connection.
-    trace.peer.dismiss();
-    closing(fixed(trace, status), version)
+    record.peer.request_shutdown();
+    with_connection_close(local_response(record, status), version)
 }
 
-fn because(trace: &mut Trace, why: &str, status: StatusCode) -> StatusCode {
-    trace.because(why);
+fn reject(record: &mut RequestRecord, why: &str, status: StatusCode) -> StatusCode {
+    record.set_reason(why);
     status
 }
 
-fn ambiguous(trace: &mut Trace, error: &impl ToString) -> StatusCode {
-    trace.telemetry().metrics.rejected.inc();
-    because(trace, &error.to_string(), StatusCode::BAD_REQUEST)
+fn ambiguous(record: &mut RequestRecord, error: &impl ToString) -> StatusCode {
+    record.telemetry().metrics.rejected.inc();
+    reject(record, &error.to_string(), StatusCode::BAD_REQUEST)
 }
 
 /// What is answered instead of a route's action.
-enum Instead {
+enum EarlyResponse {
     Redirect(StatusCode, String),
     Preflight,
     Denied(Denial),
@@ -189,81 +194,85 @@ async fn admit(
     origin: &Origin<'_>,
     head: &Parts,
     admission: &mut Admission<'_>,
-    trace: &mut Trace,
-) -> Result<(), Instead> {
+    record: &mut RequestRecord,
+) -> Result<(), EarlyResponse> {
     let Routed { route, found, path, .. } = routed;
-    let facts = origin.facts(head, path, found.captures.as_ref());
+    let info = origin.request_info(head, path, found.captures.as_ref());
     // First, so that nobody is asked for a password in the clear.
-    if let Some(to) = route.to_https.filter(|_| !facts.https) {
-        return Err(Instead::Redirect(to.status, redirect::to_https(&facts, to.port, to.trim_slash)));
+    if let Some(to) = route.to_https.filter(|_| !info.https) {
+        return Err(EarlyResponse::Redirect(to.status, redirect::to_https(&info, to.port, to.trim_slash)));
     }
     // What a proxy in front says of the scheme does not count: the certificate is shown on this connection.
-    if route.tls_only && !trace.peer.tls {
-        return Err(Instead::Denied(Denial::new(Reason::TlsOnly, StatusCode::FORBIDDEN, "the route is for TLS alone")));
+    if route.tls_only && !record.peer.tls {
+        return Err(EarlyResponse::Denied(Denial::new(
+            Reason::TlsOnly,
+            StatusCode::FORBIDDEN,
+            "the route requires TLS",
+        )));
     }
     if route.policies.is_empty() {
         return Ok(());
     }
-    let decided = admission.decide(&Applicant { facts, origin, host: routed.host }, &mut trace.slots).await;
-    trace.id = admission.request_id();
-    match decided.map_err(Instead::Denied)? {
+    let decided = admission.decide(&AdmissionRequest { info, origin, host: routed.host }, &mut record.slots).await;
+    record.id = admission.request_id();
+    match decided.map_err(EarlyResponse::Denied)? {
         Admitted::Request => Ok(()),
-        Admitted::Preflight => Err(Instead::Preflight),
+        Admitted::Preflight => Err(EarlyResponse::Preflight),
     }
 }
 
 /// Does what the route says.
-async fn act(
+async fn run_action(
     routed: &Routed<'_>,
     origin: &Origin<'_>,
     admission: &Admission<'_>,
     exchange: Exchange<'_>,
 ) -> Response<ResponseBody> {
-    let Exchange { mut trace, head, body, upgrade } = exchange;
+    let Exchange { mut record, head, body, upgrade } = exchange;
     admission.redact(&mut head.headers);
     let Routed { route, found, path, .. } = routed;
-    let facts = origin.facts(head, path, found.captures.as_ref());
+    let info = origin.request_info(head, path, found.captures.as_ref());
     match &route.action {
         Action::Unavailable => {
-            trace.because("a policy of the route is not live");
-            fixed(trace, StatusCode::SERVICE_UNAVAILABLE)
+            record.set_reason("a policy of the route is not live");
+            local_response(record, StatusCode::SERVICE_UNAVAILABLE)
         }
-        Action::Respond(status) => fixed(trace, *status),
+        Action::Respond(status) => local_response(record, *status),
         Action::Redirect { redirect: change, status } => {
-            redirected(trace, *status, redirect::location(change, &facts, found.covered, origin.port))
+            redirected(record, *status, redirect::location(change, &info, found.covered, origin.port))
         }
-        Action::RedirectTo(status, url) => redirected(trace, *status, facts.url(url)),
+        Action::RedirectTo(status, url) => redirected(record, *status, info.url(url)),
         Action::Forward(forward) => {
             let (covered, captures) = (found.covered, found.captures.as_ref());
-            let way = forward::Way { forward, path, covered, captures, admission };
-            way.go(trace, head, body, upgrade, origin).await
+            let context = forward::ForwardContext { forward, path, covered, captures, admission };
+            context.run(record, head, body, upgrade, origin).await
         }
     }
 }
 
 /// The connection ends after this answer. HTTP/2 has no header for it; there, other requests on it go on.
-fn closing(mut response: Response<ResponseBody>, version: Version) -> Response<ResponseBody> {
+fn with_connection_close(mut response: Response<ResponseBody>, version: Version) -> Response<ResponseBody> {
     if version != Version::HTTP_2 {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response
 }
 
-fn redirected(mut trace: Trace, status: StatusCode, location: String) -> Response<ResponseBody> {
+fn redirected(mut record: RequestRecord, status: StatusCode, location: String) -> Response<ResponseBody> {
     // Host and path were checked; should a value not be sendable all the same, nothing is redirected.
     let Ok(location) = HeaderValue::try_from(location) else {
-        trace.because("the redirect cannot be written");
-        return fixed(trace, StatusCode::BAD_REQUEST);
+        record.set_reason("the redirect location is invalid");
+        return local_response(record, StatusCode::BAD_REQUEST);
     };
-    let mut response = fixed(trace, status);
+    let mut response = local_response(record, status);
     response.headers_mut().insert(LOCATION, location);
     response
 }
 
-fn denied(mut trace: Trace, denial: Denial) -> Response<ResponseBody> {
-    trace.telemetry().metrics.denied(denial.reason);
-    trace.because(denial.why);
-    let mut response = fixed(trace, denial.status);
+fn denied(mut record: RequestRecord, denial: Denial) -> Response<ResponseBody> {
+    record.telemetry().metrics.count_denial(denial.reason);
+    record.set_reason(denial.why);
+    let mut response = local_response(record, denial.status);
     response.headers_mut().extend(denial.headers);
     response
 }

@@ -6,7 +6,7 @@ fn main() -> ExitCode {
     match scalwsd::app::run() {
         Ok(code) => code,
         Err(error) => {
-            tracing::error!(error = %format_args!("{error:#}"), "the proxy cannot go on");
+            tracing::error!(error = %format_args!("{error:#}"), "fatal error; exiting");
             ExitCode::FAILURE
         }
     }

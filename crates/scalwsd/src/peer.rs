@@ -10,10 +10,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use router::Hop;
 use tokio::sync::{Notify, watch};
 
-use crate::protocol::head_guard::{Fault, Findings};
+use crate::protocol::head_guard::{Violation, Violations};
 use crate::protocol::headers::{ForwardingOptions, Origin};
 use crate::protocol::validate::Authority;
-use crate::tls::client_auth::Verdict;
+use crate::tls::client_auth::ClientAuthResult;
 
 /// The client's end of a connection, as requests see it.
 #[derive(Debug)]
@@ -25,26 +25,26 @@ pub struct Peer {
     /// Whether it speaks TLS.
     pub tls: bool,
     /// What came of asking for its certificate, if it was asked.
-    pub verdict: Option<Box<Verdict>>,
-    pub(crate) announced_port: Option<u16>,
-    pub(crate) dismissed: Notify,
+    pub client_auth: Option<Box<ClientAuthResult>>,
+    pub(crate) proxy_protocol_port: Option<u16>,
+    pub(crate) shutdown_requested: Notify,
     pub(crate) requests: AtomicU64,
-    pub(crate) findings: Option<Findings>,
-    pub(crate) _open: Open,
+    pub(crate) violations: Option<Violations>,
+    pub(crate) _open: ConnectionGuard,
 }
 
 impl Peer {
     /// The connection that the client of a request made: this one, unless a trusted peer says otherwise.
     pub fn first_hop(&self, options: &ForwardingOptions, headers: &HeaderMap) -> Hop {
-        let port = self.announced_port.or(options.public_port).unwrap_or(self.listener.port);
+        let port = self.proxy_protocol_port.or(options.public_port).unwrap_or(self.listener.port);
         // A load balancer that ends TLS says so by the port alone.
-        let https = self.tls || self.announced_port == Some(443);
+        let https = self.tls || self.proxy_protocol_port == Some(443);
         options.trust.client(Hop { address: self.client.ip(), https, port }, headers)
     }
 
     /// Where a request of that client came from.
     pub fn origin<'a>(&'a self, client: Hop, authority: &'a Authority, options: &'a ForwardingOptions) -> Origin<'a> {
-        let certificate = self.verdict.as_ref().map(|verdict| &verdict.headers);
+        let certificate = self.client_auth.as_ref().map(|client_auth| &client_auth.headers);
         Origin {
             peer: self.client.ip().to_canonical(),
             tls: self.tls,
@@ -54,20 +54,20 @@ impl Peer {
     }
 
     /// Ends a connection of HTTP/2 in order: requests under way go on, new ones need another (RFC 9113 section 6.8).
-    pub fn dismiss(&self) {
-        self.dismissed.notify_one();
+    pub fn request_shutdown(&self) {
+        self.shutdown_requested.notify_one();
     }
 
     /// The number of the request that begins now, from 0, and what its bytes showed.
-    pub fn next_fault(&self) -> Option<Fault> {
+    pub fn next_violation(&self) -> Option<Violation> {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
-        self.findings.as_ref()?.fault(number)
+        self.violations.as_ref()?.violation(number)
     }
 
     /// The connection was taken over by another protocol.
-    pub fn taken_over(&self) {
-        if let Some(findings) = &self.findings {
-            findings.stop();
+    pub fn mark_upgraded(&self) {
+        if let Some(violations) = &self.violations {
+            violations.stop();
         }
     }
 }
@@ -82,7 +82,7 @@ pub struct OpenConnections {
 
 /// One open connection; counted for as long as it, or what it was taken over by, lives.
 #[derive(Debug)]
-pub struct Open(Arc<OpenConnections>);
+pub struct ConnectionGuard(Arc<OpenConnections>);
 
 impl OpenConnections {
     /// Creates a counter that also updates `gauge`.
@@ -91,10 +91,10 @@ impl OpenConnections {
     }
 
     /// Counts a connection.
-    pub fn track(self: &Arc<Self>) -> Open {
+    pub fn track(self: &Arc<Self>) -> ConnectionGuard {
         self.open.fetch_add(1, Ordering::Relaxed);
         self.gauge.inc();
-        Open(Arc::clone(self))
+        ConnectionGuard(Arc::clone(self))
     }
 
     /// Waits until no connection is open.
@@ -114,7 +114,7 @@ impl OpenConnections {
     }
 }
 
-impl Drop for Open {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.0.gauge.dec();
         if self.0.open.fetch_sub(1, Ordering::AcqRel) == 1 {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::kinds::Kind;
 
 /// The resource of the definitions themselves.
-pub(crate) const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
+pub(crate) const CRD_RESOURCE: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
 /// The kind that a definition brings. None while it lacks a name or serves no version.
 pub(crate) fn kind_of(definition: &Value) -> Option<Kind> {

@@ -5,9 +5,9 @@ use crate::api::status::Failure;
 
 /// What a fault does to a request that it meets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum Effect {
     /// It is answered with this status code and, if there is one, `Retry-After` in seconds. Nothing is done.
-    Refuse(u16, Option<u32>),
+    Reject(u16, Option<u32>),
     /// It waits for so many milliseconds first.
     Delay(u64),
     /// It is not answered while the fault is there, and then as if nothing had been.
@@ -15,7 +15,7 @@ pub enum What {
     /// A list is answered empty, with the version of the present.
     EmptyList,
     /// It is done, but the connection ends without an answer.
-    LoseAnswer,
+    DropResponse,
 }
 
 /// A fault and which requests it meets.
@@ -28,18 +28,18 @@ pub struct Fault {
     /// Only so many requests; None for all until it is removed. A hang does not count.
     pub times: Option<u32>,
     /// What it does.
-    pub what: What,
+    pub effect: Effect,
 }
 
 impl Fault {
     /// A fault of every request until it is removed.
-    pub fn of_all(what: What) -> Fault {
-        Fault { verb: None, resource: None, times: None, what }
+    pub fn of_all(effect: Effect) -> Fault {
+        Fault { verb: None, resource: None, times: None, effect }
     }
 
     /// A fault of one resource until it is removed.
-    pub fn of(resource: &str, what: What) -> Fault {
-        Fault { resource: Some(resource.to_owned()), ..Fault::of_all(what) }
+    pub fn of(resource: &str, effect: Effect) -> Fault {
+        Fault { resource: Some(resource.to_owned()), ..Fault::of_all(effect) }
     }
 
     /// The same for one verb only.
@@ -67,22 +67,22 @@ pub struct Faults {
 
 /// What the faults that a request has met make of it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Met {
-    met: Vec<FaultId>,
-    pub(crate) refusal: Option<Failure>,
+pub(crate) struct Triggered {
+    triggered: Vec<FaultId>,
+    pub(crate) rejection: Option<Failure>,
     pub(crate) empty: bool,
-    pub(crate) lost: bool,
+    pub(crate) dropped: bool,
 }
 
 /// How a request goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     /// It is answered now.
-    Go,
+    Proceed,
     /// It asks again after so many milliseconds.
     After(u64),
     /// It asks again when anything has changed.
-    Hold,
+    Blocked,
 }
 
 impl Faults {
@@ -120,30 +120,32 @@ impl Faults {
         self.paused
     }
 
-    pub(crate) fn admit(&mut self, verb: Verb, resource: &str, met: &mut Met) -> Admission {
+    pub(crate) fn admit(&mut self, verb: Verb, resource: &str, triggered: &mut Triggered) -> Admission {
         if self.paused {
-            return Admission::Hold;
+            return Admission::Blocked;
         }
-        let mut admission = Admission::Go;
+        let mut admission = Admission::Proceed;
         for (id, fault) in &mut self.faults {
-            let meant = fault.verb.is_none_or(|one| one == verb)
+            let matches = fault.verb.is_none_or(|one| one == verb)
                 && fault.resource.as_ref().is_none_or(|one| one == resource)
-                && (fault.what != What::EmptyList || verb == Verb::List);
-            if !meant || fault.times == Some(0) || met.met.contains(id) {
+                && (fault.effect != Effect::EmptyList || verb == Verb::List);
+            if !matches || fault.times == Some(0) || triggered.triggered.contains(id) {
                 continue;
             }
-            if fault.what != What::Hang {
-                met.met.push(*id);
+            if fault.effect != Effect::Hang {
+                triggered.triggered.push(*id);
                 fault.times = fault.times.map(|times| times - 1);
             }
-            match fault.what {
-                What::Refuse(code, retry_after) => met.refusal = Some(Failure::injected(code, retry_after, resource)),
-                What::EmptyList => met.empty = true,
-                What::LoseAnswer => met.lost = true,
-                What::Delay(milliseconds) => admission = Admission::After(milliseconds),
-                What::Hang => admission = Admission::Hold,
+            match fault.effect {
+                Effect::Reject(code, retry_after) => {
+                    triggered.rejection = Some(Failure::injected(code, retry_after, resource))
+                }
+                Effect::EmptyList => triggered.empty = true,
+                Effect::DropResponse => triggered.dropped = true,
+                Effect::Delay(milliseconds) => admission = Admission::After(milliseconds),
+                Effect::Hang => admission = Admission::Blocked,
             }
-            if admission != Admission::Go || met.refusal.is_some() {
+            if admission != Admission::Proceed || triggered.rejection.is_some() {
                 break;
             }
         }
@@ -154,17 +156,17 @@ impl Faults {
 
 #[cfg(test)]
 mod tests {
-    use super::{Admission, Fault, Faults, Met, What};
+    use super::{Admission, Effect, Fault, Faults, Triggered};
     use crate::api::request::Verb;
 
     #[test]
     fn a_fault_meets_only_what_it_names_and_only_so_often() {
         let mut faults = Faults::default();
-        faults.add(Fault::of("secrets", What::Refuse(403, None)).verb(Verb::List).once());
+        faults.add(Fault::of("secrets", Effect::Reject(403, None)).verb(Verb::List).once());
         let mut code = |verb, resource| {
-            let mut met = Met::default();
-            faults.admit(verb, resource, &mut met);
-            met.refusal.map(|failure| failure.code)
+            let mut triggered = Triggered::default();
+            faults.admit(verb, resource, &mut triggered);
+            triggered.rejection.map(|failure| failure.code)
         };
         assert_eq!(code(Verb::Get, "secrets"), None);
         assert_eq!(code(Verb::List, "pods"), None);
@@ -175,13 +177,13 @@ mod tests {
     #[test]
     fn a_request_that_was_delayed_once_goes_on() {
         let mut faults = Faults::default();
-        faults.add(Fault::of_all(What::Delay(5)));
-        let hang = faults.add(Fault::of_all(What::Hang));
-        let mut met = Met::default();
-        assert_eq!(faults.admit(Verb::Get, "pods", &mut met), Admission::After(5));
-        assert_eq!(faults.admit(Verb::Get, "pods", &mut met), Admission::Hold);
-        assert_eq!(faults.admit(Verb::Get, "pods", &mut met), Admission::Hold);
+        faults.add(Fault::of_all(Effect::Delay(5)));
+        let hang = faults.add(Fault::of_all(Effect::Hang));
+        let mut triggered = Triggered::default();
+        assert_eq!(faults.admit(Verb::Get, "pods", &mut triggered), Admission::After(5));
+        assert_eq!(faults.admit(Verb::Get, "pods", &mut triggered), Admission::Blocked);
+        assert_eq!(faults.admit(Verb::Get, "pods", &mut triggered), Admission::Blocked);
         faults.remove(hang);
-        assert_eq!(faults.admit(Verb::Get, "pods", &mut met), Admission::Go);
+        assert_eq!(faults.admit(Verb::Get, "pods", &mut triggered), Admission::Proceed);
     }
 }

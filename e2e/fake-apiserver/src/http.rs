@@ -26,24 +26,24 @@ use crate::server::watch::{Next, WatchId};
 use crate::server::{Reply, Server};
 
 /// The longest body of a request, in bytes; as the real one has it.
-const LONGEST_BODY: usize = 3 * 1024 * 1024;
+const MAX_BODY_BYTES: usize = 3 * 1024 * 1024;
 /// A wait without an end, as a time that a timer takes.
-const LONGEST_WAIT: Duration = Duration::from_secs(24 * 3600);
+const MAX_WAIT: Duration = Duration::from_secs(24 * 3600);
 
 /// The body of an answer: whole, or a stream of events.
-pub type Body = UnsyncBoxBody<Bytes, Broken>;
+pub type Body = UnsyncBoxBody<Bytes, ConnectionAborted>;
 
 /// The connection ends here, as a fault wants it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Broken;
+pub struct ConnectionAborted;
 
-impl fmt::Display for Broken {
+impl fmt::Display for ConnectionAborted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the connection was broken on purpose")
+        f.write_str("connection aborted by an injected fault")
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for ConnectionAborted {}
 
 /// A server that many use: its connections and the test that holds it.
 #[derive(Clone, Debug)]
@@ -61,12 +61,12 @@ impl Shared {
 
     /// Does something with the server, and lets all that wait look again.
     pub fn with<T>(&self, act: impl FnOnce(&mut Server) -> T) -> T {
-        let result = self.look(act);
+        let result = self.with_silently(act);
         self.changed.send_replace(());
         result
     }
 
-    fn look<T>(&self, act: impl FnOnce(&mut Server) -> T) -> T {
+    fn with_silently<T>(&self, act: impl FnOnce(&mut Server) -> T) -> T {
         act(&mut self.server.lock())
     }
 
@@ -74,29 +74,29 @@ impl Shared {
     ///
     /// # Errors
     /// When the connection is to end without an answer.
-    pub async fn serve<B>(&self, request: http::Request<B>) -> Result<http::Response<Body>, Broken>
+    pub async fn serve<B>(&self, request: http::Request<B>) -> Result<http::Response<Body>, ConnectionAborted>
     where
         B: hyper::body::Body<Data: Send> + Send,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let Some(request) = read(request).await else {
-            return Ok(plain(StatusCode::BAD_REQUEST, "this request cannot be read"));
+            return Ok(plain(StatusCode::BAD_REQUEST, "invalid request"));
         };
         let mut changes = self.changed.subscribe();
-        let mut call = self.look(|server| server.arrive(request));
+        let mut call = self.with_silently(|server| server.receive(request));
         loop {
             changes.mark_unchanged();
-            match self.look(|server| server.admit(&mut call)) {
-                Admission::Go => break,
+            match self.with_silently(|server| server.admit(&mut call)) {
+                Admission::Proceed => break,
                 Admission::After(milliseconds) => tokio::time::sleep(Duration::from_millis(milliseconds)).await,
                 // The sender is in `self`.
-                Admission::Hold => changes.changed().await.map_err(|_| Broken)?,
+                Admission::Blocked => changes.changed().await.map_err(|_| ConnectionAborted)?,
             }
         }
-        match self.with(|server| server.answer(now(), call)) {
-            Reply::Answer(response) => Ok(answer(response)),
+        match self.with(|server| server.respond(now(), call)) {
+            Reply::Response(response) => Ok(respond(response)),
             Reply::Watch(id) => Ok(self.watch(id)),
-            Reply::Lost => Err(Broken),
+            Reply::Dropped => Err(ConnectionAborted),
         }
     }
 
@@ -123,24 +123,24 @@ struct Open {
 
 impl Open {
     /// The next piece; None at the end.
-    async fn frame(&mut self) -> Option<Result<Frame<Bytes>, Broken>> {
+    async fn frame(&mut self) -> Option<Result<Frame<Bytes>, ConnectionAborted>> {
         if self.broken {
             return None;
         }
         loop {
             self.changes.mark_unchanged();
             let now = now();
-            match self.shared.look(|server| server.next(now, self.id)) {
+            match self.shared.with_silently(|server| server.next(now, self.id)) {
                 Next::Bytes(bytes) => return Some(Ok(Frame::data(bytes))),
                 Next::End => return None,
-                Next::Cut => {
+                Next::Aborted => {
                     self.broken = true;
                     // What was written before goes out first.
                     tokio::task::yield_now().await;
-                    return Some(Err(Broken));
+                    return Some(Err(ConnectionAborted));
                 }
                 Next::Wait(until) => {
-                    let wait = Duration::from_millis(until.saturating_sub(now)).min(LONGEST_WAIT);
+                    let wait = Duration::from_millis(until.saturating_sub(now)).min(MAX_WAIT);
                     tokio::select! {
                         changed = self.changes.changed() => changed.ok()?,
                         () = tokio::time::sleep(wait) => {}
@@ -269,24 +269,24 @@ where
     let text = |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
     let target = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
     let (accept, content_type) = (text(header::ACCEPT), text(header::CONTENT_TYPE));
-    let body = Limited::new(body, LONGEST_BODY).collect().await.ok()?.to_bytes();
+    let body = Limited::new(body, MAX_BODY_BYTES).collect().await.ok()?.to_bytes();
     Some(Request { method, target, accept, content_type, body })
 }
 
-fn answer(response: Response) -> http::Response<Body> {
+fn respond(response: Response) -> http::Response<Body> {
     let status = StatusCode::from_u16(response.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut answer = http::Response::new(Full::new(response.body).map_err(|never| match never {}).boxed_unsync());
-    *answer.status_mut() = status;
-    let headers = answer.headers_mut();
+    let mut reply = http::Response::new(Full::new(response.body).map_err(|never| match never {}).boxed_unsync());
+    *reply.status_mut() = status;
+    let headers = reply.headers_mut();
     headers.insert(header::CONTENT_TYPE, header::HeaderValue::from_static(response.content_type));
     if let Some(seconds) = response.retry_after {
         headers.insert(header::RETRY_AFTER, seconds.into());
     }
-    answer
+    reply
 }
 
 fn plain(status: StatusCode, text: &'static str) -> http::Response<Body> {
-    answer(Response { code: status.as_u16(), content_type: "text/plain", retry_after: None, body: text.into() })
+    respond(Response { code: status.as_u16(), content_type: "text/plain", retry_after: None, body: text.into() })
 }
 
 /// Milliseconds since 1970.

@@ -25,7 +25,7 @@ mod tests;
 pub use api::request::{Method, Request, Response, Verb};
 pub use api::status::Failure;
 pub use counts::Counts;
-pub use faults::{Fault, FaultId, Faults, What};
+pub use faults::{Effect, Fault, FaultId, Faults};
 pub use kinds::{Generation, Kind};
 pub use server::watch::{Next, WatchId};
 pub use server::{Admission, Call, Reply, Server, Settings};

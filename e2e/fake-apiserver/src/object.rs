@@ -17,7 +17,7 @@ pub(crate) fn has_finalizers(object: &Value) -> bool {
 }
 
 /// Whether it is on its way out.
-pub(crate) fn is_ending(object: &Value) -> bool {
+pub(crate) fn is_terminating(object: &Value) -> bool {
     !meta(object, "deletionTimestamp").is_empty()
 }
 
@@ -53,7 +53,7 @@ fn take_metadata(object: &mut Value) -> Map<String, Value> {
 }
 
 /// A new object as it is stored.
-pub(crate) fn born(kind: &Kind, mut object: Value, uid: &str, now: u64) -> Value {
+pub(crate) fn created(kind: &Kind, mut object: Value, uid: &str, now: u64) -> Value {
     let mut metadata = take_metadata(&mut object);
     for field in ["selfLink", "deletionTimestamp", "deletionGracePeriodSeconds", "resourceVersion", "generation"] {
         metadata.remove(field);
@@ -100,7 +100,7 @@ fn fill(kind: &Kind, object: &mut Value) {
 }
 
 /// An object that replaces another one, as it is stored: what clients cannot change is taken from the old one.
-pub(crate) fn succeeds(kind: &Kind, old: &Value, mut new: Value, status_only: bool) -> Value {
+pub(crate) fn updated(kind: &Kind, old: &Value, mut new: Value, status_only: bool) -> Value {
     if status_only {
         let mut object = old.clone();
         // Custom resources take nothing but the status here, others also labels, annotations and the like.
@@ -124,7 +124,7 @@ pub(crate) fn succeeds(kind: &Kind, old: &Value, mut new: Value, status_only: bo
     new["metadata"] = Value::Object(metadata);
     // Whatever version it was written in, it is kept in one.
     new["apiVersion"] = old["apiVersion"].clone();
-    if !status_only && grows(kind, old, &new) {
+    if !status_only && bumps_generation(kind, old, &new) {
         let generation = old["metadata"]["generation"].as_u64().unwrap_or(0) + 1;
         new["metadata"]["generation"] = generation.into();
     }
@@ -132,7 +132,7 @@ pub(crate) fn succeeds(kind: &Kind, old: &Value, mut new: Value, status_only: bo
 }
 
 /// Whether a change raises the generation.
-fn grows(kind: &Kind, old: &Value, new: &Value) -> bool {
+fn bumps_generation(kind: &Kind, old: &Value, new: &Value) -> bool {
     let differs = |skip: &[&str]| {
         let fields = |object: &Value| {
             let all = object.as_object().cloned().unwrap_or_default();
@@ -187,7 +187,7 @@ pub(crate) fn rfc3339(milliseconds: u64) -> String {
 mod tests {
     use serde_json::json;
 
-    use super::{merge, succeeds};
+    use super::{merge, updated};
     use crate::kinds::{Kind, Kinds};
 
     #[test]
@@ -223,7 +223,7 @@ mod tests {
         let generation = |kind: &Kind, patch: serde_json::Value, status: bool| {
             let mut new = old.clone();
             merge(&mut new, patch);
-            succeeds(kind, &old, new, status)["metadata"]["generation"].as_u64()
+            updated(kind, &old, new, status)["metadata"]["generation"].as_u64()
         };
         for kind in [&custom, &whole, slices, ingresses] {
             assert_eq!(generation(kind, json!({"spec": {"y": 2}}), false), Some(4), "{}: spec", kind.kind);

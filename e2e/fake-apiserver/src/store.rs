@@ -24,7 +24,7 @@ pub(crate) struct Change {
 pub(crate) struct Store {
     version: u64,
     /// Changes up to this version are forgotten.
-    forgotten: u64,
+    compacted: u64,
     resources: BTreeMap<Arc<str>, Objects>,
     history: VecDeque<Change>,
     /// How many changes are kept.
@@ -34,7 +34,7 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new(limit: usize) -> Store {
         // A real one has begun to count long before the first client comes.
-        Store { version: 100, forgotten: 1, resources: BTreeMap::new(), history: VecDeque::new(), limit }
+        Store { version: 100, compacted: 1, resources: BTreeMap::new(), history: VecDeque::new(), limit }
     }
 
     /// The version of the last change.
@@ -44,7 +44,7 @@ impl Store {
 
     /// The oldest version from which changes can be followed.
     pub(crate) fn oldest(&self) -> u64 {
-        self.forgotten
+        self.compacted
     }
 
     pub(crate) fn objects(&self, resource: &str) -> Option<&Objects> {
@@ -71,8 +71,8 @@ impl Store {
         let change = Change { version: self.version, resource, key: key.to_owned(), before, after };
         self.history.push_back(change.clone());
         while self.history.len() > self.limit {
-            if let Some(forgotten) = self.history.pop_front() {
-                self.forgotten = forgotten.version;
+            if let Some(compacted) = self.history.pop_front() {
+                self.compacted = compacted.version;
             }
         }
         change
@@ -84,15 +84,15 @@ impl Store {
     }
 
     /// Forgets how things came to be as they are.
-    pub(crate) fn forget(&mut self) {
+    pub(crate) fn compact(&mut self) {
         self.history.clear();
-        self.forgotten = self.version;
+        self.compacted = self.version;
     }
 
     /// The changes after a version, the oldest first. None if some of them are forgotten.
     pub(crate) fn since(&self, version: u64) -> Option<impl Iterator<Item = &Change>> {
         let start = self.history.partition_point(|change| change.version <= version);
-        (version >= self.forgotten).then(|| self.history.range(start..))
+        (version >= self.compacted).then(|| self.history.range(start..))
     }
 
     /// The objects as they were at a version. None if that is forgotten.
@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(names(&store, start), None, "the oldest change is forgotten");
         assert_eq!(names(&store, start + 1).unwrap(), ["\"a\"1"]);
         assert_eq!(names(&store, start + 5).unwrap(), ["\"a\"2"]);
-        store.forget();
+        store.compact();
         assert_eq!(names(&store, start + 4), None);
         assert_eq!(names(&store, start + 5).unwrap(), ["\"a\"2"], "what there is stays");
     }

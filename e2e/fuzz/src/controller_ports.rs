@@ -37,7 +37,7 @@ const TOKEN: &str = "t";
 
 /// Something in a task of the controller panicked, which ends that task only.
 static PANICKED: AtomicBool = AtomicBool::new(false);
-static SCENE: LazyLock<Scene> = LazyLock::new(Scene::new);
+static FIXTURE: LazyLock<Fixture> = LazyLock::new(Fixture::new);
 
 /// A listener as an agent knows it.
 struct Listener {
@@ -47,7 +47,7 @@ struct Listener {
     channel: Channel,
 }
 
-struct Scene {
+struct Fixture {
     runtime: Runtime,
     /// Enrollment, then push.
     listeners: [Listener; 2],
@@ -80,44 +80,44 @@ impl enroll::Authenticator for Authenticator {
 }
 
 fn identity() -> AgentIdentity {
-    AgentIdentity::new(FleetId::new("scalws", "default"), "pod", "uid").expect("names that can be")
+    AgentIdentity::new(FleetId::new("scalws", "default"), "pod", "uid").expect("valid names")
 }
 
-impl Scene {
-    fn new() -> Scene {
+impl Fixture {
+    fn new() -> Fixture {
         let before = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             PANICKED.store(true, Ordering::SeqCst);
             before(info);
         }));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let (listeners, hello) = runtime.block_on(Scene::listeners()).expect("two listeners");
-        Scene { runtime, listeners, hello }
+        let (listeners, hello) = runtime.block_on(Fixture::listeners()).expect("two listeners");
+        Fixture { runtime, listeners, hello }
     }
 
     async fn listeners() -> Result<([Listener; 2], Vec<u8>), Box<dyn std::error::Error>> {
         let now = SystemTime::now();
-        let minted = Ca::generate("fuzz", now, DAY)?;
-        let authority = Ca::from_pem(&minted.certificate_pem, &minted.key_pem)?;
-        let own = authority.server_identity(CONTROLLER_NAME, now, DAY)?;
+        let pem = Ca::generate("fuzz", now, DAY)?;
+        let ca = Ca::from_pem(&pem.certificate_pem, &pem.key_pem)?;
+        let own = ca.server_identity(CONTROLLER_NAME, now, DAY)?;
         let (key, request) = key_and_request()?;
-        let agent = authority.sign(&request, &identity(), now)?.chain;
-        let trust = authority.bundle().to_vec();
-        let (to_enroll, to_push) = (tls::client(&trust, None)?, tls::client(&trust, Some((&agent, &key)))?);
+        let agent = ca.sign(&request, &identity(), now)?.chain;
+        let ca_bundle = ca.bundle().to_vec();
+        let (to_enroll, to_push) = (tls::client(&ca_bundle, None)?, tls::client(&ca_bundle, Some((&agent, &key)))?);
         let (enroll, push) = (TcpListener::bind("127.0.0.1:0").await?, TcpListener::bind("127.0.0.1:0").await?);
         let at = [enroll.local_addr()?, push.local_addr()?];
-        let slots = (tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, &trust)?));
+        let slots = (tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, &ca_bundle)?));
         let hub = Arc::new(OneFleet(SharedFleet::new(Fleet::new(1)), watch::Sender::new(Role::Leading)));
         tokio::spawn(server::serve(push, slots.1, Limits::default(), hub, std::future::pending()));
-        let authenticator = Authenticator(JoinKey::of(&authority));
+        let authenticator = Authenticator(JoinKey::of(&ca));
         let rate = enroll::Rate { burst: u32::MAX, per_second: u32::MAX };
-        let authority = Arc::new(ArcSwap::from_pointee(authority));
+        let ca = Arc::new(ArcSwap::from_pointee(ca));
         tokio::spawn(enroll::serve(
             enroll,
             slots.0,
             Limits::default(),
             rate,
-            authority,
+            ca,
             authenticator,
             std::future::pending(),
         ));
@@ -136,7 +136,7 @@ fn name() -> ServerName<'static> {
 }
 
 /// Says this and no more. Whoever has heard everything closes the connection.
-async fn say(mut io: impl AsyncRead + AsyncWrite + Unpin, bytes: &[u8]) {
+async fn send_and_close(mut io: impl AsyncRead + AsyncWrite + Unpin, bytes: &[u8]) {
     // The other end may hang up before it has heard all of it.
     if io.write_all(bytes).await.is_ok() && io.shutdown().await.is_ok() {
         let _ = io.read_to_end(&mut Vec::new()).await;
@@ -147,48 +147,48 @@ async fn first_message(enrolls: bool, channel: Channel, data: &[u8]) {
     if !enrolls {
         let Ok(message) = AgentMessage::decode(data) else { return };
         let only = futures_util::stream::iter([message]);
-        if let Ok(answer) = PushClient::new(channel).sync(only).await {
-            let mut answers = answer.into_inner();
-            while let Ok(Some(_)) = answers.message().await {}
+        if let Ok(response) = PushClient::new(channel).sync(only).await {
+            let mut responses = response.into_inner();
+            while let Ok(Some(_)) = responses.message().await {}
         }
         return;
     }
     let Ok(message) = EnrollRequest::decode(data) else { return };
     let is_good = message.token == TOKEN;
-    if let Ok(answer) = EnrollmentClient::new(channel).enroll(message).await {
-        assert!(is_good, "somebody enrolled without a token");
-        let chain = answer.into_inner().chain;
+    if let Ok(response) = EnrollmentClient::new(channel).enroll(message).await {
+        assert!(is_good, "a client enrolled without a valid token");
+        let chain = response.into_inner().chain;
         let leaf = chain.first().map(|leaf| CertificateDer::from(leaf.to_vec())).expect("a certificate");
         let who = AgentIdentity::from_certificate(&leaf).map(|agent| agent.spiffe_id());
-        assert_eq!(who.ok(), Some(identity().spiffe_id()), "the request chose who it is");
+        assert_eq!(who.ok(), Some(identity().spiffe_id()), "the CSR influenced the identity");
     }
 }
 
 pub(crate) fn run(data: &[u8]) {
     let Some((choice, rest)) = data.split_first() else { return };
-    let scene = &*SCENE;
+    let fixture = &*FIXTURE;
     let enrolls = choice.is_multiple_of(2);
-    let Listener { at, config, channel } = &scene.listeners[usize::from(!enrolls)];
-    let talk = async {
+    let Listener { at, config, channel } = &fixture.listeners[usize::from(!enrolls)];
+    let exchange = async {
         let connect = async || TcpStream::connect(at).await.expect("the listener is there");
         match choice / 2 % 4 {
-            0 => say(connect().await, rest).await,
+            0 => send_and_close(connect().await, rest).await,
             1 => {
                 // What a client says, with something else from some place on.
                 let Some((place, rest)) = rest.split_first() else { return };
-                let mut hello = scene.hello.clone();
+                let mut hello = fixture.hello.clone();
                 let from = usize::from(*place) * hello.len() / 256;
                 hello.iter_mut().skip(from).zip(rest).for_each(|(old, new)| *old = *new);
-                say(connect().await, &hello).await;
+                send_and_close(connect().await, &hello).await;
             }
             2 => {
                 let connected = TlsConnector::from(Arc::clone(config)).connect(name(), connect().await).await;
-                say(connected.expect("a handshake as it should be"), rest).await;
+                send_and_close(connected.expect("a successful handshake"), rest).await;
             }
             _ => first_message(enrolls, channel.clone(), rest).await,
         }
     };
-    let ended = scene.runtime.block_on(async { tokio::time::timeout(LIMIT, talk).await });
-    assert!(ended.is_ok(), "a stranger who says no more is not let go");
-    assert!(!PANICKED.swap(false, Ordering::SeqCst), "a stranger made a task panic");
+    let ended = fixture.runtime.block_on(async { tokio::time::timeout(LIMIT, exchange).await });
+    assert!(ended.is_ok(), "the controller kept a half-closed connection open");
+    assert!(!PANICKED.swap(false, Ordering::SeqCst), "untrusted input caused a panic");
 }

@@ -15,7 +15,7 @@ use hyper::body::Incoming;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use scalwsd::protocol::head_guard::{Fault, Scanner};
+use scalwsd::protocol::head_guard::{Scanner, Violation};
 
 /// Longer inputs show nothing that shorter ones do not.
 const INPUT_BYTES_MAX: usize = 8 << 10;
@@ -62,19 +62,19 @@ struct Seen {
     target: String,
     /// The whole body, if it came whole.
     body: Option<Bytes>,
-    fault: Option<Fault>,
+    violation: Option<Violation>,
 }
 
 /// The same, and where in the bytes it began and its head ended, if hyper got them one by one.
-struct Place {
+struct Span {
     start: usize,
     head_end: usize,
 }
 
 /// Serves the bytes with hyper and the guard as a connection of `scalwsd` does.
-fn serve(data: &Rc<[u8]>, step: usize) -> Vec<(Seen, Place)> {
+fn serve(data: &Rc<[u8]>, step: usize) -> Vec<(Seen, Span)> {
     let scanner = Rc::new(RefCell::new(Scanner::default()));
-    let findings = scanner.borrow().findings();
+    let violations = scanner.borrow().violations();
     let at = Rc::new(Cell::new(0));
     let wire = Wire { data: Rc::clone(data), at: Rc::clone(&at), step, scanner };
     let seen = Rc::new(RefCell::new(Vec::new()));
@@ -82,17 +82,17 @@ fn serve(data: &Rc<[u8]>, step: usize) -> Vec<(Seen, Place)> {
     let service = service_fn(|request: Request<Incoming>| {
         let (seen, at, start) = (Rc::clone(&seen), Rc::clone(&at), Rc::clone(&start));
         let number = seen.borrow().len() as u64;
-        let fault = findings.fault(number);
-        let place = Place { start: start.get(), head_end: at.get() };
+        let violation = violations.violation(number);
+        let place = Span { start: start.get(), head_end: at.get() };
         let (head, body) = request.into_parts();
         let (method, target) = (head.method.to_string(), head.uri.to_string());
-        seen.borrow_mut().push((Seen { method, target, body: None, fault }, place));
+        seen.borrow_mut().push((Seen { method, target, body: None, violation }, place));
         let coded =
             head.headers.get_all(TRANSFER_ENCODING).iter().any(|one| !one.as_bytes().eq_ignore_ascii_case(b"chunked"));
         let coded = coded || head.headers.get_all(TRANSFER_ENCODING).iter().count() > 1;
         async move {
             let mut response = Response::new(Empty::<Bytes>::new());
-            if fault.is_some() || coded {
+            if violation.is_some() || coded {
                 // As the edge does: nothing of it is served, and the connection ends.
                 *response.status_mut() = StatusCode::BAD_REQUEST;
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -117,11 +117,12 @@ fn serve(data: &Rc<[u8]>, step: usize) -> Vec<(Seen, Place)> {
 }
 
 /// The first refused request and why, and how many heads have ended, for bytes that come in such pieces.
-fn verdict(data: &[u8], size: usize) -> (Option<(u64, Fault)>, u64) {
+fn scan(data: &[u8], size: usize) -> (Option<(u64, Violation)>, u64) {
     let mut scanner = Scanner::default();
     data.chunks(size.max(1)).for_each(|piece| scanner.feed(piece));
-    let findings = scanner.findings();
-    let first = (0..=scanner.heads()).find_map(|number| findings.fault(number).map(|fault| (number, fault)));
+    let violations = scanner.violations();
+    let first =
+        (0..=scanner.heads()).find_map(|number| violations.violation(number).map(|violation| (number, violation)));
     (first, scanner.heads())
 }
 
@@ -140,9 +141,9 @@ pub(crate) fn run(data: &[u8]) {
     if data.len() > INPUT_BYTES_MAX {
         return;
     }
-    let whole = verdict(data, data.len());
+    let whole = scan(data, data.len());
     for size in [1, 2, 7, 64] {
-        assert_eq!(verdict(data, size), whole, "pieces of {size} bytes change the verdict");
+        assert_eq!(scan(data, size), whole, "reads of {size} bytes change the result");
     }
     let shared: Rc<[u8]> = Rc::from(data);
     let one_by_one = serve(&shared, 1);
@@ -153,7 +154,7 @@ pub(crate) fn run(data: &[u8]) {
         heads.push(scanner.heads());
     }
     for (number, (seen, place)) in one_by_one.iter().enumerate() {
-        if seen.fault.is_some() {
+        if seen.violation.is_some() {
             break;
         }
         let number = number as u64;
@@ -162,6 +163,6 @@ pub(crate) fn run(data: &[u8]) {
         let head = &data[place.start..place.head_end];
         assert!(!is_smuggling(head), "request {number} is served: {}", head.escape_ascii());
     }
-    let strip = |seen: Vec<(Seen, Place)>| seen.into_iter().map(|(seen, _)| seen).collect::<Vec<_>>();
-    assert_eq!(strip(serve(&shared, usize::MAX / 2)), strip(one_by_one), "one piece is served otherwise");
+    let strip = |seen: Vec<(Seen, Span)>| seen.into_iter().map(|(seen, _)| seen).collect::<Vec<_>>();
+    assert_eq!(strip(serve(&shared, usize::MAX / 2)), strip(one_by_one), "a single read changes the result");
 }

@@ -51,13 +51,13 @@ mod tests {
     fn every_target_has_seeds_and_holds_for_them() {
         let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
         for target in TARGETS {
-            let folder = seeds.join(target.name);
+            let dir = seeds.join(target.name);
             let mut inputs = 0;
-            for entry in std::fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display())) {
+            for entry in std::fs::read_dir(&dir).unwrap_or_else(|e| panic!("{}: {e}", dir.display())) {
                 (target.run)(&std::fs::read(entry.unwrap().path()).unwrap());
                 inputs += 1;
             }
-            assert!(inputs > 0, "{} is empty", folder.display());
+            assert!(inputs > 0, "{} is empty", dir.display());
         }
     }
 
@@ -66,7 +66,7 @@ mod tests {
         let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
         for entry in std::fs::read_dir(seeds).unwrap() {
             let name = entry.unwrap().file_name().into_string().unwrap();
-            assert!(target(&name).is_some(), "{name} is no target");
+            assert!(target(&name).is_some(), "{name} is not a target");
         }
     }
 }

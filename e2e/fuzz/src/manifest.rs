@@ -21,17 +21,17 @@ fn objects(data: &[u8]) -> Vec<Arc<Object>> {
             assert_ne!(message, PANIC_MESSAGE, "reading panicked");
         }
     }
-    let mut folder = Index::default();
+    let mut index = Index::default();
     let (file, copy) = (Path::new("a.yaml"), Path::new("b.yaml"));
-    folder.update(file, Content::Documents(documents.clone()));
-    let objects: Vec<Arc<Object>> = folder.objects().cloned().collect();
-    folder.take_changes();
-    folder.update(copy, Content::Documents(documents.clone()));
-    folder.update(file, Content::Documents(documents));
-    folder.mark_gone(&file.into());
-    folder.sweep(|_| true);
-    assert!(folder.take_changes().is_empty(), "a copy takes over everything as it is");
-    assert_eq!(folder.len(), objects.len());
+    index.update(file, Content::Documents(documents.clone()));
+    let objects: Vec<Arc<Object>> = index.objects().cloned().collect();
+    index.take_changes();
+    index.update(copy, Content::Documents(documents.clone()));
+    index.update(file, Content::Documents(documents));
+    index.mark_gone(&file.into());
+    index.sweep(|_| true);
+    assert!(index.take_changes().is_empty(), "a copy takes over everything as it is");
+    assert_eq!(index.len(), objects.len());
     objects
 }
 
@@ -55,19 +55,19 @@ pub(crate) fn run(data: &[u8]) {
         return;
     }
     let settings = Settings::local(80, 443);
-    let (mut engine, mut world) = (Engine::new(settings.clone()), World::new(settings));
+    let (mut engine, mut state) = (Engine::new(settings.clone()), World::new(settings));
     for object in &objects {
         let change = Change::Put(Arc::clone(object));
-        world.apply(&change);
+        state.apply(&change);
         engine.apply(vec![change]);
     }
-    let whole = translate(&world);
+    let whole = translate(&state);
     all_load(&whole);
     assert!(engine.translation() == whole, "change by change gives the same as all at once");
     for object in objects.iter().step_by(2) {
         let change = Change::Delete(object.reference());
-        world.apply(&change);
+        state.apply(&change);
         engine.apply(vec![change]);
     }
-    assert!(engine.translation() == translate(&world), "and so after deletes");
+    assert!(engine.translation() == translate(&state), "and so after deletes");
 }

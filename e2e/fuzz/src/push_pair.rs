@@ -57,7 +57,7 @@ struct Pair {
     to_agent: VecDeque<ControllerMessage>,
     to_server: VecDeque<AgentMessage>,
     changes: u32,
-    over: bool,
+    closed: bool,
 }
 
 fn server(now: u64) -> ServerSession {
@@ -76,7 +76,7 @@ impl Pair {
             to_agent: VecDeque::new(),
             to_server: VecDeque::new(),
             changes: 0,
-            over: false,
+            closed: false,
         };
         pair.publish(0);
         pair.connect();
@@ -85,7 +85,7 @@ impl Pair {
 
     /// A new stream: new sessions over the same fleet and volume.
     fn connect(&mut self) {
-        self.over = false;
+        self.closed = false;
         self.to_agent.clear();
         self.to_server.clear();
         self.server = server(self.now);
@@ -136,20 +136,20 @@ impl Pair {
                     self.published.insert(self.fleet.publish(change).root);
                     todo.extend(self.server.step(self.now, Input::FleetChanged, &mut self.fleet));
                 }
-                Event::Closed(_) => self.over = true,
+                Event::Closed(_) => self.closed = true,
                 _ => {}
             }
         }
         while let Some(message) = self.server.poll(self.now, &mut self.fleet) {
             self.to_agent.push_back(message);
         }
-        self.over |= self.server.closed().is_some();
+        self.closed |= self.server.closed().is_some();
     }
 
     fn agent_step(&mut self, input: AgentInput) {
         let mut todo: VecDeque<Effect> = self.agent.step(self.now, input, &self.volume).into();
         while let Some(effect) = todo.pop_front() {
-            let answer = match effect {
+            let response = match effect {
                 Effect::Send(message) => {
                     self.to_server.push_back(message);
                     None
@@ -160,7 +160,7 @@ impl Pair {
                     None
                 }
                 Effect::Apply(transfer) => {
-                    assert_eq!(transfer.base_root, self.volume.tree.root(), "a transfer applies on what is held");
+                    assert_eq!(transfer.base_root, self.volume.tree.root(), "a transfer is based on the applied root");
                     for put in &transfer.puts {
                         assert_eq!(put.leaf, leaf(&put.key, &put.body));
                         self.volume.tree.insert(put.key.clone(), put.leaf);
@@ -182,11 +182,11 @@ impl Pair {
                     if close == Close::EpochRejected {
                         self.volume = Volume::default();
                     }
-                    self.over = true;
+                    self.closed = true;
                     None
                 }
             };
-            if let Some(input) = answer {
+            if let Some(input) = response {
                 todo.extend(self.agent.step(self.now, input, &self.volume));
             }
         }
@@ -194,7 +194,7 @@ impl Pair {
 
     fn applied(&mut self, version: Version, root: Digest) -> AgentInput {
         assert!(self.volume.applied.is_none_or(|applied| version >= applied), "an agent never goes back");
-        assert_eq!(self.volume.tree.root(), root, "what is held is what was promised");
+        assert_eq!(self.volume.tree.root(), root, "the applied root matches the transfer");
         assert!(self.published.contains(&root), "an agent runs only what was published");
         self.volume.applied = Some(version);
         AgentInput::Applied { version, root, timings: Default::default(), not_live: Vec::new() }
@@ -238,11 +238,11 @@ impl Pair {
     /// Delivers everything until both are silent or the stream is over.
     fn settle(&mut self) {
         for _ in 0..10_000 {
-            if self.over || !(self.deliver_to_agent() | self.deliver_to_server()) {
+            if self.closed || !(self.deliver_to_agent() | self.deliver_to_server()) {
                 return;
             }
         }
-        panic!("the two talk for ever");
+        panic!("the sessions never become idle");
     }
 
     fn fault(&mut self, op: u8, value: u8) {
@@ -262,7 +262,7 @@ impl Pair {
             10 => damage(&mut self.to_agent, op, value),
             _ => damage(&mut self.to_server, op, value),
         }
-        if self.over {
+        if self.closed {
             self.connect();
         }
     }
@@ -300,7 +300,7 @@ pub(crate) fn run(data: &[u8]) {
         if pair.current() {
             return;
         }
-        if pair.over {
+        if pair.closed {
             pair.connect();
         }
         pair.wait(1_000);

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Result, anyhow, ensure};
 use e2e::cluster::{Connector, ControlPlane, Settings};
 use fake_apiserver::script::client::Client;
-use fake_apiserver::script::{answers, differences, run, write};
+use fake_apiserver::script::{differences, responses, run, write};
 
 #[test]
 fn a_real_api_server_answers_the_script_as_it_was_recorded() -> Result<()> {
@@ -19,11 +19,11 @@ fn a_real_api_server_answers_the_script_as_it_was_recorded() -> Result<()> {
     let forget = || plane.forget().map_err(|error| format!("{error:#}"));
     let found = runtime.block_on(run(&mut Client::new(connect, forget))).map_err(|why| anyhow!(why))?;
     if std::env::var_os("UPDATE_ANSWERS").is_some() {
-        let recording = Path::new(env!("CARGO_MANIFEST_DIR")).join("../e2e/fake-apiserver/src/script/answers.json");
+        let recording = Path::new(env!("CARGO_MANIFEST_DIR")).join("../e2e/fake-apiserver/src/script/responses.json");
         std::fs::write(recording, write(&found))?;
         return Ok(());
     }
-    let recorded = answers().map_err(|why| anyhow!(why))?;
+    let recorded = responses().map_err(|why| anyhow!(why))?;
     let differences = differences(&recorded, &found);
     ensure!(differences.is_empty(), "the API server's responses differ from the recording:\n{differences}");
     eprintln!("{} steps match the recording", found.len());

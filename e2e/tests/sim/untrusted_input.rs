@@ -10,8 +10,8 @@ use http::header::{CONNECTION, HOST};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use proxy_api::Digest;
 use push::Secret;
-use scalwsd::protocol::validate::Authority;
 use scalwsd::protocol::headers::{Origin, prepare_request};
+use scalwsd::protocol::validate::Authority;
 
 const TEXTS: [&str; 9] = [
     "name",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use controller::source::cluster::{State, WatchSettings};
-use fake_apiserver::{Fault, Server, Verb, What};
+use fake_apiserver::{Effect, Fault, Server, Verb};
 
 use super::fixture::{Controller, config_map, gateway, gateway_kinds, ingress, route, settings, shop};
 
@@ -42,7 +42,7 @@ async fn a_server_without_streaming_lists_gives_pages() {
     // The real one refuses it like this.
     let api = fake_apiserver::http::Running::start(server).await.unwrap();
     api.with(|server| {
-        server.faults.add(Fault { times: Some(1), ..Fault::of(INGRESSES, What::Refuse(422, None)).verb(Verb::Watch) })
+        server.faults.add(Fault { times: Some(1), ..Fault::of(INGRESSES, Effect::Reject(422, None)).verb(Verb::Watch) })
     });
     let controller = Controller::over(api, tempfile::tempdir().unwrap(), &settings);
     controller.ready().await;
@@ -60,7 +60,7 @@ async fn a_server_without_streaming_lists_gives_pages() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_published_before_every_kind_has_listed() {
     let api = fake_apiserver::http::Running::start(shop()).await.unwrap();
-    let fault = api.with(|server| server.faults.add(Fault::of("secrets", What::Refuse(403, None))));
+    let fault = api.with(|server| server.faults.add(Fault::of("secrets", Effect::Reject(403, None))));
     let controller = Controller::over(api, tempfile::tempdir().unwrap(), &settings());
     controller
         .until("Secrets wait and Ingresses are there", async |c| {
@@ -119,8 +119,8 @@ async fn an_expired_version_causes_a_relist() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
     let fault = controller.api.with(|server| {
-        let fault = server.faults.add(Fault::of("configmaps", What::Refuse(500, None)).verb(Verb::Watch));
-        server.cut_watches(Some("configmaps"));
+        let fault = server.faults.add(Fault::of("configmaps", Effect::Reject(500, None)).verb(Verb::Watch));
+        server.abort_watches(Some("configmaps"));
         fault
     });
     controller.until("the cut is noticed", async |c| c.watch("ConfigMap").state == State::Waiting).await;
@@ -176,9 +176,9 @@ async fn an_empty_list_after_an_outage_deletes_nothing() {
     let before = controller.objects().await;
     let fault = controller.api.with(|server| {
         // Lists come in pages then, and are empty.
-        server.faults.add(Fault::of(INGRESSES, What::Refuse(422, None)).verb(Verb::Watch));
-        server.cut_watches(Some(INGRESSES));
-        server.faults.add(Fault::of(INGRESSES, What::EmptyList))
+        server.faults.add(Fault::of(INGRESSES, Effect::Reject(422, None)).verb(Verb::Watch));
+        server.abort_watches(Some(INGRESSES));
+        server.faults.add(Fault::of(INGRESSES, Effect::EmptyList))
     });
     controller
         .until("an empty list was taken for what it is", async |c| c.publisher.report.read(|r| r.paused().is_some()))
@@ -199,8 +199,8 @@ async fn a_kind_that_is_forbidden_later_keeps_what_it_had() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
     let fault = controller.api.with(|server| {
-        let fault = server.faults.add(Fault::of(INGRESSES, What::Refuse(403, None)));
-        server.cut_watches(Some(INGRESSES));
+        let fault = server.faults.add(Fault::of(INGRESSES, Effect::Reject(403, None)));
+        server.abort_watches(Some(INGRESSES));
         fault
     });
     controller.until("it is reported", async |c| c.restarts("Ingress", "forbidden") > 1).await;
@@ -221,8 +221,8 @@ async fn a_401_keeps_the_cached_state_and_watches_recover() {
     let before = controller.objects().await;
     // As with a token that ended before its file was read again.
     controller.api.with(|server| {
-        server.faults.add(Fault::of_all(What::Refuse(401, None)));
-        server.cut_watches(None);
+        server.faults.add(Fault::of_all(Effect::Reject(401, None)));
+        server.abort_watches(None);
     });
     controller.until("it is reported", async |c| c.restarts("Ingress", "refused") > 4).await;
     controller.apply(ingress("late"));
@@ -238,7 +238,9 @@ async fn a_401_keeps_the_cached_state_and_watches_recover() {
 #[tokio::test(flavor = "multi_thread")]
 async fn retry_after_is_honored() {
     let api = fake_apiserver::http::Running::start(shop()).await.unwrap();
-    api.with(|server| server.faults.add(Fault { times: Some(1), ..Fault::of(INGRESSES, What::Refuse(429, Some(1))) }));
+    api.with(|server| {
+        server.faults.add(Fault { times: Some(1), ..Fault::of(INGRESSES, Effect::Reject(429, Some(1))) })
+    });
     let begun = tokio::time::Instant::now();
     let controller = Controller::over(api, tempfile::tempdir().unwrap(), &settings());
     controller.ready().await;
@@ -251,7 +253,7 @@ async fn bookmarks_spare_a_list_after_a_quiet_time() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
     controller.api.with(|server| {
-        server.pass_versions(1_000);
+        server.skip_versions(1_000);
         server.send_bookmarks();
     });
     controller.apply(ingress("after"));

@@ -79,18 +79,18 @@ async fn all_missed_events_are_detected() {
         let truth = controller.api.with(|server| {
             match random.random_range(0..4) {
                 // Behind a cut watch: the next one goes on from where it was.
-                0 => server.cut_watches(None),
+                0 => server.abort_watches(None),
                 // And has to list anew, since that is forgotten.
                 1 => {
-                    server.cut_watches(None);
+                    server.abort_watches(None);
                     change(server, &mut random, 100_000 + number);
                     server.compact();
                 }
                 // Open watches do not hear of it.
-                _ => SAMPLES.iter().for_each(|sample| server.lose_events(&sample.resource(), u64::MAX / 2)),
+                _ => SAMPLES.iter().for_each(|sample| server.drop_events(&sample.resource(), u64::MAX / 2)),
             }
             change(server, &mut random, number);
-            SAMPLES.iter().for_each(|sample| server.hear_events(&sample.resource()));
+            SAMPLES.iter().for_each(|sample| server.stop_dropping_events(&sample.resource()));
             truth(server)
         });
         controller.caught_up().await;
@@ -108,7 +108,7 @@ async fn periodic_verification_detects_a_missed_event() {
     settings.timing = Timing { verify_interval_ms: 300, mismatch_grace_ms: 20, ..settings.timing };
     let controller = Controller::start(server, &settings).await;
     controller.ready().await;
-    controller.api.with(|server| server.lose_events("configmaps", 1));
+    controller.api.with(|server| server.drop_events("configmaps", 1));
     controller.remove("configmaps", "a");
     controller.until("the removal was found", async |c| !c.has("ConfigMap/shop/a").await).await;
     assert!(controller.restarts("ConfigMap", "differs") > 0);

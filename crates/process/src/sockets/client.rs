@@ -44,7 +44,7 @@ impl Client {
     pub async fn listen(&mut self, transport: Transport, port: u16) -> Result<OwnedFd, KeeperError> {
         match self.call(Request::Listen(Port { transport, port })).await? {
             (Response::Ok { .. }, Some(socket)) => Ok(socket),
-            (Response::Ok { .. }, None) => Err(KeeperError::unreachable("it answered without a socket")),
+            (Response::Ok { .. }, None) => Err(KeeperError::unreachable("the response has no socket")),
             (Response::Error(error), _) => Err(error),
         }
     }
@@ -76,7 +76,7 @@ impl Client {
         };
         let response = tokio::time::timeout(RESPONSE_TIMEOUT, exchange(&mut stream, request))
             .await
-            .map_err(|_| KeeperError::unreachable("no answer within 5 s"))?
+            .map_err(|_| KeeperError::unreachable("timed out after 5 s"))?
             .map_err(KeeperError::unreachable)?;
         self.stream = Some(stream);
         Ok(response)
@@ -96,7 +96,7 @@ async fn exchange(stream: &mut UnixStream, request: Request) -> io::Result<(Resp
         stream.readable().await?;
         match stream.try_io(Interest::READABLE, || receive(stream, &mut response, &mut socket)) {
             Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(_) if response.len() > LINE_LIMIT => return Err(io::Error::other("an answer that is too long")),
+            Ok(_) if response.len() > LINE_LIMIT => return Err(io::Error::other("response too long")),
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),

@@ -100,18 +100,17 @@ impl KeeperError {
             Some(Errno::ACCESS | Errno::PERM) => KeeperError::new(
                 codes::DENIED,
                 format!(
-                    "port {transport}/{port} may not be opened: ports below 1024 need CAP_NET_BIND_SERVICE or root, \
-                     see capabilities(7)"
+                    "permission denied for port {transport}/{port}: ports below 1024 need CAP_NET_BIND_SERVICE or root"
                 ),
             ),
             Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => {
-                KeeperError::new(codes::LIMIT, format!("port {transport}/{port} cannot be opened now: {error}"))
+                KeeperError::new(codes::LIMIT, format!("out of resources to bind port {transport}/{port}: {error}"))
             }
-            _ => KeeperError::new(codes::FAILED, format!("port {transport}/{port} cannot be opened: {error}")),
+            _ => KeeperError::new(codes::FAILED, format!("failed to bind port {transport}/{port}: {error}")),
         }
     }
 
     pub(crate) fn unreachable(what: impl fmt::Display) -> KeeperError {
-        KeeperError::new(codes::UNREACHABLE, format!("the socket keeper cannot be reached: {what}"))
+        KeeperError::new(codes::UNREACHABLE, format!("failed to reach the socket keeper: {what}"))
     }
 }

@@ -96,20 +96,24 @@ impl Keeper {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) if is_transient(&error) => {
-                    tracing::warn!(%error, repeats = true, "an asker could not be accepted");
+                    tracing::warn!(%error, repeats = true, "failed to accept a socket keeper client");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 }
                 Err(error) => return Err(error),
             };
             if self.lock().clients >= MAX_CLIENTS {
-                tracing::warn!(limit = MAX_CLIENTS, repeats = true, "too many askers: one was turned away");
+                tracing::warn!(
+                    limit = MAX_CLIENTS,
+                    repeats = true,
+                    "too many socket keeper clients; rejecting a connection"
+                );
                 continue;
             }
             let session = Session::new(self.clone());
             tokio::spawn(async move {
                 if let Err(error) = session.exchange(stream).await {
-                    tracing::debug!(%error, "an asker broke off");
+                    tracing::debug!(%error, "socket keeper connection failed");
                 }
             });
         }
@@ -165,7 +169,7 @@ impl Keeper {
             let mut sockets = keeper.lock();
             if sockets.open.get(&port).is_some_and(|k| k.version == version && !k.pinned) {
                 sockets.open.remove(&port);
-                tracing::info!(transport = %port.transport, port = port.port, "nobody asked for the port again: closed");
+                tracing::info!(transport = %port.transport, port = port.port, "closed an unused port after its grace period");
             }
         });
     }
@@ -201,7 +205,7 @@ impl Session {
                 return Ok(());
             }
             if line.last() != Some(&b'\n') {
-                let error = KeeperError::new(codes::BAD_REQUEST, "a request is one line of at most 1024 bytes");
+                let error = KeeperError::new(codes::BAD_REQUEST, "a request must be one line of at most 1024 bytes");
                 return send(stream.get_ref(), &Response::Error(error), None).await;
             }
             let (response, socket) = match serde_json::from_slice::<Request>(&line) {

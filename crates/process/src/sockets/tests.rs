@@ -163,7 +163,7 @@ async fn a_request_that_makes_no_sense_is_answered_and_hurts_nobody_else() {
         let mut response = [0; 200];
         let read = tokio::time::timeout(Duration::from_secs(10), stream.read(&mut response)).await.unwrap().unwrap();
         let response = String::from_utf8_lossy(&response[..read]).into_owned();
-        assert!(response.contains(codes::BAD_REQUEST), "{bad:?} was answered {response:?}");
+        assert!(response.contains(codes::BAD_REQUEST), "{bad:?} returned {response:?}");
     }
     fixture.client().await.listen_tcp(free_port()).await.unwrap();
 }

@@ -26,7 +26,7 @@ const MAX_RESPONSE_BYTES: usize = 256 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
     /// There is no connection, or it dropped: `scalwsd` is down, or restarted during the call.
-    #[error("no answer from scalwsd at {path}: {why}")]
+    #[error("no response from scalwsd at {path}: {why}")]
     Gone {
         /// The socket.
         path: PathBuf,
@@ -34,7 +34,7 @@ pub enum AdminError {
         why: String,
     },
     /// It refused, and nothing changed.
-    #[error("scalwsd refused {call} with {status}: {}", errors.join("; "))]
+    #[error("scalwsd rejected {call} with {status}: {}", errors.join("; "))]
     Refused {
         /// Method and path.
         call: String,
@@ -44,13 +44,13 @@ pub enum AdminError {
         errors: Vec<String>,
     },
     /// The base of a change is not what `scalwsd` has.
-    #[error("the member set has another digest: {digest}")]
+    #[error("the base digest does not match the member set's digest {digest}")]
     Conflict {
         /// What it has.
         digest: Digest,
     },
     /// The answer cannot be read.
-    #[error("scalwsd answered {call} with something else: {why}")]
+    #[error("invalid response from scalwsd to {call}: {why}")]
     InvalidResponse {
         /// Method and path.
         call: String,

@@ -39,9 +39,10 @@ impl Rewrite<'_> {
 
     fn from_outline<'a>(text: &'a [u8], outline: Outline, id: &str) -> io::Result<Rewrite<'a>> {
         if outline.settled != text.len() as u64 {
-            let why =
-                outline.corrupt.map_or_else(|| "it does not end settled".to_owned(), |corrupt| corrupt.to_string());
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the journal is damaged: {why}")));
+            let why = outline
+                .corrupt
+                .map_or_else(|| "the last transaction is incomplete".to_owned(), |corrupt| corrupt.to_string());
+            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the journal is corrupt: {why}")));
         }
         let mut rewrite = Rewrite { first: Vec::new(), puts: Vec::new(), last: Vec::new() };
         Record::Journal { id: id.to_owned() }.encode_into(&mut rewrite.first);

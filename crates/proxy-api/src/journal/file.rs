@@ -125,7 +125,10 @@ impl Compaction {
         let mut text = Vec::new();
         File::open(&self.path)?.take(self.settled).read_to_end(&mut text)?;
         if text.len() as u64 != self.settled {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the journal is shorter than what settled in it"));
+            return Err(io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "the journal was truncated before its last accepted record",
+            ));
         }
         let rewrite = Rewrite::of(&text, &self.id)?;
         write_temp(&self.path, rewrite.len(), |out| rewrite.write_to(out))

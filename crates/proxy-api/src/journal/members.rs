@@ -80,14 +80,14 @@ impl MembersReplay {
     fn line(&mut self, line: &[u8]) -> Result<(), String> {
         let record = Record::decode(line).map_err(|e| e.to_string())?;
         if self.named == matches!(record, Record::Journal { .. }) {
-            return Err("the first record, and only the first, names the journal".to_owned());
+            return Err("the journal ID record must come first and only once".to_owned());
         }
         match record {
             Record::Journal { .. } => self.named = true,
             Record::Set { name, members, digest: named } => {
                 let set = MemberSet::new(&name, members.to_vec());
                 if set.digest != named || set.members != members {
-                    return Err(format!("the digest of member set {name} does not fit its members"));
+                    return Err(format!("digest mismatch in member set {name}"));
                 }
                 self.tree.insert(name.clone(), set.digest);
                 self.sets.insert(name, set);
@@ -96,7 +96,7 @@ impl MembersReplay {
                 self.tree.remove(&name);
                 self.sets.remove(&name);
             }
-            _ => return Err("a configuration record in a members journal".to_owned()),
+            _ => return Err("unexpected configuration record in a members journal".to_owned()),
         }
         Ok(())
     }

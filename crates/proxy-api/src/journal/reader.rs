@@ -27,7 +27,7 @@ pub struct JournalChange {
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// The file cannot be read.
-    #[error("cannot read {path}: {source}")]
+    #[error("failed to read {path}: {source}")]
     Io {
         /// The file.
         path: PathBuf,
@@ -35,7 +35,7 @@ pub enum JournalError {
         source: io::Error,
     },
     /// The file is another journal than the one that was named.
-    #[error("journal {requested:?} was asked for, and {path} holds {found:?}")]
+    #[error("{path} contains journal {found:?}, expected {requested:?}")]
     OtherJournal {
         /// The file.
         path: PathBuf,
@@ -45,7 +45,7 @@ pub enum JournalError {
         found: Option<String>,
     },
     /// The commit is not in the file.
-    #[error("{path} holds no commit {commit}: {why}")]
+    #[error("commit {commit} not found in {path}: {why}")]
     NoCommit {
         /// The file.
         path: PathBuf,
@@ -55,7 +55,7 @@ pub enum JournalError {
         why: String,
     },
     /// The changes do not lead to the root that the commit names.
-    #[error("commit {commit} leads to root {found}, and names {named}")]
+    #[error("commit {commit} declares root {named}, but its resources hash to {found}")]
     Root {
         /// The commit.
         commit: u64,
@@ -176,7 +176,10 @@ impl JournalReader {
         let mut body = vec![0; place.len()];
         file.read_exact_at(&mut body, place.offset())?;
         if digest::leaf(key, &body) != leaf {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the journal changed where {key} stands")));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("the journaled body of {key} no longer matches its digest"),
+            ));
         }
         Ok(body.into())
     }
@@ -322,7 +325,7 @@ impl JournalReader {
         }
         let Some(Transaction { commit: head, changes, .. }) = parser.take_open().filter(|t| t.commit.id == commit)
         else {
-            return Err(no_commit("it ends before it".to_owned()));
+            return Err(no_commit("unexpected end of file".to_owned()));
         };
         staged.tail = changes.into_iter().map(|Change { key, put }| (key, loaded(put))).collect();
         (staged.root, staged.version) = (head.root, (head.epoch, head.generation));

@@ -174,10 +174,10 @@ pub fn check_body(key: &Key, body: &[u8]) -> Result<(), RecordError> {
 fn check_form(key: &Key, body: &[u8]) -> Result<(), RecordError> {
     let fail = |why| Err(RecordError::Body { key: key.clone(), why });
     if body.iter().any(|b| *b < 0x20) {
-        return fail("holds a byte below 0x20");
+        return fail("contains a byte below 0x20");
     }
     if has_loose_space(body) {
-        return fail("holds white space between its tokens");
+        return fail("contains whitespace between tokens");
     }
     Ok(())
 }

@@ -195,7 +195,7 @@ impl Outline {
         for (key, old) in undo.into_iter().rev() {
             self.apply(key, old);
         }
-        Err(Corrupt { offset: start, why: format!("commit {} does not lead to the root it names", commit.id) })
+        Err(Corrupt { offset: start, why: format!("root mismatch in commit {}", commit.id) })
     }
 
     fn apply(&mut self, key: Key, put: Option<Put>) {

@@ -118,18 +118,18 @@ impl Parser {
                 // The body ends before two braces and the line feed.
                 let from = end - 3 - body.len() as u64;
                 let Some(place) = Place::new(from, body.len()) else {
-                    return fail(format!("the body of {key} is too long, or too far behind"));
+                    return fail(format!("the length or offset of the body of {key} is out of range"));
                 };
                 self.change(Change { key, put: Some(Put { leaf, place, secrets }) }, offset);
                 return Ok(None);
             }
             Ok(Read::Put { .. }) => {
-                return fail("the first record, and only the first, names the journal".to_owned());
+                return fail("the journal ID record must come first and only once".to_owned());
             }
             Err(e) => return fail(e.to_string()),
         };
         if self.named == matches!(record, Record::Journal { .. }) {
-            return fail("the first record, and only the first, names the journal".to_owned());
+            return fail("the journal ID record must come first and only once".to_owned());
         }
         match record {
             Record::Journal { id } => {
@@ -157,7 +157,7 @@ impl Parser {
                 let lines = usize::try_from(start - base).ok().and_then(|s| text.get(s..from)).unwrap_or_default();
                 let sum = checksum(lines, commit.id, commit.epoch, commit.generation, &commit.root);
                 if sum != commit.checksum {
-                    return fail(format!("the checksum of commit {} does not fit", commit.id));
+                    return fail(format!("checksum mismatch in commit {}", commit.id));
                 }
                 if commit.id <= self.last_commit {
                     return fail(format!("commit {} follows commit {}", commit.id, self.last_commit));
@@ -172,7 +172,7 @@ impl Parser {
                     open.end = end;
                     Ok(None)
                 }
-                _ => fail(format!("a try for commit {commit}, which is not open")),
+                _ => fail(format!("try record for commit {commit}, which is not pending")),
             },
             Record::Accepted { id } => match self.open.take() {
                 Some(mut open) if open.commit.id == id => {
@@ -180,9 +180,11 @@ impl Parser {
                     self.last_commit = id;
                     Ok(Some(Event::Accepted(open)))
                 }
-                _ => fail(format!("accepted {id}, which is not open")),
+                _ => fail(format!("accepted record for commit {id}, which is not pending")),
             },
-            Record::Set { .. } | Record::Drop { .. } => fail("a member record in a configuration journal".to_owned()),
+            Record::Set { .. } | Record::Drop { .. } => {
+                fail("unexpected member record in a configuration journal".to_owned())
+            }
         }
     }
 

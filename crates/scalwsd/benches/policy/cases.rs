@@ -6,7 +6,7 @@ use config::{Action, FragmentBody, HeaderMatch, PathMatch, RouteAction, Upstream
 use http::Request;
 use serde_json::{Value, json};
 
-use crate::fixture::{self, Edit, Site};
+use crate::fixture::{self, Edit, Fixture};
 
 const NETWORKS: usize = 2_000;
 const MATCHES: usize = 60;
@@ -15,9 +15,9 @@ const USERS: &str = "ali:$2y$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBF
 
 pub(crate) struct Case {
     pub(crate) name: String,
-    pub(crate) site: Site,
+    pub(crate) fixture: Fixture,
     /// Nothing is decided without a socket.
-    pub(crate) asks_service: bool,
+    pub(crate) uses_external_auth: bool,
     /// How many of its hosts are asked.
     hosts: usize,
 }
@@ -27,32 +27,34 @@ pub(crate) async fn all(backend: &str, hosts: usize) -> Vec<Case> {
     let (none, mut beside) =
         (Case::new("none", backend, 1).await, Case::new("none, beside routes with policies", backend, 1).await);
     let (mut guarded, mut routes) = (Vec::new(), vec![("/", route(None))]);
-    for (name, path, body) in policies(&none.site) {
+    for (name, path, body) in policies(&none.fixture) {
         let mut case = Case::new(name, backend, 1).await;
-        case.asks_service = body.get("external").is_some();
+        case.uses_external_auth = body.get("external").is_some();
         case.load([fixture::policy("p", &body), case.routes(0, vec![("/", route(Some("p")))])]).await;
         guarded.push(case);
         routes.push((path, route(Some(&path[1..]))));
         beside.load([fixture::policy(&path[1..], &body), beside.routes(0, routes.clone())]).await;
     }
     let mut matches = Case::new("60 matches on one path, the last wins", backend, 1).await;
-    matches.load([by_header(matches.site.http)]).await;
+    matches.load([by_header(matches.fixture.http)]).await;
     // The first shows what the search costs, the second what memory costs that is in no cache of the CPU.
-    let asked = hosts.min(100);
-    let warm =
-        Case { hosts: asked, ..Case::new(&format!("{hosts} hosts, {asked} of them asked"), backend, hosts).await };
+    let requested = hosts.min(100);
+    let warm = Case {
+        hosts: requested,
+        ..Case::new(&format!("{hosts} hosts, {requested} of them asked"), backend, hosts).await
+    };
     let cold = Case::new(&format!("{hosts} hosts, all asked in turn"), backend, hosts).await;
     [none, beside].into_iter().chain(guarded).chain([matches, warm, cold]).collect()
 }
 
 /// Each with the name of its case, and its path where it stands beside the others. All let every request in.
-fn policies(site: &Site) -> [(&'static str, &'static str, Value); 5] {
+fn policies(fixture: &Fixture) -> [(&'static str, &'static str, Value); 5] {
     let allow: Vec<String> = (0..NETWORKS).map(|number| format!("{}/24", address(number))).collect();
     let rate = json!({"requests": 1_000, "seconds": 1, "burst": u32::MAX});
     let cors = json!({"origins": ["https://*.example.com"], "methods": "GET, PUT", "headers": "Range", "credentials": true, "maxAge": 600});
     [
         ("2,000 CIDRs", "/list", json!({"allow": allow})),
-        ("basic auth, cached", "/basic", json!({"basic": {"users": site.write_key(USERS)}})),
+        ("basic auth, cached", "/basic", json!({"basic": {"users": fixture.write_key(USERS)}})),
         ("rate limit", "/rate", json!({"limits": {"rates": [rate], "status": 503}})),
         ("CORS", "/cors", json!({"cors": cors})),
         (
@@ -66,13 +68,13 @@ fn policies(site: &Site) -> [(&'static str, &'static str, Value); 5] {
 impl Case {
     /// So many hosts with one plain route each.
     async fn new(name: &str, backend: &str, hosts: usize) -> Case {
-        let mut case = Case { name: name.to_owned(), site: Site::new().await, asks_service: false, hosts };
-        case.site.members("app", &[backend]);
-        case.site.write_key(USERS);
+        let mut case = Case { name: name.to_owned(), fixture: Fixture::new().await, uses_external_auth: false, hosts };
+        case.fixture.members("app", &[backend]);
+        case.fixture.write_key(USERS);
         let mut edits = vec![fixture::pool("app", UpstreamProtocol::Http1)];
         for host in 0..hosts {
             edits.extend([
-                fixture::host(case.site.http, &domain(host), None),
+                fixture::host(case.fixture.http, &domain(host), None),
                 case.routes(host, vec![("/", route(None))]),
             ]);
         }
@@ -81,11 +83,11 @@ impl Case {
     }
 
     async fn load(&mut self, edits: impl IntoIterator<Item = Edit>) {
-        assert_eq!(self.site.commit(edits).await.not_live, [], "{}", self.name);
+        assert_eq!(self.fixture.commit(edits).await.not_live, [], "{}", self.name);
     }
 
     fn routes(&self, host: usize, routes: Vec<(&str, RouteAction)>) -> Edit {
-        fixture::fragment(&[self.site.http], &domain(host), routes)
+        fixture::fragment(&[self.fixture.http], &domain(host), routes)
     }
 
     /// The host of a request. A prime step visits all, in an order that no cache likes.

@@ -60,11 +60,11 @@ fn main() {
 async fn measure(case: &Case, others: &Runtime, round: usize, requests: usize) -> Sample {
     let each = |time: Duration, count: usize| time.as_secs_f64() * 1e6 / count as f64;
     let numbers = |count: usize| round * count..(round + 1) * count;
-    let clients = sockets::clients(case.site.http, numbers(requests).map(|number| case.request(number)).collect());
+    let clients = sockets::clients(case.fixture.http, numbers(requests).map(|number| case.request(number)).collect());
     let (cpu, wall) = (thread_cpu(), Instant::now());
     others.spawn(clients).await.unwrap();
     let (cpu, wall) = (each(thread_cpu() - cpu, requests), each(wall.elapsed(), requests));
-    let alone = if case.asks_service { None } else { Some(alone::cpu(case, numbers(requests * 10)).await) };
+    let alone = if case.uses_external_auth { None } else { Some(alone::cpu(case, numbers(requests * 10)).await) };
     Sample { cpu, wall, alone: alone.map(|time| each(time, requests * 10)) }
 }
 

@@ -17,8 +17,8 @@ pub(crate) async fn backend() -> String {
     tokio::spawn(async move {
         loop {
             let (stream, _) = listener.accept().await.unwrap();
-            let answer = service_fn(|_| async { Ok::<_, Infallible>(Response::new("ok".to_owned())) });
-            tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), answer));
+            let response = service_fn(|_| async { Ok::<_, Infallible>(Response::new("ok".to_owned())) });
+            tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), response));
         }
     });
     address
@@ -36,7 +36,7 @@ async fn client(port: u16, requests: &[Request<String>]) {
     tokio::spawn(connection);
     for request in requests {
         sender.ready().await.unwrap();
-        let answer = sender.send_request(request.clone()).await.unwrap();
-        assert_eq!(answer.collect().await.unwrap().to_bytes(), "ok");
+        let response = sender.send_request(request.clone()).await.unwrap();
+        assert_eq!(response.collect().await.unwrap().to_bytes(), "ok");
     }
 }

@@ -13,9 +13,9 @@ use proxy_api::admin::CheckLine;
 use proxy_api::{CONFIG_FILE, JournalReader, KEYS_DIR, Key};
 
 use super::cli::Check;
-use crate::reload::standalone::StandAlone;
+use crate::reload::standalone::ConfigFile;
 use crate::reload::state::{Bodies, Builder, Change, State};
-use crate::reload::watchdog::{self, Watch};
+use crate::reload::watchdog::{self, Watchdog};
 use crate::resource::{Faults, Keys};
 use crate::tls::Tls;
 use crate::upstream::dns::Resolver;
@@ -26,7 +26,7 @@ const LIVE: u8 = 0;
 /// Something is not live.
 const NOT_LIVE: u8 = 1;
 /// The whole is unusable.
-const UNUSABLE: u8 = 2;
+const REJECTED: u8 = 2;
 
 /// Checks; gives the exit code.
 ///
@@ -36,11 +36,11 @@ pub(super) fn check(options: &Check, out: &mut impl Write) -> std::io::Result<u8
     let result = match (&options.file, &options.volume) {
         (Some(file), _) => check_file(file),
         (None, Some(volume)) => check_volume(volume, options, out)?,
-        (None, None) => Err(vec!["neither a file nor a volume was given".to_owned()]),
+        (None, None) => Err(vec!["specify a file or --volume".to_owned()]),
     };
     let quiet = options.file.is_none();
     let (code, lines) = match result {
-        Err(errors) => (UNUSABLE, errors),
+        Err(errors) => (REJECTED, errors),
         Ok(faults) if faults.is_empty() => (LIVE, vec!["everything is live".to_owned()]),
         Ok(faults) => (
             NOT_LIVE,
@@ -50,7 +50,7 @@ pub(super) fn check(options: &Check, out: &mut impl Write) -> std::io::Result<u8
     for line in lines {
         // What a program reads line by line holds nothing else.
         if quiet {
-            tracing::info!(result = %line, "checked");
+            tracing::info!(result = %line, "configuration checked");
         } else {
             writeln!(out, "{line}")?;
         }
@@ -69,7 +69,7 @@ fn builder(keys: Keys) -> Result<Builder, Vec<String>> {
 }
 
 fn check_file(path: &Path) -> Result<Faults, Vec<String>> {
-    let read = StandAlone::new(path).read()?;
+    let read = ConfigFile::new(path).read()?;
     let builder = builder(Keys::Memory(read.keys.clone()))?;
     let mut state = State::default();
     state.apply(read.changes(), &builder, &read)?;
@@ -82,7 +82,7 @@ fn check_volume(volume: &Path, options: &Check, out: &mut impl Write) -> std::io
         Ok(resources) => resources,
         Err(error) => return Ok(Err(vec![error])),
     };
-    let builder = match builder(Keys::Folder(volume.join(KEYS_DIR))) {
+    let builder = match builder(Keys::Directory(volume.join(KEYS_DIR))) {
         Ok(builder) => builder,
         Err(errors) => return Ok(Err(errors)),
     };
@@ -90,7 +90,7 @@ fn check_volume(volume: &Path, options: &Check, out: &mut impl Write) -> std::io
     let mut state = State::default();
     let mut errors = Vec::new();
     let mut loaded = 0;
-    let watch = Watch::default();
+    let watchdog = Watchdog::default();
     // What is named is loaded before what names it.
     for kind in Kind::ALL {
         for (key, body) in resources.iter().filter(|(key, _)| *key.kind == *kind.as_str()) {
@@ -100,8 +100,8 @@ fn check_volume(volume: &Path, options: &Check, out: &mut impl Write) -> std::io
             print(out, &CheckLine::Put { kind: key.kind.to_string(), name: key.name.to_string() })?;
             let id = ResourceId { kind, name: Name::from_wire(&*key.name) };
             // A panic needs no care: nothing is printed after it, and the process ends.
-            let _watched = watch.over(watchdog::CHECK);
-            match state.apply(vec![Change { id, bytes: Some(body.clone()) }], &builder, &Listed(&resources)) {
+            let _armed = watchdog.arm(watchdog::CHECK_TIMEOUT);
+            match state.apply(vec![Change { id, bytes: Some(body.clone()) }], &builder, &InMemory(&resources)) {
                 Ok(()) => loaded += 1,
                 Err(more) => errors.extend(more),
             }
@@ -112,9 +112,9 @@ fn check_volume(volume: &Path, options: &Check, out: &mut impl Write) -> std::io
 }
 
 /// What is checked, whole.
-struct Listed<'a>(&'a BTreeMap<Key, Bytes>);
+struct InMemory<'a>(&'a BTreeMap<Key, Bytes>);
 
-impl Bodies for Listed<'_> {
+impl Bodies for InMemory<'_> {
     fn body(&self, id: &ResourceId) -> std::io::Result<Option<Bytes>> {
         Ok(self.0.get(&Key::new(id.kind.as_str(), id.name.as_str())).cloned())
     }
@@ -122,14 +122,14 @@ impl Bodies for Listed<'_> {
 
 /// The accepted state, or what a commit makes of it.
 fn resources(journal: &Path, options: &Check) -> Result<BTreeMap<Key, Bytes>, String> {
-    let (mut follower, accepted) = JournalReader::open(journal).map_err(|e| format!("{}: {e}", journal.display()))?;
+    let (mut reader, accepted) = JournalReader::open(journal).map_err(|e| format!("{}: {e}", journal.display()))?;
     let mut resources = BTreeMap::new();
-    for key in accepted.map(|_| follower.keys()).into_iter().flatten() {
-        let body = follower.body(key).map_err(|e| format!("{}: {e}", journal.display()))?;
+    for key in accepted.map(|_| reader.keys()).into_iter().flatten() {
+        let body = reader.body(key).map_err(|e| format!("{}: {e}", journal.display()))?;
         resources.extend(body.map(|body| (key.clone(), body)));
     }
     if let (Some(id), Some(commit)) = (&options.journal, options.commit) {
-        for change in follower.read_to(id, commit).map_err(|e| e.to_string())?.changes {
+        for change in reader.read_to(id, commit).map_err(|e| e.to_string())?.changes {
             match change.body {
                 Some(body) => resources.insert(change.key, body),
                 None => resources.remove(&change.key),

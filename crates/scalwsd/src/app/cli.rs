@@ -52,14 +52,14 @@ pub(super) struct Common {
     #[arg(long, value_name = "SOCK")]
     pub admin: Option<PathBuf>,
     /// How long open connections may go on when the proxy ends, such as 5s or 500ms.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = humantime::parse_duration)]
     pub drain_timeout: Duration,
     /// Where access log lines go: off, stdout or a file. Default: stdout, and off with --supervised.
     #[arg(long, value_name = "off|stdout|PATH", env = "SCALWS_ACCESS_LOG")]
     pub access_log: Option<Destination>,
     /// The form of log lines on standard error.
-    #[arg(long, value_name = "FORM", default_value = "text")]
-    pub log: LogForm,
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    pub log: LogFormat,
     /// Let ExternalName lead to this machine, for trying things out.
     #[arg(long)]
     pub allow_loopback: bool,
@@ -67,7 +67,7 @@ pub(super) struct Common {
 
 /// The form of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum LogForm {
+pub(super) enum LogFormat {
     /// For people.
     Text,
     /// For programs.

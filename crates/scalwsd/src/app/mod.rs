@@ -12,7 +12,7 @@ use clap::Parser;
 use process::{hardening, logging};
 use rustix::process::{Resource, Rlimit};
 
-use cli::{Cli, Command, LogForm};
+use cli::{Cli, Command, LogFormat};
 pub use worker::Worker;
 
 /// Runs `scalwsd` and returns its exit code.
@@ -25,7 +25,7 @@ pub fn run() -> anyhow::Result<ExitCode> {
         Some(Command::Run(options) | Command::Worker(options)) => &options.common,
         Some(Command::Check(_)) | None => &cli.common,
     };
-    let json = common.log == LogForm::Json;
+    let json = common.log == LogFormat::Json;
     logging::start(if json { logging::Format::Json } else { logging::Format::Text }, "info");
     hardening::disable_core_dumps()?;
     let threads = || tokio::runtime::Builder::new_multi_thread().enable_all().build();
@@ -37,7 +37,7 @@ pub fn run() -> anyhow::Result<ExitCode> {
             if options.supervised {
                 hardening::signal_on_parent_exit(hardening::Signal::TERM)?;
             }
-            raise_descriptors();
+            raise_open_file_limit();
             if options.keeper.is_some() {
                 threads()?.block_on(worker::run(options))?;
             } else {
@@ -48,8 +48,8 @@ pub fn run() -> anyhow::Result<ExitCode> {
         }
         None => match &cli.config {
             Some(file) => {
-                raise_descriptors();
-                threads()?.block_on(worker::stand_alone(file, common))?;
+                raise_open_file_limit();
+                threads()?.block_on(worker::run_standalone(file, common))?;
             }
             None => {
                 use clap::CommandFactory;
@@ -62,10 +62,10 @@ pub fn run() -> anyhow::Result<ExitCode> {
 }
 
 /// Raises the limit of open descriptors to what is allowed: each connection takes one or two.
-fn raise_descriptors() {
+fn raise_open_file_limit() {
     let limit = rustix::process::getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if let Err(error) = rustix::process::setrlimit(Resource::Nofile, raised) {
-        tracing::warn!(%error, "the limit of open descriptors stays as it is");
+        tracing::warn!(%error, "failed to raise the open file limit");
     }
 }

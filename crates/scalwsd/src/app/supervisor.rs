@@ -11,15 +11,15 @@ use rustix::process::{Pid, Signal};
 use tokio::process::{Child, Command};
 
 use super::cli::Run;
-use super::shutdown::Ends;
+use super::shutdown::ShutdownSignals;
 use crate::admin;
 
 /// A worker that lived for less than this is not started again at once.
-const SOON: Duration = Duration::from_secs(1);
+const MIN_UPTIME: Duration = Duration::from_secs(1);
 /// The pause before such a restart, at first and at most.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 /// How long after the drain time a worker may still take to end.
-const STRAGGLE: Duration = Duration::from_secs(3);
+const EXIT_GRACE: Duration = Duration::from_secs(3);
 
 /// Keeps sockets and a worker until it is told to end.
 ///
@@ -28,42 +28,42 @@ const STRAGGLE: Duration = Duration::from_secs(3);
 pub(super) async fn run(options: &Run, arguments: &[String]) -> anyhow::Result<()> {
     let socket = options.volume.join("keeper.sock");
     if !options.volume.is_dir() {
-        bail!("the volume {} is no folder; make it on tmpfs, for its owner only", options.volume.display());
+        bail!("volume {} is not a directory; create it on tmpfs with mode 0700", options.volume.display());
     }
     let listener = admin::bind(&socket).with_context(|| socket.display().to_string())?;
     let keeper = Keeper::new();
     let keeping = tokio::spawn(async move { keeper.serve(listener).await });
-    let mut ends = Ends::new(options.supervised)?;
+    let mut signals = ShutdownSignals::new(options.supervised)?;
     let mut arguments = arguments.to_vec();
     if options.common.access_log.is_none() && !options.supervised {
         // The worker is always supervised, and would take that for the wish to have no log.
         arguments.push("--access-log=stdout".to_owned());
     }
-    let mut pause = PAUSE.0;
+    let mut backoff = BACKOFF.0;
     let result = loop {
-        let began = Instant::now();
+        let started = Instant::now();
         match start(&arguments, &socket) {
             Ok((mut worker, _pipe)) => tokio::select! {
                 status = worker.wait() => match status {
-                    Ok(status) => tracing::error!(%status, "the worker ended and is started again"),
-                    Err(error) => tracing::error!(%error, "the worker was lost and is started again"),
+                    Ok(status) => tracing::error!(%status, "worker exited; restarting it"),
+                    Err(error) => tracing::error!(%error, "failed to wait for the worker; restarting it"),
                 },
-                why = ends.next() => {
-                    tracing::info!(why, "ending");
-                    break end(&mut worker, options.common.drain_timeout + STRAGGLE).await;
+                why = signals.next() => {
+                    tracing::info!(why, "shutting down");
+                    break terminate(&mut worker, options.common.drain_timeout + EXIT_GRACE).await;
                 }
             },
             // The sockets stay open meanwhile: what waits in their queues is not lost.
-            Err(error) => tracing::error!(%error, repeats = true, "the worker cannot be started; it is tried again"),
+            Err(error) => tracing::error!(%error, repeats = true, "failed to start the worker; retrying"),
         }
-        if began.elapsed() < SOON {
+        if started.elapsed() < MIN_UPTIME {
             tokio::select! {
-                () = tokio::time::sleep(pause) => {}
-                _ = ends.next() => break Ok(()),
+                () = tokio::time::sleep(backoff) => {}
+                _ = signals.next() => break Ok(()),
             }
-            pause = (pause * 2).min(PAUSE.1);
+            backoff = (backoff * 2).min(BACKOFF.1);
         } else {
-            pause = PAUSE.0;
+            backoff = BACKOFF.0;
         }
     };
     keeping.abort();
@@ -85,7 +85,7 @@ fn start(arguments: &[String], keeper: &Path) -> io::Result<(Child, Option<tokio
     Ok((child, pipe))
 }
 
-async fn end(worker: &mut Child, limit: Duration) -> anyhow::Result<()> {
+async fn terminate(worker: &mut Child, limit: Duration) -> anyhow::Result<()> {
     if let Some(pid) = worker.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw) {
         // It is not reaped yet, so the number is its own.
         rustix::process::kill_process(pid, Signal::TERM)?;
@@ -93,10 +93,10 @@ async fn end(worker: &mut Child, limit: Duration) -> anyhow::Result<()> {
     match tokio::time::timeout(limit, worker.wait()).await {
         Ok(status) => {
             let status: ExitStatus = status?;
-            anyhow::ensure!(status.success(), "the worker ended with {status}");
+            anyhow::ensure!(status.success(), "the worker exited with {status}");
         }
         Err(_) => {
-            tracing::warn!("the worker did not end in time and is killed");
+            tracing::warn!("worker did not exit in time; killing it");
             worker.kill().await?;
         }
     }

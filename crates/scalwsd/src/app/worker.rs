@@ -11,11 +11,11 @@ use tokio::net::UnixListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::cli::{Common, Run};
-use super::shutdown::Ends;
+use super::shutdown::ShutdownSignals;
 use crate::admin::{self, Admin};
 use crate::handler::Proxy;
 use crate::listener::{Listeners, Sockets};
-use crate::reload::standalone::StandAlone;
+use crate::reload::standalone::ConfigFile;
 use crate::reload::state::Builder;
 use crate::reload::{Loader, Source};
 use crate::resource::Keys;
@@ -50,7 +50,7 @@ impl Worker {
         let members = Arc::new(Members::default());
         let proxy = Proxy::new(telemetry);
         let builder = Builder {
-            tls: Arc::new(Tls::new().context("no randomness for TLS")?),
+            tls: Arc::new(Tls::new().context("failed to initialize TLS")?),
             members: Arc::clone(&members),
             resolver: Arc::new(Resolver::new(rules)),
             keys,
@@ -83,48 +83,48 @@ impl Worker {
 pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     let common = &options.common;
     let default = if options.supervised { Destination::Off } else { Destination::Stdout };
-    let telemetry = observe(common, default)?;
+    let telemetry = open_telemetry(common, default)?;
     let keeper = options.keeper.as_deref().context("a worker needs --keeper")?;
     let sockets = Sockets::Keeper(process::sockets::Client::connect(keeper).await?);
     let journal = options.volume.join(CONFIG_FILE);
-    let (follower, accepted) = JournalReader::open(&journal).with_context(|| journal.display().to_string())?;
-    let keys = Keys::Folder(options.volume.join(KEYS_DIR));
-    let rules = AddressRules::of_this_machine(common.allow_loopback);
-    let worker = Worker::new(Source::Volume(Box::new(follower)), keys, sockets, rules, telemetry)?;
+    let (reader, accepted) = JournalReader::open(&journal).with_context(|| journal.display().to_string())?;
+    let keys = Keys::Directory(options.volume.join(KEYS_DIR));
+    let rules = AddressRules::for_this_host(common.allow_loopback);
+    let worker = Worker::new(Source::Volume(Box::new(reader)), keys, sockets, rules, telemetry)?;
     let admin = common.admin.clone().unwrap_or_else(|| options.volume.join("admin.sock"));
     // Before anything is accepted: a process that cannot start must not take connections from one that can.
     let admin = open_admin(Some(&admin))?;
     // Before the load opens listeners: from then on SIGTERM has to drain, not to kill.
-    let ends = Ends::new(options.supervised)?;
+    let signals = ShutdownSignals::new(options.supervised)?;
     // An accepted state that does not load is a bug of somebody's; the agent finds out and sends another one.
     if let Err(error) = worker.loader.load_volume(accepted, Some(options.volume.join(MEMBERS_FILE))).await {
-        tracing::error!(%error, "the accepted state of the volume cannot be loaded");
+        tracing::error!(%error, "failed to load the last accepted configuration");
     }
-    serve(&worker, admin, common.drain_timeout, ends, None).await
+    serve(&worker, admin, common.drain_timeout, signals, None).await
 }
 
 /// `scalwsd --config FILE`.
 ///
 /// # Errors
 /// When it cannot start, or the file is unusable.
-pub(super) async fn stand_alone(file: &Path, common: &Common) -> anyhow::Result<()> {
+pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Result<()> {
     // Before anything is served: whoever sees it serve may ask for a reload, or for its end.
-    let ends = Ends::new(false)?;
+    let signals = ShutdownSignals::new(false)?;
     let hangup = signal(SignalKind::hangup())?;
-    let telemetry = observe(common, Destination::Stdout)?;
-    let source = Source::File(StandAlone::new(file));
+    let telemetry = open_telemetry(common, Destination::Stdout)?;
+    let source = Source::File(ConfigFile::new(file));
     let keys = Keys::Memory(Default::default());
-    let rules = AddressRules::of_this_machine(common.allow_loopback);
+    let rules = AddressRules::for_this_host(common.allow_loopback);
     let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry)?;
     let admin = open_admin(common.admin.as_deref())?;
-    let answer = worker.loader.reload(&ReloadRequest::default()).await?;
-    for fault in answer.not_live {
-        tracing::warn!(resource = %fault.resource, code = %fault.code, why = fault.message, "not live");
+    let response = worker.loader.reload(&ReloadRequest::default()).await?;
+    for fault in response.not_live {
+        tracing::warn!(resource = %fault.resource, code = %fault.code, why = fault.message, "resource is not live");
     }
-    serve(&worker, admin, common.drain_timeout, ends, Some(hangup)).await
+    serve(&worker, admin, common.drain_timeout, signals, Some(hangup)).await
 }
 
-fn observe(common: &Common, default: Destination) -> anyhow::Result<Telemetry> {
+fn open_telemetry(common: &Common, default: Destination) -> anyhow::Result<Telemetry> {
     let destination = common.access_log.clone().unwrap_or(default);
     Telemetry::new(&destination).with_context(|| format!("failed to open the access log {destination:?}"))
 }
@@ -139,7 +139,7 @@ async fn serve(
     worker: &Worker,
     admin: Option<(PathBuf, UnixListener)>,
     drain_timeout: Duration,
-    mut ends: Ends,
+    mut signals: ShutdownSignals,
     hangup: Option<Signal>,
 ) -> anyhow::Result<()> {
     let admin = admin.map(|(path, listener)| {
@@ -154,23 +154,20 @@ async fn serve(
     };
     loop {
         tokio::select! {
-            why = ends.next() => {
-                tracing::info!(why, open = worker.proxy.connections.count(), "ending");
+            why = signals.next() => {
+                tracing::info!(why, open = worker.proxy.connections.count(), "shutting down");
                 break;
             }
             _ = hangup.recv(), if hangup_reloads => {
                 // The loader says what is wrong.
-                if let Ok(answer) = worker.loader.reload(&ReloadRequest::default()).await {
-                    tracing::info!(changed = answer.changed, root = %answer.root.short(), "read again");
+                if let Ok(response) = worker.loader.reload(&ReloadRequest::default()).await {
+                    tracing::info!(changed = response.changed, root = %response.root.short(), "configuration file reloaded");
                 }
             }
         }
     }
     if !worker.drain(drain_timeout).await {
-        tracing::warn!(
-            open = worker.proxy.connections.count(),
-            "connections were still open at the end of the drain time"
-        );
+        tracing::warn!(open = worker.proxy.connections.count(), "drain timeout expired with connections still open");
     }
     if let Some(path) = admin {
         // Whoever starts next replaces it anyway.

@@ -11,7 +11,7 @@ use super::destination::{Balancer, Canary, Destination, Shares};
 use super::error_pages::ErrorPages;
 use super::mirror::Mirror;
 use crate::protocol::headers::{Changes, as_host};
-use crate::upstream::{Limits, Pool, Pools, SendError};
+use crate::upstream::{Pool, Pools, SendError, Timeouts};
 
 /// Forwarding.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct Forward {
     path: Option<Box<PathRewrite>>,
     host: Option<Box<HeaderValue>>,
     pub(super) request_headers: Changes,
-    pub(super) limits: Limits,
+    pub(super) timeouts: Timeouts,
     pub(super) retries: u8,
     pub(super) body_bytes: u64,
     pub(super) stream_request: bool,
@@ -54,43 +54,43 @@ impl Forward {
     pub fn build(action: &ForwardAction, pools: &Pools) -> Result<Forward, String> {
         let host = action.host.as_deref().map(HeaderValue::from_str).transpose();
         let ForwardOptions { body_bytes, stream_request, .. } = *action.options;
-        let plain = *action.options == ForwardOptions { body_bytes, stream_request, ..ForwardOptions::default() };
+        let is_default = *action.options == ForwardOptions { body_bytes, stream_request, ..ForwardOptions::default() };
         Ok(Forward {
             shares: Shares::build(&action.shares, pools)?,
             path: action.path.clone().map(Box::new),
-            host: host.map_err(|_| "host: it cannot be sent".to_owned())?.map(Box::new),
+            host: host.map_err(|_| "host: invalid header value".to_owned())?.map(Box::new),
             request_headers: Changes::compile(&action.request_headers)
                 .map_err(|why| format!("requestHeaders: {why}"))?,
-            limits: Limits::from(&action.timeouts),
+            timeouts: Timeouts::from(&action.timeouts),
             retries: action.retries,
             body_bytes: body_bytes.map_or(BODY_BYTES_DEFAULT, |bytes| if bytes == 0 { u64::MAX } else { bytes }),
             stream_request,
-            options: if plain { None } else { Some(Box::new(Options::build(action, pools)?)) },
+            options: if is_default { None } else { Some(Box::new(Options::build(action, pools)?)) },
         })
     }
 
     pub(super) fn options(&self) -> &Options {
-        static PLAIN: LazyLock<Options> = LazyLock::new(Options::default);
-        self.options.as_deref().unwrap_or(&PLAIN)
+        static DEFAULT: LazyLock<Options> = LazyLock::new(Options::default);
+        self.options.as_deref().unwrap_or(&DEFAULT)
     }
 
     /// Path and query for the upstream; none: as the client wrote them. `covered` is what a prefix match covered, in bytes.
     ///
     /// # Errors
     /// 400 when the request makes a path that cannot be sent.
-    pub fn target(&self, facts: &RequestInfo<'_>, covered: usize) -> Result<Option<PathAndQuery>, SendError> {
-        let target = router::upstream_target(self.path.as_deref(), self.options().query.as_ref(), facts, covered);
+    pub fn target(&self, info: &RequestInfo<'_>, covered: usize) -> Result<Option<PathAndQuery>, SendError> {
+        let target = router::upstream_target(self.path.as_deref(), self.options().query.as_ref(), info, covered);
         let target = target.ok().and_then(|changed| changed.map(PathAndQuery::try_from).transpose().ok());
-        target.ok_or_else(|| SendError::new(StatusCode::BAD_REQUEST, "the rewritten path cannot be sent"))
+        target.ok_or_else(|| SendError::new(StatusCode::BAD_REQUEST, "the rewritten path is invalid"))
     }
 
     /// The Host for the upstream; none: the client's. No request goes without one, so a template that comes out empty says nothing.
     ///
     /// # Errors
     /// 400 when the request makes one that is no host.
-    pub fn host(&self, facts: &RequestInfo<'_>) -> Result<Option<HeaderValue>, SendError> {
-        match self.options().host.as_ref().map(|host| facts.text(host)).filter(|host| !host.is_empty()) {
-            Some(host) => as_host(host).map(Some).ok_or_else(SendError::unwritable),
+    pub fn host(&self, info: &RequestInfo<'_>) -> Result<Option<HeaderValue>, SendError> {
+        match self.options().host.as_ref().map(|host| info.text(host)).filter(|host| !host.is_empty()) {
+            Some(host) => as_host(host).map(Some).ok_or_else(SendError::invalid_request),
             None => Ok(self.host.as_deref().cloned()),
         }
     }
@@ -126,25 +126,25 @@ impl Options {
 impl Forward {
     /// The pool of a share that is drawn by weight; none if that share answers by itself.
     pub fn main_pool(&self) -> Option<&Pool> {
-        self.shares.draw().ok()
+        self.shares.pick().ok()
     }
 
-    pub(super) async fn destination(&self, facts: &RequestInfo<'_>) -> Destination<'_> {
+    pub(super) async fn destination(&self, info: &RequestInfo<'_>) -> Destination<'_> {
         let options = self.options();
         if let Some(canary) = &options.canary
-            && canary.takes(facts, &options.balancer)
+            && canary.matches(info, &options.balancer)
             && canary.pool.has_members().await
         {
-            return canary.balancer.within(&canary.pool, facts);
+            return canary.balancer.select(&canary.pool, info);
         }
-        let share = self.shares.draw();
+        let share = self.shares.pick();
         if let Ok(pool) = share {
-            pool.targets.known().await;
+            pool.targets.resolved().await;
         }
         let empty = || share.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
-        match (options.error_pages.as_ref().and_then(|pages| pages.stand_in()), share) {
-            (Some(pool), _) if empty() => Destination { stands_in: true, ..Destination::at(Ok(pool)) },
-            (_, Ok(pool)) => options.balancer.within(pool, facts),
+        match (options.error_pages.as_ref().and_then(|pages| pages.fallback_pool()), share) {
+            (Some(pool), _) if empty() => Destination { is_fallback: true, ..Destination::at(Ok(pool)) },
+            (_, Ok(pool)) => options.balancer.select(pool, info),
             (_, Err(status)) => Destination::at(Err(status)),
         }
     }

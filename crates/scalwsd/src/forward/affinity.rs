@@ -17,7 +17,7 @@ use crate::upstream::ring;
 pub(super) struct Affinity {
     cookie: config::Affinity,
     /// What values begin with. It tells them from those of a canary, or of another route with a cookie of the same name.
-    mark: String,
+    prefix: String,
     /// Hides keys from who does not know the name of the Service.
     mask: u64,
 }
@@ -35,18 +35,18 @@ impl Affinity {
     pub(super) fn new(cookie: &config::Affinity, pool: &PoolName) -> Affinity {
         // Without the variant: sessions outlive a change of protocol or TLS.
         let derived = |what: &str| ring::key_of(&format!("{what} {}/{}:{}", pool.namespace, pool.service, pool.port));
-        Affinity { cookie: cookie.clone(), mark: format!("{:016x}", derived("mark")), mask: derived("mask") }
+        Affinity { cookie: cookie.clone(), prefix: format!("{:016x}", derived("mark")), mask: derived("mask") }
     }
 
     /// The keys in those cookies of a request that are for this Service.
-    pub(super) fn keys(&self, facts: &RequestInfo<'_>) -> impl Iterator<Item = u64> {
-        let digits = facts.cookies(&self.cookie.name).filter_map(|value| value.strip_prefix(&self.mark));
+    pub(super) fn keys(&self, info: &RequestInfo<'_>) -> impl Iterator<Item = u64> {
+        let digits = info.cookies(&self.cookie.name).filter_map(|value| value.strip_prefix(&self.prefix));
         digits.filter_map(|digits| Some(u64::from_str_radix(digits, 16).ok()? ^ self.mask))
     }
 
-    pub(super) fn session(&self, facts: &RequestInfo<'_>, members: &MemberList) -> Session<'_> {
-        let key = self.keys(facts).find(|key| !self.cookie.persistent || members.ring().has_point(*key));
-        Session { affinity: self, key: key.unwrap_or_else(rand::random), new: key.is_none(), https: facts.https }
+    pub(super) fn session(&self, info: &RequestInfo<'_>, members: &MemberList) -> Session<'_> {
+        let key = self.keys(info).find(|key| !self.cookie.persistent || members.ring().has_point(*key));
+        Session { affinity: self, key: key.unwrap_or_else(rand::random), new: key.is_none(), https: info.https }
     }
 
     /// The value of `Set-Cookie` (RFC 6265 section 4.1.1).
@@ -58,7 +58,7 @@ impl Affinity {
             SameSite::Lax => "Lax",
             SameSite::Strict => "Strict",
         };
-        let mut line = format!("{}={}{:016x}", cookie.name, self.mark, key ^ self.mask);
+        let mut line = format!("{}={}{:016x}", cookie.name, self.prefix, key ^ self.mask);
         line.extend(cookie.expires.map(|seconds| format!("; Expires={}", date(seconds))));
         line.extend(cookie.max_age.map(|seconds| format!("; Max-Age={seconds}")));
         line.extend(cookie.domain.as_ref().map(|domain| format!("; Domain={domain}")));
@@ -70,15 +70,15 @@ impl Affinity {
 
 impl Session<'_> {
     /// The cookie to set now that this member has answered, if the client needs one.
-    pub(super) fn cookie(&self, answered: SocketAddr, members: &MemberList) -> Option<HeaderValue> {
+    pub(super) fn cookie(&self, responder: SocketAddr, members: &MemberList) -> Option<HeaderValue> {
         let cookie = &self.affinity.cookie;
-        let strayed = || members.by_key(self.key, |_| true).is_none_or(|member| member.address != answered);
-        if !(self.new || cookie.change_on_failure && strayed()) {
+        let failed_over = || members.by_key(self.key, |_| true).is_none_or(|member| member.address != responder);
+        if !(self.new || cookie.change_on_failure && failed_over()) {
             return None;
         }
-        let key = if cookie.persistent || strayed() {
+        let key = if cookie.persistent || failed_over() {
             // Any of its points, so that its sessions scatter while it fails.
-            ring::points_of(answered).nth(rand::random_range(0..ring::POINTS))?
+            ring::points_of(responder).nth(rand::random_range(0..ring::POINTS))?
         } else {
             self.key
         };

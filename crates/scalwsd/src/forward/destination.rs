@@ -9,16 +9,16 @@ use router::{CanaryDecision, CanaryRule, RequestInfo};
 
 use super::affinity::{Affinity, Session};
 use crate::protocol::final_status;
-use crate::upstream::{Choice, Pool, Pools, SendError, ring};
+use crate::upstream::{Pool, Pools, SendError, Strategy, ring};
 
 /// Where one request goes.
 pub(super) struct Destination<'a> {
     /// Or the status that its share answers by itself.
     pub(super) pool: Result<&'a Pool, StatusCode>,
-    pub(super) choice: Choice<'a>,
+    pub(super) strategy: Strategy<'a>,
     pub(super) session: Option<Session<'a>>,
     /// The pool is that of the error pages, because the share has no member.
-    pub(super) stands_in: bool,
+    pub(super) is_fallback: bool,
 }
 
 /// Pools and fixed answers, with their weights.
@@ -48,12 +48,12 @@ pub(super) struct Canary {
 
 impl<'a> Destination<'a> {
     pub(super) fn at(pool: Result<&'a Pool, StatusCode>) -> Destination<'a> {
-        Destination { pool, choice: Choice::LeastLoaded, session: None, stands_in: false }
+        Destination { pool, strategy: Strategy::LeastLoaded, session: None, is_fallback: false }
     }
 
     /// What the client is answered. When the backend that stands in fails too, the first status counts.
     pub(super) fn status_of(&self, error: &SendError) -> StatusCode {
-        if self.stands_in && error.status().is_server_error() {
+        if self.is_fallback && error.status().is_server_error() {
             StatusCode::SERVICE_UNAVAILABLE
         } else {
             error.status()
@@ -73,7 +73,7 @@ impl Shares {
         shares.iter().map(build).collect::<Result<_, _>>().map(Shares)
     }
 
-    pub(super) fn draw(&self) -> Result<&Pool, StatusCode> {
+    pub(super) fn pick(&self) -> Result<&Pool, StatusCode> {
         let total: u64 = self.0.iter().map(|(weight, _)| u64::from(*weight)).sum();
         self.at(if self.0.len() > 1 && total > 0 { rand::random_range(0..total) } else { 0 })
     }
@@ -109,25 +109,25 @@ impl Balancer {
         }
     }
 
-    pub(super) fn within<'a>(&'a self, pool: &'a Pool, facts: &RequestInfo<'_>) -> Destination<'a> {
-        let (choice, session) = match self {
-            Balancer::LeastLoaded => (Choice::LeastLoaded, None),
-            Balancer::RoundRobin(counter) => (Choice::Turn(counter), None),
-            Balancer::Hash(key) => match facts.text(key).as_str() {
+    pub(super) fn select<'a>(&'a self, pool: &'a Pool, info: &RequestInfo<'_>) -> Destination<'a> {
+        let (strategy, session) = match self {
+            Balancer::LeastLoaded => (Strategy::LeastLoaded, None),
+            Balancer::RoundRobin(counter) => (Strategy::RoundRobin(counter), None),
+            Balancer::Hash(key) => match info.text(key).as_str() {
                 // Or one member would get all who lack the header or cookie.
-                "" => (Choice::LeastLoaded, None),
-                text => (Choice::Key(ring::key_of(text)), None),
+                "" => (Strategy::LeastLoaded, None),
+                text => (Strategy::Key(ring::key_of(text)), None),
             },
             Balancer::Cookie(affinity) => {
-                let session = affinity.session(facts, &pool.targets.load());
-                (Choice::Key(session.key), Some(session))
+                let session = affinity.session(info, &pool.targets.load());
+                (Strategy::Key(session.key), Some(session))
             }
         };
-        Destination { choice, session, ..Destination::at(Ok(pool)) }
+        Destination { strategy, session, ..Destination::at(Ok(pool)) }
     }
 
-    fn has_session(&self, facts: &RequestInfo<'_>) -> bool {
-        matches!(self, Balancer::Cookie(affinity) if affinity.keys(facts).next().is_some())
+    fn has_session(&self, info: &RequestInfo<'_>) -> bool {
+        matches!(self, Balancer::Cookie(affinity) if affinity.keys(info).next().is_some())
     }
 }
 
@@ -148,10 +148,10 @@ impl Canary {
         })
     }
 
-    pub(super) fn takes(&self, facts: &RequestInfo<'_>, main: &Balancer) -> bool {
-        match self.rule.decide(facts) {
-            _ if self.sticky && main.has_session(facts) => false,
-            _ if self.sticky && self.balancer.has_session(facts) => true,
+    pub(super) fn matches(&self, info: &RequestInfo<'_>, main: &Balancer) -> bool {
+        match self.rule.decide(info) {
+            _ if self.sticky && main.has_session(info) => false,
+            _ if self.sticky && self.balancer.has_session(info) => true,
             CanaryDecision::Main => false,
             CanaryDecision::Canary => true,
             CanaryDecision::Weighted { weight, total } => rand::random_ratio(weight, total),
@@ -169,7 +169,7 @@ mod tests {
         let shares = |shares: &[Share]| Shares::build(shares, &Pools::new()).unwrap();
         let three = shares(&[share(201, 1), share(202, 0), share(203, 3)]);
         assert_eq!([0, 1, 2, 3].map(|point| three.at(point).unwrap_err()), [201, 203, 203, 203]);
-        assert_eq!(shares(&[share(201, 0)]).draw().unwrap_err(), 500);
-        assert_eq!(shares(&[share(201, 0), share(202, 0)]).draw().unwrap_err(), 500);
+        assert_eq!(shares(&[share(201, 0)]).pick().unwrap_err(), 500);
+        assert_eq!(shares(&[share(201, 0), share(202, 0)]).pick().unwrap_err(), 500);
     }
 }

@@ -9,23 +9,23 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use tokio::time::Instant;
 
-use super::fixed;
-use super::in_flight::{Flight, is_sent};
-use super::response::passed_on;
+use super::in_flight::{InFlight, is_request_sent};
+use super::local_response;
+use super::response::without_hop_by_hop;
 use crate::policy::Admission;
 use crate::protocol::body::ResponseBody;
-use crate::protocol::headers::{Changes, remove_every_spelling};
-use crate::telemetry::Trace;
-use crate::upstream::{Answer, Pool};
+use crate::protocol::headers::{Changes, remove_all_spellings};
+use crate::telemetry::RequestRecord;
+use crate::upstream::{Pool, UpstreamResponse};
 
 /// How long a page may take to begin, and from one part to the next, in milliseconds.
-const LIMIT_MS: u64 = 10_000;
+const TIMEOUT_MS: u64 = 10_000;
 
 const CODE: &str = "x-code";
 const FORMAT: &str = "x-format";
 const ORIGINAL_URI: &str = "x-original-uri";
 /// What backends for errors take for the word of the proxy.
-const BELIEVED: [&str; 7] =
+const RESERVED_HEADERS: [&str; 7] =
     [CODE, FORMAT, ORIGINAL_URI, "x-namespace", "x-ingress-name", "x-service-name", "x-service-port"];
 
 /// [`config::ErrorPages`], built.
@@ -46,7 +46,7 @@ impl ErrorPages {
     }
 
     /// The pool that gets the requests of a share without members.
-    pub(super) fn stand_in(&self) -> Option<&Pool> {
+    pub(super) fn fallback_pool(&self) -> Option<&Pool> {
         self.when_empty.then_some(&self.pool)
     }
 
@@ -61,14 +61,14 @@ impl ErrorPages {
     }
 
     /// Says in a request why the backend for errors gets it.
-    pub(super) fn tell_of_empty(&self, original: &Parts, headers: &mut HeaderMap) {
-        self.tell(original, headers);
+    pub(super) fn set_fallback_headers(&self, original: &Parts, headers: &mut HeaderMap) {
+        self.set_error_headers(original, headers);
         headers.insert(CODE, HeaderValue::from_static("503"));
     }
 
-    fn tell(&self, original: &Parts, headers: &mut HeaderMap) {
-        for name in BELIEVED {
-            remove_every_spelling(headers, &HeaderName::from_static(name));
+    fn set_error_headers(&self, original: &Parts, headers: &mut HeaderMap) {
+        for name in RESERVED_HEADERS {
+            remove_all_spellings(headers, &HeaderName::from_static(name));
         }
         self.headers.apply(headers);
         if let Some(format) = headers.get(ACCEPT).cloned() {
@@ -93,24 +93,24 @@ impl ErrorPages {
         let mut request = Box::new(Request::new(Bytes::new()));
         *request.method_mut() = if original.method == Method::HEAD { Method::HEAD } else { Method::GET };
         *request.headers_mut() = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
-        self.tell(original, request.headers_mut());
+        self.set_error_headers(original, request.headers_mut());
         admission.set_identity(request.headers_mut());
         Some(request)
     }
 
     /// The page for the answer of a member, whose body no client sees.
-    pub(super) async fn instead_of(
+    pub(super) async fn replace(
         &self,
-        answer: Answer,
+        upstream: UpstreamResponse,
         request: Request<Bytes>,
-        mut trace: Trace,
+        mut record: RequestRecord,
     ) -> Response<ResponseBody> {
-        let (head, body) = answer.response.into_parts();
-        if is_sent(&trace) {
-            ResponseBody::upstream(body, 0, Some(deadline()), Box::new(answer.lease)).discard();
+        let (head, body) = upstream.response.into_parts();
+        if is_request_sent(&record) {
+            ResponseBody::upstream(body, 0, Some(deadline()), Box::new(upstream.lease)).discard();
         }
-        trace.because(format!("the member's {} has an error page", head.status.as_u16()));
-        let mut response = self.page(head.status, request, trace).await;
+        record.set_reason(format!("upstream status {} was replaced with an error page", head.status.as_u16()));
+        let mut response = self.page(head.status, request, record).await;
         // Without it nobody could log in (RFC 9110 section 11.6.1).
         for challenge in head.headers.get_all(WWW_AUTHENTICATE) {
             response.headers_mut().append(WWW_AUTHENTICATE, challenge.clone());
@@ -123,24 +123,24 @@ impl ErrorPages {
         &self,
         status: StatusCode,
         mut request: Request<Bytes>,
-        mut trace: Trace,
+        mut record: RequestRecord,
     ) -> Response<ResponseBody> {
         request.headers_mut().insert(CODE, status.as_u16().into());
-        match self.pool.ask(request, deadline()).await {
-            Ok(Answer { response, lease }) if !response.status().is_informational() => {
-                trace.answered(response.status());
-                passed_on(response)
-                    .map(|body| ResponseBody::upstream(body, LIMIT_MS, None, Box::new(Flight { trace, lease })))
+        match self.pool.send_head(request, deadline()).await {
+            Ok(UpstreamResponse { response, lease }) if !response.status().is_informational() => {
+                record.set_status(response.status());
+                without_hop_by_hop(response)
+                    .map(|body| ResponseBody::upstream(body, TIMEOUT_MS, None, Box::new(InFlight { record, lease })))
             }
-            Ok(_) => fixed(trace, status),
+            Ok(_) => local_response(record, status),
             Err(error) => {
-                tracing::warn!(%error, repeats = true, "an error page cannot be fetched");
-                fixed(trace, status)
+                tracing::warn!(%error, repeats = true, "failed to fetch an error page");
+                local_response(record, status)
             }
         }
     }
 }
 
 fn deadline() -> Instant {
-    Instant::now() + Duration::from_millis(LIMIT_MS)
+    Instant::now() + Duration::from_millis(TIMEOUT_MS)
 }

@@ -5,18 +5,18 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 
 use crate::protocol::body::ResponseBody;
-use crate::telemetry::Trace;
+use crate::telemetry::RequestRecord;
 
 /// An answer of the proxy's own: its status, and its reason as text.
-pub fn fixed(mut trace: Trace, status: StatusCode) -> Response<ResponseBody> {
-    trace.answered(status);
+pub fn local_response(mut record: RequestRecord, status: StatusCode) -> Response<ResponseBody> {
+    record.set_status(status);
     let bodiless = status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED;
     let text = match status.canonical_reason() {
         _ if bodiless => Bytes::new(),
         Some(reason) => Bytes::from(format!("{} {reason}\n", status.as_u16())),
         None => Bytes::from(format!("{}\n", status.as_u16())),
     };
-    trace.sent(if *trace.method() == http::Method::HEAD { 0 } else { text.len() as u64 }, true);
+    record.set_sent(if *record.method() == http::Method::HEAD { 0 } else { text.len() as u64 }, true);
     let mut response = Response::new(ResponseBody::fixed(text));
     *response.status_mut() = status;
     if !bodiless {

@@ -15,11 +15,11 @@ use crate::protocol::headers::{as_host, has_token};
 use crate::upstream::Pool;
 
 /// How long a copy may take.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// How many copies of one route are under way at most.
-const OF_ROUTE: usize = 128;
+const MAX_PER_ROUTE: usize = 128;
 /// And of all routes.
-static OF_ALL: Semaphore = Semaphore::const_new(512);
+static GLOBAL_SLOTS: Semaphore = Semaphore::const_new(512);
 
 /// Lists the proxies that have copied a request (RFC 8586 section 2).
 const CDN_LOOP: HeaderName = HeaderName::from_static("cdn-loop");
@@ -35,7 +35,7 @@ pub(super) struct Mirror {
 }
 
 /// Where the copy of one request goes.
-pub(super) struct Addressed<'a> {
+pub(super) struct MirrorRequest<'a> {
     mirror: &'a Mirror,
     target: PathAndQuery,
     /// Those that differ from the original's.
@@ -44,24 +44,24 @@ pub(super) struct Addressed<'a> {
 
 impl Mirror {
     pub(super) fn new(config: &config::Mirror, pool: Arc<Pool>) -> Mirror {
-        Mirror { pool, config: config.clone(), slots: Arc::new(Semaphore::new(OF_ROUTE)) }
+        Mirror { pool, config: config.clone(), slots: Arc::new(Semaphore::new(MAX_PER_ROUTE)) }
     }
 
     /// None for a copy of ours that has come back, and for one that cannot be written.
-    pub(super) fn address(&self, facts: &RequestInfo<'_>) -> Option<Addressed<'_>> {
-        if has_token(facts.headers, &CDN_LOOP, &PSEUDONYM) {
+    pub(super) fn prepare(&self, info: &RequestInfo<'_>) -> Option<MirrorRequest<'_>> {
+        if has_token(info.headers, &CDN_LOOP, &PSEUDONYM) {
             return None;
         }
-        let mut headers: HeaderMap = facts.headers.get_all(CDN_LOOP).iter().map(|by| (CDN_LOOP, by.clone())).collect();
+        let mut headers: HeaderMap = info.headers.get_all(CDN_LOOP).iter().map(|by| (CDN_LOOP, by.clone())).collect();
         headers.append(CDN_LOOP, PSEUDONYM.as_str().try_into().ok()?);
-        headers.insert(HOST, as_host(facts.text(&self.config.host))?);
-        Some(Addressed { mirror: self, target: facts.target(&self.config.target).try_into().ok()?, headers })
+        headers.insert(HOST, as_host(info.text(&self.config.host))?);
+        Some(MirrorRequest { mirror: self, target: info.target(&self.config.target).try_into().ok()?, headers })
     }
 }
 
-impl Addressed<'_> {
+impl MirrorRequest<'_> {
     /// Sends the copy as soon as the original's body has passed.
-    pub(super) fn follow(self, original: &mut Request<RequestBody>) {
+    pub(super) fn send_after(self, original: &mut Request<RequestBody>) {
         let mut copy = Request::new(());
         *copy.method_mut() = original.method().clone();
         *copy.uri_mut() = self.target.into();
@@ -74,12 +74,12 @@ impl Addressed<'_> {
 }
 
 async fn send(pool: Arc<Pool>, slots: Arc<Semaphore>, copy: Request<Bytes>) {
-    let (Ok(_of_route), Ok(_of_all)) = (slots.try_acquire(), OF_ALL.try_acquire()) else {
-        tracing::warn!(repeats = true, "a mirror is too slow, and copies are dropped");
+    let (Ok(_route_slot), Ok(_global_slot)) = (slots.try_acquire(), GLOBAL_SLOTS.try_acquire()) else {
+        tracing::warn!(repeats = true, "too many mirror requests in flight; dropping requests");
         return;
     };
-    match pool.send(copy, LIMIT).await {
+    match pool.send(copy, TIMEOUT).await {
         Ok(response) => response.into_body().skip().await,
-        Err(error) => tracing::warn!(%error, repeats = true, "a mirror does not answer"),
+        Err(error) => tracing::warn!(%error, repeats = true, "mirror request failed"),
     }
 }

@@ -24,18 +24,18 @@ use router::RequestInfo;
 use tokio::time::Instant;
 
 use crate::policy::Admission;
-use crate::protocol::body::{BodyError, RequestBody, ResponseBody, Unread};
+use crate::protocol::body::{BodyError, RequestBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::{self, Origin};
-use crate::telemetry::Trace;
-use crate::upstream::{Answer, SendError, Tries};
+use crate::telemetry::RequestRecord;
+use crate::upstream::{Attempts, SendError, UpstreamResponse};
 pub use action::Forward;
 use destination::Destination;
-pub use local_response::fixed;
+pub use local_response::local_response;
 use response_rewrite::Replacements;
 
 /// The route that a request takes, and what matching it showed.
 #[derive(Debug)]
-pub struct Way<'a> {
+pub struct ForwardContext<'a> {
     /// The route's action.
     pub forward: &'a Forward,
     /// The path in normal form.
@@ -50,50 +50,50 @@ pub struct Way<'a> {
 
 /// What is settled while the request is still there, for when it is gone.
 struct Plan<'a> {
-    to: Destination<'a>,
+    destination: Destination<'a>,
     deadline: Option<Instant>,
-    websocket: Option<websocket::Asked>,
+    websocket: Option<websocket::UpgradeRequest>,
     replacements: Option<Box<Replacements<'a>>>,
     /// The request for an error page, but for its status.
     page: Option<Box<Request<Bytes>>>,
 }
 
-impl<'a> Way<'a> {
+impl<'a> ForwardContext<'a> {
     /// Forwards a request and gives the answer.
-    pub async fn go(
+    pub async fn run(
         self,
-        mut trace: Trace,
+        mut record: RequestRecord,
         head: &mut Parts,
-        body: Unread,
+        body: UnreadBody,
         upgrade: OnUpgrade,
         origin: &Origin<'_>,
     ) -> Response<ResponseBody> {
         let (mut body, progress) = RequestBody::new(body, self.forward.body_bytes);
-        body.withhold_trailers(self.admission.reserved());
-        trace.progress = progress;
+        body.strip_trailers(self.admission.reserved());
+        record.progress = progress;
         let mut plan = self.plan(head, origin).await;
         let result = {
             let mut request = Request::new(body);
-            match self.prepare(head, &mut request, origin, &mut plan, &mut trace) {
-                Ok(()) => self.send(&mut request, &plan, &mut trace).await,
+            match self.prepare(head, &mut request, origin, &mut plan, &mut record) {
+                Ok(()) => self.send(&mut request, &plan, &mut record).await,
                 Err(error) => Err(error),
             }
         };
         let pages = self.forward.options().error_pages.as_ref().zip(plan.page.take());
         let error = match result {
-            Ok(answer) => {
-                return match pages.filter(|(pages, _)| pages.intercepts(answer.response.status())) {
-                    Some((pages, request)) => Box::pin(pages.instead_of(answer, *request, trace)).await,
-                    None => self.answer(answer, plan, trace, upgrade),
+            Ok(upstream) => {
+                return match pages.filter(|(pages, _)| pages.intercepts(upstream.response.status())) {
+                    Some((pages, request)) => Box::pin(pages.replace(upstream, *request, record)).await,
+                    None => self.respond(upstream, plan, record, upgrade),
                 };
             }
             Err(error) => error,
         };
-        trace.because(error.to_string());
-        let status = plan.to.status_of(&error);
+        record.set_reason(error.to_string());
+        let status = plan.destination.status_of(&error);
         let mut response = match pages.filter(|(pages, _)| pages.has(status)) {
-            Some((pages, request)) => Box::pin(pages.page(status, *request, trace)).await,
-            None => fixed(trace, status),
+            Some((pages, request)) => Box::pin(pages.page(status, *request, record)).await,
+            None => local_response(record, status),
         };
         // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14).
         if matches!(status.as_u16(), 408 | 413) && head.version != Version::HTTP_2 {
@@ -103,12 +103,12 @@ impl<'a> Way<'a> {
     }
 
     async fn plan(&self, head: &Parts, origin: &Origin<'_>) -> Plan<'a> {
-        let facts = origin.facts(head, self.path, self.captures);
+        let info = origin.request_info(head, self.path, self.captures);
         Plan {
-            deadline: self.forward.limits.deadline(),
-            to: self.forward.destination(&facts).await,
-            websocket: websocket::asked_for(head),
-            replacements: Replacements::of(self.forward.options(), &facts),
+            deadline: self.forward.timeouts.deadline(),
+            destination: self.forward.destination(&info).await,
+            websocket: websocket::parse_upgrade(head),
+            replacements: Replacements::of(self.forward.options(), &info),
             page: None,
         }
     }
@@ -120,26 +120,27 @@ impl<'a> Way<'a> {
         request: &mut Request<RequestBody>,
         origin: &Origin<'_>,
         plan: &mut Plan<'_>,
-        trace: &mut Trace,
+        record: &mut RequestRecord,
     ) -> Result<(), SendError> {
         let (forward, options) = (self.forward, self.forward.options());
         // Templates see the request as it came, so all are filled before it changes.
-        let facts = origin.facts(head, self.path, self.captures);
-        let target = forward.target(&facts, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
-        let host = forward.host(&facts)?;
-        let computed = computed_headers(&options.computed_headers, &facts);
-        let copy = options.mirror.as_ref().and_then(|mirror| mirror.address(&facts));
+        let info = origin.request_info(head, self.path, self.captures);
+        let target = forward.target(&info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
+        let host = forward.host(&info)?;
+        let computed = computed_headers(&options.computed_headers, &info);
+        let copy = options.mirror.as_ref().and_then(|mirror| mirror.prepare(&info));
         *request.method_mut() = head.method.clone();
-        *request.uri_mut() = Uri::from(target.ok_or_else(SendError::unwritable)?);
+        *request.uri_mut() = Uri::from(target.ok_or_else(SendError::invalid_request)?);
         *request.headers_mut() = std::mem::take(&mut head.headers);
         let headers = request.headers_mut();
-        let http2 = plan.to.pool.is_ok_and(|pool| pool.protocol == UpstreamProtocol::H2);
-        trace.id = Some(headers::prepare_request(headers, origin, http2));
+        let http2 = plan.destination.pool.is_ok_and(|pool| pool.protocol == UpstreamProtocol::H2);
+        record.id = Some(headers::prepare_request(headers, origin, http2));
         if head.version == Version::HTTP_2 || !headers.contains_key(HOST) {
-            headers.insert(HOST, origin.authority.written.as_str().try_into().map_err(|_| SendError::unwritable())?);
+            headers
+                .insert(HOST, origin.authority.written.as_str().try_into().map_err(|_| SendError::invalid_request())?);
         }
         match &options.error_pages {
-            Some(pages) if plan.to.stands_in => pages.tell_of_empty(head, headers),
+            Some(pages) if plan.destination.is_fallback => pages.set_fallback_headers(head, headers),
             Some(pages) => plan.page = pages.request(head, headers, self.admission),
             None => {}
         }
@@ -148,14 +149,14 @@ impl<'a> Way<'a> {
             return Err(BodyError::TooLarge.into());
         }
         if let Some(copy) = copy {
-            copy.follow(request);
+            copy.send_after(request);
         }
         if let Some(websocket) = &plan.websocket {
-            if http2 || trace.progress.is_some() {
-                let why = "WebSocket with a body, or to members that speak HTTP/2";
+            if http2 || record.progress.is_some() {
+                let why = "WebSocket is not supported with a request body or an HTTP/2 upstream";
                 return Err(SendError::new(StatusCode::NOT_IMPLEMENTED, why));
             }
-            websocket.ask(request.headers_mut());
+            websocket.set_headers(request.headers_mut());
         }
         Ok(())
     }
@@ -172,7 +173,7 @@ impl<'a> Way<'a> {
             headers.insert(HOST, host);
         }
         for (name, value) in computed {
-            headers::remove_every_spelling(headers, name);
+            headers::remove_all_spellings(headers, name);
             headers.extend(value.map(|value| (name.clone(), value)));
         }
         if self.forward.options().pass_client_certificate {
@@ -185,31 +186,37 @@ impl<'a> Way<'a> {
         &self,
         request: &mut Request<RequestBody>,
         plan: &Plan<'_>,
-        trace: &mut Trace,
-    ) -> Result<Answer, SendError> {
-        let Forward { limits, retries, stream_request, .. } = self.forward;
-        let pool = plan.to.pool.map_err(|status| SendError::new(status, "the share of the route answers by itself"))?;
-        let progress = trace.progress.clone();
+        record: &mut RequestRecord,
+    ) -> Result<UpstreamResponse, SendError> {
+        let Forward { timeouts, retries, stream_request, .. } = self.forward;
+        let pool = plan
+            .destination
+            .pool
+            .map_err(|status| SendError::new(status, "the selected backend is unavailable or has a fixed status"))?;
+        let progress = record.progress.clone();
         let (progress, deadline) = (progress.as_deref(), plan.deadline);
         // A gRPC client may wait for an answer before it ends its stream.
         if progress.is_some() && !stream_request && pool.protocol != UpstreamProtocol::H2 {
-            limits.wait(pin!(request.body_mut().hold()), progress, deadline).await.unwrap_or(Err(BodyError::Late))?;
-            if let Some(length) = request.body().whole().map(Bytes::len) {
+            timeouts
+                .wait(pin!(request.body_mut().buffer()), progress, deadline)
+                .await
+                .unwrap_or(Err(BodyError::TimedOut))?;
+            if let Some(length) = request.body().fully_buffered().map(Bytes::len) {
                 request.headers_mut().entry(CONTENT_LENGTH).or_insert_with(|| length.into());
             }
         }
         let options = self.forward.options();
-        let (choice, retry, head_bytes) = (plan.to.choice, &options.retry, options.head_bytes);
-        let tries = Tries { pool, choice, limits, deadline, retry, retries: *retries, head_bytes, progress };
-        tries.run(request, trace).await
+        let (strategy, retry, head_bytes) = (plan.destination.strategy, &options.retry, options.head_bytes);
+        let attempts = Attempts { pool, strategy, timeouts, deadline, retry, retries: *retries, head_bytes, progress };
+        attempts.run(request, record).await
     }
 }
 
 /// Each header with its value, if it has one.
 fn computed_headers<'a>(
     templates: &'a [(HeaderName, config::Template)],
-    facts: &RequestInfo<'_>,
+    info: &RequestInfo<'_>,
 ) -> Vec<(&'a HeaderName, Option<HeaderValue>)> {
-    let value = |template| HeaderValue::from_str(facts.text(template).trim()).ok().filter(|value| !value.is_empty());
+    let value = |template| HeaderValue::from_str(info.text(template).trim()).ok().filter(|value| !value.is_empty());
     templates.iter().map(|(name, template)| (name, value(template))).collect()
 }

@@ -5,53 +5,53 @@ use http::{Response, StatusCode};
 use hyper::body::{Body, Incoming};
 use hyper::upgrade::OnUpgrade;
 
-use super::in_flight::{Flight, is_sent};
-use super::{Plan, Way, fixed, websocket};
+use super::in_flight::{InFlight, is_request_sent};
+use super::{ForwardContext, Plan, local_response, websocket};
 use crate::protocol::body::ResponseBody;
 use crate::protocol::headers;
-use crate::telemetry::Trace;
-use crate::upstream::Answer;
+use crate::telemetry::RequestRecord;
+use crate::upstream::UpstreamResponse;
 
-impl Way<'_> {
-    pub(super) fn answer(
+impl ForwardContext<'_> {
+    pub(super) fn respond(
         &self,
-        Answer { mut response, lease }: Answer,
+        UpstreamResponse { mut response, lease }: UpstreamResponse,
         plan: Plan<'_>,
-        mut trace: Trace,
+        mut record: RequestRecord,
         upgrade: OnUpgrade,
     ) -> Response<ResponseBody> {
         if let Some(replacements) = plan.replacements {
             replacements.apply(response.headers_mut());
         }
-        if let (Some(session), Ok(pool)) = (plan.to.session, plan.to.pool)
+        if let (Some(session), Ok(pool)) = (plan.destination.session, plan.destination.pool)
             && let Some(cookie) = session.cookie(lease.member().address, &pool.targets.load())
         {
             response.headers_mut().append(SET_COOKIE, cookie);
         }
-        if plan.to.stands_in {
-            trace.because("the pool has no member, and the backend for errors stands in");
+        if plan.destination.is_fallback {
+            record.set_reason("the pool has no members; using the error backend");
         }
-        let idle_ms = self.forward.limits.idle_ms;
+        let idle_ms = self.forward.timeouts.idle_ms;
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            let Some(asked) = plan.websocket else {
-                trace.because("the member switches protocols and was not asked to");
-                return fixed(trace, StatusCode::BAD_GATEWAY);
+            let Some(requested) = plan.websocket else {
+                record.set_reason("unexpected 101 response from the upstream");
+                return local_response(record, StatusCode::BAD_GATEWAY);
             };
-            return websocket::open(asked, Flight { trace, lease }, response, upgrade, idle_ms);
+            return websocket::open(requested, InFlight { record, lease }, response, upgrade, idle_ms);
         }
-        trace.answered(response.status());
-        passed_on(response).map(|body| {
-            if self.forward.options().buffer_response && !body.is_end_stream() && is_sent(&trace) {
-                ResponseBody::upstream(body, idle_ms, plan.deadline, Box::new(lease)).read_ahead(Box::new(trace))
+        record.set_status(response.status());
+        without_hop_by_hop(response).map(|body| {
+            if self.forward.options().buffer_response && !body.is_end_stream() && is_request_sent(&record) {
+                ResponseBody::upstream(body, idle_ms, plan.deadline, Box::new(lease)).read_ahead(Box::new(record))
             } else {
-                ResponseBody::upstream(body, idle_ms, plan.deadline, Box::new(Flight { trace, lease }))
+                ResponseBody::upstream(body, idle_ms, plan.deadline, Box::new(InFlight { record, lease }))
             }
         })
     }
 }
 
 /// An answer without what belongs to the member's connection.
-pub(super) fn passed_on(response: Response<Incoming>) -> Response<Incoming> {
+pub(super) fn without_hop_by_hop(response: Response<Incoming>) -> Response<Incoming> {
     let (mut head, body) = response.into_parts();
     headers::remove_hop_by_hop(&mut head.headers);
     let mut response = Response::new(body);

@@ -19,10 +19,10 @@ pub(super) struct Replacements<'a> {
 
 impl<'a> Replacements<'a> {
     /// None if the route has none.
-    pub(super) fn of(options: &'a Options, facts: &RequestInfo<'_>) -> Option<Box<Replacements<'a>>> {
+    pub(super) fn of(options: &'a Options, info: &RequestInfo<'_>) -> Option<Box<Replacements<'a>>> {
         let all = [&options.location, &options.cookie_domain, &options.cookie_path].map(Option::as_deref);
         all.iter().any(Option::is_some).then(|| {
-            let fill = |replace: &'a Replace| (replace.from.as_str(), facts.text(&replace.to));
+            let fill = |replace: &'a Replace| (replace.from.as_str(), info.text(&replace.to));
             let [location, domain, path] = all.map(|replace| replace.map(fill));
             Box::new(Replacements { location, domain, path })
         })

@@ -13,35 +13,35 @@ use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
-use super::fixed;
-use super::in_flight::Flight;
+use super::in_flight::InFlight;
+use super::local_response;
 use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::has_token;
-use crate::protocol::pipe::{Piped, pipe};
+use crate::protocol::pipe::{PipeOutcome, pipe};
 
 /// What RFC 6455 section 1.3 appends to the key.
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 /// A client asks for WebSocket.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct UpgradeRequest {
     /// What the member must answer.
     accept: String,
 }
 
 /// Whether a request asks for WebSocket. Every other `Upgrade` is ignored, as RFC 9110 section 7.8 allows: a protocol that
 /// is not known here would lead around every route.
-pub(super) fn asked_for(head: &Parts) -> Option<Asked> {
+pub(super) fn parse_upgrade(head: &Parts) -> Option<UpgradeRequest> {
     let mut keys = head.headers.get_all(SEC_WEBSOCKET_KEY).iter();
     let key = keys.next()?;
-    let asked = head.version == Version::HTTP_11
+    let requested = head.version == Version::HTTP_11
         && head.method == Method::GET
         && keys.next().is_none()
         && has_token(&head.headers, &CONNECTION, "upgrade")
         && head.headers.get_all(UPGRADE).iter().count() == 1
         && head.headers.get(UPGRADE)?.as_bytes().eq_ignore_ascii_case(b"websocket")
         && head.headers.get(SEC_WEBSOCKET_VERSION)?.as_bytes() == b"13";
-    asked.then(|| Asked { accept: accept_of(key.as_bytes()) })
+    requested.then(|| UpgradeRequest { accept: accept_of(key.as_bytes()) })
 }
 
 fn accept_of(key: &[u8]) -> String {
@@ -52,9 +52,9 @@ fn accept_of(key: &[u8]) -> String {
     STANDARD.encode(hash.finish())
 }
 
-impl Asked {
+impl UpgradeRequest {
     /// Asks the member.
-    pub(super) fn ask(&self, headers: &mut HeaderMap) {
+    pub(super) fn set_headers(&self, headers: &mut HeaderMap) {
         headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
         headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
     }
@@ -62,45 +62,45 @@ impl Asked {
 
 /// Answers 101 and pipes, if the member's answer is the right one.
 pub(super) fn open(
-    asked: Asked,
-    mut flight: Flight,
+    requested: UpgradeRequest,
+    mut in_flight: InFlight,
     mut response: Response<Incoming>,
     client: OnUpgrade,
     idle_ms: u64,
 ) -> Response<ResponseBody> {
     let headers = response.headers();
-    let right = headers.get(SEC_WEBSOCKET_ACCEPT).is_some_and(|a| a.as_bytes() == asked.accept.as_bytes())
+    let valid = headers.get(SEC_WEBSOCKET_ACCEPT).is_some_and(|a| a.as_bytes() == requested.accept.as_bytes())
         && has_token(headers, &UPGRADE, "websocket")
         && has_token(headers, &CONNECTION, "upgrade");
-    if !right {
-        flight.trace.because("the member's WebSocket handshake is not the answer to the client's");
-        return fixed(flight.trace, StatusCode::BAD_GATEWAY);
+    if !valid {
+        in_flight.record.set_reason("invalid WebSocket handshake response from the upstream");
+        return local_response(in_flight.record, StatusCode::BAD_GATEWAY);
     }
     let member = hyper::upgrade::on(&mut response);
-    flight.trace.answered(StatusCode::SWITCHING_PROTOCOLS);
+    in_flight.record.set_status(StatusCode::SWITCHING_PROTOCOLS);
     // From here on there are no request heads on this connection any more.
-    flight.trace.peer.taken_over();
-    let mut answer = Response::new(ResponseBody::fixed(""));
-    *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    *answer.headers_mut() = std::mem::take(response.headers_mut());
-    crate::protocol::headers::remove_hop_by_hop(answer.headers_mut());
-    asked.ask(answer.headers_mut());
+    in_flight.record.peer.mark_upgraded();
+    let mut to_client = Response::new(ResponseBody::fixed(""));
+    *to_client.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    *to_client.headers_mut() = std::mem::take(response.headers_mut());
+    crate::protocol::headers::remove_hop_by_hop(to_client.headers_mut());
+    requested.set_headers(to_client.headers_mut());
     tokio::spawn(async move {
-        let telemetry = Arc::clone(flight.trace.telemetry());
+        let telemetry = Arc::clone(in_flight.record.telemetry());
         telemetry.metrics.tunnels_active.inc();
-        let piped = match tokio::try_join!(client, member) {
+        let outcome = match tokio::try_join!(client, member) {
             Ok((client, member)) => pipe(TokioIo::new(client), TokioIo::new(member), idle_ms).await,
-            Err(error) => Piped { why: Some(error.to_string()), ..Piped::default() },
+            Err(error) => PipeOutcome { why: Some(error.to_string()), ..PipeOutcome::default() },
         };
         telemetry.metrics.tunnels_active.dec();
-        flight.trace.sent(piped.sent, true);
-        if let Some(why) = piped.why {
-            flight.trace.because(why);
+        in_flight.record.set_sent(outcome.sent, true);
+        if let Some(why) = outcome.why {
+            in_flight.record.set_reason(why);
         }
         // The connection to the member is used up.
-        drop(flight);
+        drop(in_flight);
     });
-    answer
+    to_client
 }
 
 #[cfg(test)]
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(accept_of(b"dGhlIHNhbXBsZSBub25jZQ=="), "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
     }
 
-    fn asked(changes: &[(&str, Option<&str>)]) -> bool {
+    fn requested(changes: &[(&str, Option<&str>)]) -> bool {
         let mut request = Request::builder()
             .header("connection", "keep-alive, Upgrade")
             .header("upgrade", "WebSocket")
@@ -130,12 +130,12 @@ mod tests {
                 None => request.headers_mut().remove(*name),
             };
         }
-        asked_for(&request.into_parts().0).is_some()
+        parse_upgrade(&request.into_parts().0).is_some()
     }
 
     #[test]
     fn only_a_whole_websocket_handshake_is_one() {
-        assert!(asked(&[]));
+        assert!(requested(&[]));
         for change in [
             ("connection", Some("keep-alive")),
             ("connection", None),
@@ -146,7 +146,7 @@ mod tests {
             ("sec-websocket-version", None),
             ("sec-websocket-key", None),
         ] {
-            assert!(!asked(&[change]), "{change:?}");
+            assert!(!requested(&[change]), "{change:?}");
         }
     }
 }

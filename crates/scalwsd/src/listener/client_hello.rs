@@ -14,7 +14,7 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<(Accepted, Vec<u8
     let (mut acceptor, mut taken) = (Acceptor::default(), Vec::new());
     while taken.len() < BYTES_MAX {
         stream.readable().await?;
-        match acceptor.read_tls(&mut Keeping { stream, taken: &mut taken }) {
+        match acceptor.read_tls(&mut TeeReader { stream, taken: &mut taken }) {
             Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
@@ -35,12 +35,12 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<(Accepted, Vec<u8
 }
 
 /// Reads what is there, and keeps a copy.
-struct Keeping<'a> {
+struct TeeReader<'a> {
     stream: &'a TcpStream,
     taken: &'a mut Vec<u8>,
 }
 
-impl Read for Keeping<'_> {
+impl Read for TeeReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.stream.try_read(buffer)?;
         self.taken.extend_from_slice(&buffer[..read]);

@@ -20,29 +20,29 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::sync::{Notify, watch};
 use tokio::time::Sleep;
 
-use crate::handler::{self, Handler, Proxy};
-use crate::peer::{Open, Peer};
+use crate::handler::{Handler, Proxy};
+use crate::peer::{ConnectionGuard, Peer};
 use crate::protocol::head_guard::Scanner;
 use crate::snapshot::Listener;
-use crate::tls::client_auth::Verdict;
+use crate::tls::client_auth::ClientAuthResult;
 
 /// How long a client may take for a request head; an idle kept connection is closed after it, too.
-const HEAD_LIMIT: Duration = Duration::from_secs(60);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a kept connection may go on to bring requests once it is to end. A client may be sending its next one at this moment: it is
 /// answered, and told that it was the last (RFC 9112 section 9.6). HTTP/2 has a frame for that.
-const LAST_CALL: Duration = Duration::from_secs(2);
+const KEEP_ALIVE_GRACE: Duration = Duration::from_secs(2);
 /// How long a client may take no byte of what is written to it.
-const WRITE_LIMIT: Duration = Duration::from_secs(60);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most bytes of one HTTP/1 request head, and of one HTTP/2 header list.
 const HEAD_BYTES: usize = 64 * 1024;
 /// How many requests of one HTTP/2 connection run at the same time.
-const STREAMS: u32 = 128;
+const MAX_STREAMS: u32 = 128;
 /// What an HTTP/2 client sends first (RFC 9113 section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// What is known about a connection before it speaks HTTP.
 #[derive(Debug)]
-pub(super) struct Arrival {
+pub(super) struct Accepted {
     /// The client's address.
     pub client: SocketAddr,
     /// The listener it came to.
@@ -50,11 +50,11 @@ pub(super) struct Arrival {
     /// That listener as it was then.
     pub accepted_by: Arc<Listener>,
     /// The port that the client connected to, if the PROXY protocol says it.
-    pub announced_port: Option<u16>,
+    pub proxy_protocol_port: Option<u16>,
     /// What came of asking for its certificate, if it was asked.
-    pub verdict: Option<Box<Verdict>>,
+    pub client_auth: Option<Box<ClientAuthResult>>,
     /// Counts it.
-    pub open: Open,
+    pub open: ConnectionGuard,
     /// Becomes true when the connection should end in order.
     pub stop: watch::Receiver<bool>,
 }
@@ -69,23 +69,23 @@ pub(super) enum Version {
 }
 
 /// Serves a connection without TLS: HTTP/2 if it begins with the preface, HTTP/1 otherwise.
-pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: tokio::net::TcpStream, arrival: Arrival) {
-    let mut stop = arrival.stop.clone();
+pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: tokio::net::TcpStream, accepted: Accepted) {
+    let mut stop = accepted.stop.clone();
     let first = tokio::select! {
-        first = tokio::time::timeout(HEAD_LIMIT, read_first(&mut io)) => first,
+        first = tokio::time::timeout(HEAD_TIMEOUT, detect_version(&mut io)) => first,
         // Nothing was asked on it yet: it can be closed at once.
         () = stopped(&mut stop) => return,
     };
     let Ok(Ok((first, version))) = first else { return };
-    serve(proxy, Watched::new(first, io, version), arrival, version, false).await;
+    serve(proxy, ClientStream::new(first, io, version), accepted, version, false).await;
 }
 
 /// Serves a connection inside TLS.
-pub(super) async fn serve_tls<IO>(proxy: Arc<Proxy>, io: IO, arrival: Arrival, version: Version)
+pub(super) async fn serve_tls<IO>(proxy: Arc<Proxy>, io: IO, accepted: Accepted, version: Version)
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    serve(proxy, Watched::new(Bytes::new(), io, version), arrival, version, true).await;
+    serve(proxy, ClientStream::new(Bytes::new(), io, version), accepted, version, true).await;
 }
 
 /// Waits until the connection should end in order. When nobody can say so any more, it should.
@@ -95,7 +95,7 @@ pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
 }
 
 /// Reads until it is clear whether the preface of HTTP/2 comes.
-async fn read_first(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes, Version)> {
+async fn detect_version(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes, Version)> {
     let mut first = BytesMut::with_capacity(4096);
     loop {
         if io.read_buf(&mut first).await? == 0 {
@@ -111,30 +111,30 @@ async fn read_first(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes, Ver
     }
 }
 
-async fn serve<IO>(proxy: Arc<Proxy>, io: Watched<IO>, arrival: Arrival, version: Version, tls: bool)
+async fn serve<IO>(proxy: Arc<Proxy>, io: ClientStream<IO>, accepted: Accepted, version: Version, tls: bool)
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let Arrival { client, listener, accepted_by, announced_port, verdict, open, mut stop } = arrival;
-    let findings = io.scanner.as_ref().map(Scanner::findings);
+    let Accepted { client, listener, accepted_by, proxy_protocol_port, client_auth, open, mut stop } = accepted;
+    let violations = io.scanner.as_ref().map(Scanner::violations);
     let peer = Arc::new(Peer {
         client,
         listener,
         tls,
-        verdict,
-        announced_port,
-        dismissed: Notify::new(),
+        client_auth,
+        proxy_protocol_port,
+        shutdown_requested: Notify::new(),
         requests: AtomicU64::new(0),
-        findings,
+        violations,
         _open: open,
     });
     let handler = Arc::new(Handler { proxy, accepted_by });
-    let (asking, ending) = (Arc::clone(&peer), stop.clone());
-    let answer = service_fn(move |request| {
-        let (handler, peer, ending) = (Arc::clone(&handler), Arc::clone(&asking), ending.clone());
+    let (shared_peer, draining) = (Arc::clone(&peer), stop.clone());
+    let service = service_fn(move |request| {
+        let (handler, peer, draining) = (Arc::clone(&handler), Arc::clone(&shared_peer), draining.clone());
         async move {
             let mut response = handler.handle(peer, request).await;
-            if version == Version::Http1 && *ending.borrow() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            if version == Version::Http1 && *draining.borrow() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             Ok::<_, Infallible>(response)
@@ -144,11 +144,11 @@ where
     let result = match version {
         Version::Http1 => {
             let mut builder = http1::Builder::new();
-            builder.timer(TokioTimer::new()).header_read_timeout(HEAD_LIMIT).max_buf_size(HEAD_BYTES);
-            let mut connection = pin!(builder.serve_connection(io, answer).with_upgrades());
+            builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES);
+            let mut connection = pin!(builder.serve_connection(io, service).with_upgrades());
             tokio::select! {
                 result = connection.as_mut() => result,
-                () = stopped(&mut stop) => match tokio::time::timeout(LAST_CALL, connection.as_mut()).await {
+                () = stopped(&mut stop) => match tokio::time::timeout(KEEP_ALIVE_GRACE, connection.as_mut()).await {
                     Ok(result) => result,
                     Err(_) => {
                         connection.as_mut().graceful_shutdown();
@@ -161,7 +161,7 @@ where
             let mut builder = http2::Builder::new(TokioExecutor::new());
             builder
                 .timer(TokioTimer::new())
-                .max_concurrent_streams(STREAMS)
+                .max_concurrent_streams(MAX_STREAMS)
                 .max_header_list_size(HEAD_BYTES as u32)
                 .max_send_buf_size(256 * 1024)
                 .initial_stream_window_size(256 * 1024)
@@ -169,11 +169,11 @@ where
                 // A client that is gone without a word is noticed.
                 .keep_alive_interval(Duration::from_secs(30))
                 .keep_alive_timeout(Duration::from_secs(20));
-            let mut connection = pin!(builder.serve_connection(io, answer));
-            let (stopping, dismissed) = (pin!(stopped(&mut stop)), pin!(peer.dismissed.notified()));
+            let mut connection = pin!(builder.serve_connection(io, service));
+            let (stopping, shutdown_requested) = (pin!(stopped(&mut stop)), pin!(peer.shutdown_requested.notified()));
             tokio::select! {
                 result = connection.as_mut() => result,
-                _ = futures_util::future::select(stopping, dismissed) => {
+                _ = futures_util::future::select(stopping, shutdown_requested) => {
                     connection.as_mut().graceful_shutdown();
                     connection.await
                 }
@@ -181,25 +181,25 @@ where
         }
     };
     if let Err(error) = result {
-        tracing::debug!(%error, %client, "a client connection ended");
+        tracing::debug!(%error, %client, "client connection failed");
     }
 }
 
 /// A stream that gives bytes which were read already first, shows HTTP/1 bytes to the scanner, and breaks when the client
 /// takes nothing for too long: a body that waits for such a client would hold the member's connection for ever.
 #[derive(Debug)]
-struct Watched<IO> {
+struct ClientStream<IO> {
     first: Bytes,
     io: IO,
     scanner: Option<Scanner>,
-    write_limit: Duration,
+    write_timeout: Duration,
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
-impl<IO> Watched<IO> {
-    fn new(first: Bytes, io: IO, version: Version) -> Watched<IO> {
+impl<IO> ClientStream<IO> {
+    fn new(first: Bytes, io: IO, version: Version) -> ClientStream<IO> {
         let scanner = (version == Version::Http1).then(Scanner::default);
-        Watched { first, io, scanner, write_limit: WRITE_LIMIT, stalled: None }
+        ClientStream { first, io, scanner, write_timeout: WRITE_TIMEOUT, stalled: None }
     }
 
     /// Limits how long a write may stand still.
@@ -208,14 +208,14 @@ impl<IO> Watched<IO> {
             self.stalled = None;
             return written;
         }
-        let limit = self.write_limit;
+        let limit = self.write_timeout;
         let timer = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep(limit)));
         ready!(timer.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client takes nothing")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "timed out writing to the client")))
     }
 }
 
-impl<IO: AsyncRead + Unpin> AsyncRead for Watched<IO> {
+impl<IO: AsyncRead + Unpin> AsyncRead for ClientStream<IO> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = &mut *self;
         let before = buffer.filled().len();
@@ -234,7 +234,7 @@ impl<IO: AsyncRead + Unpin> AsyncRead for Watched<IO> {
     }
 }
 
-impl<IO: AsyncWrite + Unpin> AsyncWrite for Watched<IO> {
+impl<IO: AsyncWrite + Unpin> AsyncWrite for ClientStream<IO> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.io).poll_write(cx, bytes);
         self.limit(cx, written)
@@ -272,12 +272,12 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_takes_nothing_is_given_up_and_a_slow_one_is_not() {
         let (near, mut far) = tokio::io::duplex(4);
-        let mut watched = Watched::new(Bytes::new(), near, Version::Http1);
-        watched.write_limit = Duration::from_millis(200);
+        let mut stream = ClientStream::new(Bytes::new(), near, Version::Http1);
+        stream.write_timeout = Duration::from_millis(200);
         let writing = tokio::spawn(async move {
-            watched.write_all(b"12345678").await?;
+            stream.write_all(b"12345678").await?;
             // Half of it was taken; nobody takes the rest.
-            watched.write_all(b"more").await
+            stream.write_all(b"more").await
         });
         let mut half = [0; 4];
         far.read_exact(&mut half).await.unwrap();
@@ -296,7 +296,7 @@ mod tests {
             // One byte at a time.
             let (mut near, mut far) = tokio::io::duplex(1);
             let writing = tokio::spawn(async move { near.write_all(bytes).await });
-            let (first, version) = read_first(&mut far).await.unwrap();
+            let (first, version) = detect_version(&mut far).await.unwrap();
             assert_eq!((version, bytes.starts_with(&first)), (wanted, true));
             writing.abort();
         }

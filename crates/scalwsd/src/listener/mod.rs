@@ -21,8 +21,8 @@ use tokio::task::JoinHandle;
 
 use crate::handler::Proxy;
 use crate::resource::{Fault, Faults};
-use crate::snapshot::{Snapshot, Speaks};
-use connection::Arrival;
+use crate::snapshot::{Protocol, Snapshot};
+use connection::Accepted;
 
 /// Where sockets come from.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl Listeners {
                     self.running.insert(*name, running);
                 }
                 Err(error) => {
-                    tracing::warn!(listener = %name, %error, repeats = true, "the listener cannot be opened; it is tried again");
+                    tracing::warn!(listener = %name, %error, repeats = true, "failed to open the listener; retrying");
                     // Whatever keeps a port from being opened, no object is to blame.
                     self.faults.insert(*name, Fault { code: codes::PORT_TAKEN, message: error.message });
                 }
@@ -90,12 +90,12 @@ impl Listeners {
             Transport::Tcp => process::sockets::Transport::Tcp,
             Transport::Udp => process::sockets::Transport::Udp,
         };
-        let of_system = |error: io::Error| KeeperError::from_bind(transport, name.port, &error);
+        let bind_error = |error: io::Error| KeeperError::from_bind(transport, name.port, &error);
         let socket = match &mut self.sockets {
             Sockets::Keeper(keeper) => keeper.listen(transport, name.port).await?,
-            Sockets::Own => process::sockets::bind(transport, name.port).map_err(of_system)?,
+            Sockets::Own => process::sockets::bind(transport, name.port).map_err(bind_error)?,
         };
-        let listener = TcpListener::from_std(StdListener::from(socket)).map_err(of_system)?;
+        let listener = TcpListener::from_std(StdListener::from(socket)).map_err(bind_error)?;
         let (stop, stopping) = watch::channel(false);
         let accepting = tokio::spawn(accept(Arc::clone(&self.proxy), name, listener, stopping));
         Ok(Running { stop, accepting })
@@ -106,13 +106,13 @@ impl Listeners {
         running.stop.send_replace(true);
         // It ends at once: it waits for nothing but this and new connections.
         if let Err(error) = running.accepting.await {
-            tracing::error!(listener = %name, %error, "the accept loop had failed");
+            tracing::error!(listener = %name, %error, "accept loop failed");
         }
-        tracing::info!(listener = %name, "closed");
+        tracing::info!(listener = %name, "listener closed");
         if let Sockets::Keeper(keeper) = &mut self.sockets {
             let transport = process::sockets::Transport::Tcp;
             if let Err(error) = keeper.release(transport, name.port).await {
-                tracing::warn!(listener = %name, %error, "the keeper could not be told that the port is free");
+                tracing::warn!(listener = %name, %error, "failed to release the port to the socket keeper");
             }
         }
     }
@@ -139,16 +139,16 @@ impl Listeners {
 
 async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, stop: watch::Receiver<bool>) {
     let mut stopping = stop.clone();
-    let mut pause = PAUSE_MIN;
+    let mut backoff = BACKOFF_MIN;
     loop {
-        let accepted = tokio::select! {
+        let result = tokio::select! {
             biased;
             () = connection::stopped(&mut stopping) => return,
-            accepted = listener.accept() => accepted,
+            result = listener.accept() => result,
         };
-        match accepted {
+        match result {
             Ok((stream, client)) => {
-                pause = PAUSE_MIN;
+                backoff = BACKOFF_MIN;
                 if stream.set_nodelay(true).is_err() {
                     // The client is gone already.
                     continue;
@@ -156,55 +156,62 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                 let Some(accepted_by) = proxy.snapshot.load().listeners.get(&name).cloned() else { continue };
                 proxy.metrics().connections.inc();
                 let (open, stop) = (proxy.connections.track(), stop.clone());
-                let arrival =
-                    Arrival { client, listener: name, accepted_by, announced_port: None, verdict: None, open, stop };
-                if arrival.accepted_by.options.proxy_protocol.contains(client.ip()) {
-                    tokio::spawn(serve_announced(Arc::clone(&proxy), stream, arrival));
+                let accepted = Accepted {
+                    client,
+                    listener: name,
+                    accepted_by,
+                    proxy_protocol_port: None,
+                    client_auth: None,
+                    open,
+                    stop,
+                };
+                if accepted.accepted_by.options.proxy_protocol.contains(client.ip()) {
+                    tokio::spawn(serve_proxy_protocol(Arc::clone(&proxy), stream, accepted));
                 } else {
-                    serve(Arc::clone(&proxy), stream, arrival);
+                    serve(Arc::clone(&proxy), stream, accepted);
                 }
             }
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
                 // Descriptors or memory ran out: what is open goes on, and others wait in the queue.
-                tracing::warn!(listener = %name, %error, repeats = true, "connections cannot be accepted now");
+                tracing::warn!(listener = %name, %error, repeats = true, "failed to accept connections; backing off");
                 proxy.metrics().accept_pauses.inc();
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                tokio::time::sleep(backoff).await;
+                backoff = (backoff * 2).min(BACKOFF_MAX);
             }
         }
     }
 }
 
-fn serve(proxy: Arc<Proxy>, stream: TcpStream, arrival: Arrival) {
-    match arrival.accepted_by.speaks {
-        Speaks::Http => tokio::spawn(connection::serve_plain(proxy, stream, arrival)),
-        Speaks::Tls(..) => tokio::spawn(handshake::serve(proxy, stream, arrival)),
+fn serve(proxy: Arc<Proxy>, stream: TcpStream, accepted: Accepted) {
+    match accepted.accepted_by.protocol {
+        Protocol::Http => tokio::spawn(connection::serve_plain(proxy, stream, accepted)),
+        Protocol::Tls(..) => tokio::spawn(handshake::serve(proxy, stream, accepted)),
     };
 }
 
 /// Serves a connection that must begin with a header of the PROXY protocol.
-async fn serve_announced(proxy: Arc<Proxy>, mut stream: TcpStream, mut arrival: Arrival) {
-    let announced = tokio::select! {
-        announced = proxy_protocol::read(&mut stream) => announced,
-        () = connection::stopped(&mut arrival.stop) => return,
+async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: TcpStream, mut accepted: Accepted) {
+    let header = tokio::select! {
+        header = proxy_protocol::read(&mut stream) => header,
+        () = connection::stopped(&mut accepted.stop) => return,
     };
-    match announced {
-        Ok(Some(proxy_protocol::Announced { client, port })) => {
-            serve(proxy, stream, Arrival { client, announced_port: Some(port), ..arrival })
+    match header {
+        Ok(Some(proxy_protocol::ProxyHeader { client, port })) => {
+            serve(proxy, stream, Accepted { client, proxy_protocol_port: Some(port), ..accepted })
         }
-        Ok(None) => serve(proxy, stream, arrival),
+        Ok(None) => serve(proxy, stream, accepted),
         // Health checks connect and leave.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof || is_connection_error(&error) => {}
         Err(error) => {
-            let listener = arrival.listener;
-            tracing::warn!(%listener, %error, repeats = true, "a peer's header of the PROXY protocol cannot be read");
+            let listener = accepted.listener;
+            tracing::warn!(%listener, %error, repeats = true, "failed to read the PROXY protocol header");
         }
     }
 }
 
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const BACKOFF_MIN: Duration = Duration::from_millis(10);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// Errors that concern the one connection which would have been accepted (accept(2)).
 fn is_connection_error(error: &io::Error) -> bool {

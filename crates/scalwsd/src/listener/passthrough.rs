@@ -6,7 +6,7 @@ use http::StatusCode;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use super::connection::Arrival;
+use super::connection::Accepted;
 use crate::handler::Proxy;
 use crate::protocol::pipe::pipe;
 use crate::snapshot::Passthrough;
@@ -18,7 +18,7 @@ const CONNECT_MS: u64 = 5_000;
 const IDLE_MS: u64 = 3_600_000;
 
 /// A connection whose ClientHello was read.
-pub(super) struct Begun {
+pub(super) struct PeekedStream {
     pub(super) stream: TcpStream,
     /// The name in it.
     pub(super) name: String,
@@ -28,42 +28,42 @@ pub(super) struct Begun {
 
 impl Passthrough {
     /// Serves a connection to its end and logs it. A drain waits for it: there is no way to ask for an orderly end.
-    pub(super) async fn serve(&self, proxy: &Proxy, mut begun: Begun, arrival: Arrival) {
-        let (started, name) = (Instant::now(), std::mem::take(&mut begun.name));
+    pub(super) async fn serve(&self, proxy: &Proxy, mut peeked: PeekedStream, accepted: Accepted) {
+        let (started, name) = (Instant::now(), std::mem::take(&mut peeked.name));
         let mut line = Line {
             time: Time(SystemTime::now()),
-            client: Some(arrival.client.into()),
-            port: arrival.listener.port,
+            client: Some(accepted.client.into()),
+            port: accepted.listener.port,
             protocol: "TLS",
             tls: true,
             host: &name,
             complete: true,
             ..Line::default()
         };
-        let (status, why) = if self.policies.iter().all(|policy| policy.admits_address(arrival.client.ip())) {
-            self.splice(proxy, begun, &mut line).await
+        let (status, why) = if self.policies.iter().all(|policy| policy.admits_address(accepted.client.ip())) {
+            self.splice(proxy, peeked, &mut line).await
         } else {
-            (StatusCode::FORBIDDEN, Some("the client's address is not let in".to_owned()))
+            (StatusCode::FORBIDDEN, Some("the client address is not allowed".to_owned()))
         };
         let duration_ms = milliseconds(started.elapsed());
         let line = Line { status: status.as_u16(), why: why.as_deref(), duration_ms, ..line };
-        proxy.telemetry.access_log.log(&line, arrival.accepted_by.options.access_log);
+        proxy.telemetry.access_log.log(&line, accepted.accepted_by.options.access_log);
     }
 
     /// Gives the status that a request would have had, and what went wrong.
-    async fn splice(&self, proxy: &Proxy, begun: Begun, line: &mut Line<'_>) -> (StatusCode, Option<String>) {
+    async fn splice(&self, proxy: &Proxy, peeked: PeekedStream, line: &mut Line<'_>) -> (StatusCode, Option<String>) {
         let (member, load) = match self.pool.stream(CONNECT_MS).await {
             Ok(connected) => connected,
             Err(error) => return (error.status(), Some(error.to_string())),
         };
         line.member = Some(load.member().address.to_string());
-        let Begun { mut stream, taken, .. } = begun;
+        let PeekedStream { mut stream, taken, .. } = peeked;
         let (rest, to_client) = stream.split();
         let client = tokio::io::join(taken.as_slice().chain(rest), to_client);
         proxy.metrics().tunnels_active.inc();
-        let piped = pipe(client, member, IDLE_MS).await;
+        let outcome = pipe(client, member, IDLE_MS).await;
         proxy.metrics().tunnels_active.dec();
-        (line.bytes, line.request_bytes) = (piped.sent, piped.received);
-        (StatusCode::OK, piped.why)
+        (line.bytes, line.request_bytes) = (outcome.sent, outcome.received);
+        (StatusCode::OK, outcome.why)
     }
 }

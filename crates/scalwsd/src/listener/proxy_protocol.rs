@@ -9,7 +9,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
 /// How long a header may take.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The most bytes of a header of version 1 (section 2.1 of the protocol).
 const TEXT_BYTES_MAX: usize = 107;
 /// The most bytes of addresses and extensions in a header of version 2.
@@ -17,7 +17,7 @@ const BINARY_BYTES_MAX: u16 = 4096;
 
 /// The connection that the client made.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Announced {
+pub(super) struct ProxyHeader {
     /// Its source.
     pub client: SocketAddr,
     /// The port that it was made to.
@@ -28,7 +28,7 @@ pub(super) struct Announced {
 ///
 /// # Errors
 /// When anything else comes, or it takes too long.
-pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Option<Announced>> {
+pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Option<ProxyHeader>> {
     let reading = async {
         // Shorter than any header; in version 2 the length follows.
         let mut header = vec![0; 14];
@@ -38,25 +38,25 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Option<Announced>
         } else if header.starts_with(v1::PROTOCOL_PREFIX.as_bytes()) {
             read_text(stream, header).await
         } else {
-            Err(io::Error::other("something else came"))
+            Err(io::Error::other("missing PROXY signature"))
         }
     };
-    tokio::time::timeout(LIMIT, reading).await?
+    tokio::time::timeout(TIMEOUT, reading).await?
 }
 
-async fn read_text(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Option<Announced>> {
+async fn read_text(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Option<ProxyHeader>> {
     while !header.ends_with(b"\n") {
         if header.len() >= TEXT_BYTES_MAX {
-            return Err(io::Error::other("it is too long"));
+            return Err(io::Error::other("header too long"));
         }
         let mut ahead = [0; TEXT_BYTES_MAX];
-        let there = stream.peek(&mut ahead).await?;
+        let available = stream.peek(&mut ahead).await?;
         // At least one, so that the end of the stream is noticed.
-        let wanted = ahead.iter().position(|byte| *byte == b'\n').map_or(there.max(1), |at| at + 1);
+        let wanted = ahead.iter().position(|byte| *byte == b'\n').map_or(available.max(1), |at| at + 1);
         read_more(stream, &mut header, wanted).await?;
     }
     if !header.is_ascii() || !header.ends_with(b"\r\n") {
-        return Err(io::Error::other("it is no line of ASCII"));
+        return Err(io::Error::other("the header is not an ASCII line ending in CRLF"));
     }
     Ok(match v1::Header::try_from(header.as_slice()).map_err(io::Error::other)?.addresses {
         v1::Addresses::Tcp4(addresses) => Some(addresses.into()),
@@ -65,10 +65,10 @@ async fn read_text(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Op
     })
 }
 
-async fn read_binary(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Option<Announced>> {
+async fn read_binary(stream: &mut TcpStream, mut header: Vec<u8>) -> io::Result<Option<ProxyHeader>> {
     let length = stream.read_u16().await?;
     if length > BINARY_BYTES_MAX {
-        return Err(io::Error::other("it is too long"));
+        return Err(io::Error::other("header too long"));
     }
     header.extend(length.to_be_bytes());
     read_more(stream, &mut header, length.into()).await?;
@@ -86,14 +86,20 @@ async fn read_more(stream: &mut TcpStream, header: &mut Vec<u8>, bytes: usize) -
     stream.read_exact(&mut header[before..]).await.map(drop)
 }
 
-impl From<v1::IPv4> for Announced {
-    fn from(addresses: v1::IPv4) -> Announced {
-        Announced { client: (addresses.source_address, addresses.source_port).into(), port: addresses.destination_port }
+impl From<v1::IPv4> for ProxyHeader {
+    fn from(addresses: v1::IPv4) -> ProxyHeader {
+        ProxyHeader {
+            client: (addresses.source_address, addresses.source_port).into(),
+            port: addresses.destination_port,
+        }
     }
 }
 
-impl From<v1::IPv6> for Announced {
-    fn from(addresses: v1::IPv6) -> Announced {
-        Announced { client: (addresses.source_address, addresses.source_port).into(), port: addresses.destination_port }
+impl From<v1::IPv6> for ProxyHeader {
+    fn from(addresses: v1::IPv6) -> ProxyHeader {
+        ProxyHeader {
+            client: (addresses.source_address, addresses.source_port).into(),
+            port: addresses.destination_port,
+        }
     }
 }

@@ -8,8 +8,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use router::RequestInfo;
 
 use super::cors::Cors;
-use super::external::Heard;
-use super::{Applicant, Denial, Policy, Reason, Slot};
+use super::external::AuthOutput;
+use super::{AdmissionRequest, Denial, Policy, Reason, Slot};
 use crate::clock;
 use crate::protocol::headers::{self, X_REQUEST_ID};
 
@@ -28,7 +28,7 @@ pub struct Admission<'a> {
     policies: &'a [Arc<Policy>],
     /// The first policy with CORS speaks for all, with the origin that it allows.
     cors: Option<(&'a Cors, Option<HeaderValue>)>,
-    heard: Heard,
+    auth_output: AuthOutput,
 }
 
 impl<'a> Admission<'a> {
@@ -36,7 +36,7 @@ impl<'a> Admission<'a> {
     pub fn new(policies: &'a [Arc<Policy>], headers: &HeaderMap) -> Admission<'a> {
         let cors = policies.iter().find_map(|policy| policy.cors.as_deref());
         let cors = cors.map(|cors| (cors, router::cors::allowed_origin(&cors.origins, headers)));
-        Admission { policies, cors, heard: Heard::default() }
+        Admission { policies, cors, auth_output: AuthOutput::default() }
     }
 
     /// Takes each step for all policies before the next, the cheap ones first. What comes into `slots` is to be kept until the answer
@@ -44,8 +44,8 @@ impl<'a> Admission<'a> {
     ///
     /// # Errors
     /// When the request is not let in.
-    pub async fn decide(&mut self, applicant: &Applicant<'_>, slots: &mut Vec<Slot>) -> Result<Admitted, Denial> {
-        let RequestInfo { client, method, headers, .. } = applicant.facts;
+    pub async fn decide(&mut self, incoming: &AdmissionRequest<'_>, slots: &mut Vec<Slot>) -> Result<Admitted, Denial> {
+        let RequestInfo { client, method, headers, .. } = incoming.info;
         if self.policies.iter().any(|policy| policy.deny.contains(client)) {
             return Err(forbidden("the address is on the deny list"));
         }
@@ -57,15 +57,15 @@ impl<'a> Admission<'a> {
             return Ok(Admitted::Preflight);
         }
         for policy in self.policies {
-            self.satisfy(policy, applicant).await?;
+            self.satisfy(policy, incoming).await?;
         }
         Ok(Admitted::Request)
     }
 
     /// Asks the access controls of a policy until the outcome is certain.
-    async fn satisfy(&mut self, policy: &Policy, applicant: &Applicant<'_>) -> Result<(), Denial> {
+    async fn satisfy(&mut self, policy: &Policy, incoming: &AdmissionRequest<'_>) -> Result<(), Denial> {
         let mut denied = None;
-        let mut certain = |vote: Result<(), Denial>| match (policy.satisfy, vote) {
+        let mut conclude = |vote: Result<(), Denial>| match (policy.satisfy, vote) {
             (Satisfy::All, Ok(())) => None,
             (Satisfy::Any, Err(denial)) => {
                 denied = Some(denial.after(denied.take()));
@@ -74,19 +74,19 @@ impl<'a> Admission<'a> {
             (_, outcome) => Some(outcome),
         };
         if let Some(allow) = &policy.allow {
-            let listed = allow.contains(applicant.facts.client).then_some(());
-            if let Some(outcome) = certain(listed.ok_or_else(|| forbidden("the address is not on the allow list"))) {
+            let listed = allow.contains(incoming.info.client).then_some(());
+            if let Some(outcome) = conclude(listed.ok_or_else(|| forbidden("the address is not on the allow list"))) {
                 return outcome;
             }
         }
         if let Some(basic) = &policy.basic
-            && let Some(outcome) = certain(basic.check(applicant.facts.headers).await)
+            && let Some(outcome) = conclude(basic.check(incoming.info.headers).await)
         {
             return outcome;
         }
         // Boxed, or every request would carry the room for a second one.
         if let Some(external) = &policy.external
-            && let Some(outcome) = certain(Box::pin(external.check(applicant, &mut self.heard)).await)
+            && let Some(outcome) = conclude(Box::pin(external.check(incoming, &mut self.auth_output)).await)
         {
             return outcome;
         }
@@ -98,7 +98,7 @@ impl<'a> Admission<'a> {
         if self.policies.iter().any(|policy| policy.basic.is_some()) {
             headers.remove(AUTHORIZATION);
         }
-        self.reserved().for_each(|name| headers::remove_every_spelling(headers, name));
+        self.reserved().for_each(|name| headers::remove_all_spellings(headers, name));
         if let Some(id) = self.request_id() {
             headers.insert(X_REQUEST_ID, id);
         }
@@ -111,15 +111,15 @@ impl<'a> Admission<'a> {
 
     /// The id under which authentication services saw the request, if any was asked.
     pub fn request_id(&self) -> Option<HeaderValue> {
-        self.heard.id.clone()
+        self.auth_output.id.clone()
     }
 
     /// Puts what authentication services say of the client into a request that is otherwise ready, so that nothing takes it away.
     pub fn set_identity(&self, headers: &mut HeaderMap) {
-        for (name, _) in &self.heard.identity {
+        for (name, _) in &self.auth_output.identity {
             headers.remove(name);
         }
-        for (name, value) in &self.heard.identity {
+        for (name, value) in &self.auth_output.identity {
             headers.append(name, value.clone());
         }
     }
@@ -129,7 +129,7 @@ impl<'a> Admission<'a> {
         if let Some((cors, allowed)) = self.cors {
             cors.decorate(allowed, response.headers_mut());
         }
-        for (cookie, always) in self.heard.cookies {
+        for (cookie, always) in self.auth_output.cookies {
             if always || response.status() < StatusCode::BAD_REQUEST {
                 response.headers_mut().append(SET_COOKIE, cookie);
             }

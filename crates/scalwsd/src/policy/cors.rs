@@ -28,7 +28,7 @@ impl Cors {
             (ACCESS_CONTROL_MAX_AGE, Some(&max_age)),
         ];
         let given = all.into_iter().filter_map(|(name, text)| Some(HeaderValue::from_str(text?).map(|v| (name, v))));
-        let granted = given.collect::<Result<_, _>>().map_err(|_| Fault::invalid("cors: a value cannot be sent"))?;
+        let granted = given.collect::<Result<_, _>>().map_err(|_| Fault::invalid("cors: invalid header value"))?;
         Ok(Cors { origins: cors.origins.as_slice().into(), granted })
     }
 

@@ -12,15 +12,15 @@ use http::header::{
 use http::{Method, Request, StatusCode};
 use router::RequestInfo;
 
-use super::{Applicant, Denial, Reason};
+use super::{AdmissionRequest, Denial, Reason};
 use crate::protocol::headers::{self, X_FORWARDED_PROTO, X_REQUEST_ID};
 use crate::resource::Fault;
 use crate::upstream::{Pool, Pools};
 
 /// How long the service may take, with all tries.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// What services read the request from when other proxies ask them. Even a trusted peer may have these from the client.
-const OF_OTHER_PROXIES: [&str; 3] = ["x-forwarded-method", "x-forwarded-uri", "x-forwarded-url"];
+const FORWARD_AUTH_HEADERS: [&str; 3] = ["x-forwarded-method", "x-forwarded-uri", "x-forwarded-url"];
 
 /// [`ExternalAuth`], built.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ enum Service {
 
 /// What stays of asking services about a request.
 #[derive(Debug, Default)]
-pub(super) struct Heard {
+pub(super) struct AuthOutput {
     /// The id of the request, which the backend and the log get too.
     pub(super) id: Option<HeaderValue>,
     /// Headers for the backend.
@@ -57,10 +57,12 @@ pub(super) struct Heard {
 impl External {
     pub(super) fn build(auth: &ExternalAuth, pools: &Pools) -> Result<External, Fault> {
         let name = |text: &str| {
-            HeaderName::try_from(text).map_err(|_| Fault::invalid(format!("external: {text:?} is no header name")))
+            HeaderName::try_from(text)
+                .map_err(|_| Fault::invalid(format!("external: {text:?} is not a valid header name")))
         };
         let given = auth.request_headers.iter().map(|(name, value)| (name.as_str(), value.clone()));
-        let request_headers = own_headers(auth).into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
+        let request_headers =
+            default_headers(auth).into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
         Ok(External {
             service: auth
                 .pool
@@ -80,71 +82,75 @@ impl External {
     }
 
     /// Asks the service.
-    pub(super) async fn check(&self, applicant: &Applicant<'_>, heard: &mut Heard) -> Result<(), Denial> {
-        let (pool, request) = self.subrequest(applicant, &mut heard.id)?;
-        let (answer, body) = pool.send(request, ANSWER_LIMIT).await.map_err(failed)?.into_parts();
+    pub(super) async fn check(
+        &self,
+        incoming: &AdmissionRequest<'_>,
+        auth_output: &mut AuthOutput,
+    ) -> Result<(), Denial> {
+        let (pool, request) = self.subrequest(incoming, &mut auth_output.id)?;
+        let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
         body.discard();
-        let cookies = answer.headers.get_all(SET_COOKIE).iter();
-        heard.cookies.extend(cookies.map(|cookie| (cookie.clone(), self.always_set_cookie)));
-        if !answer.status.is_success() {
-            return Err(self.denial(answer.status, &answer.headers, &applicant.facts));
+        let cookies = response.headers.get_all(SET_COOKIE).iter();
+        auth_output.cookies.extend(cookies.map(|cookie| (cookie.clone(), self.always_set_cookie)));
+        if !response.status.is_success() {
+            return Err(self.denial(response.status, &response.headers, &incoming.info));
         }
         for name in &self.response_headers {
-            let values = answer.headers.get_all(name).iter().filter(|value| !value.is_empty());
-            heard.identity.extend(values.map(|value| (name.clone(), value.clone())));
+            let values = response.headers.get_all(name).iter().filter(|value| !value.is_empty());
+            auth_output.identity.extend(values.map(|value| (name.clone(), value.clone())));
         }
         Ok(())
     }
 
-    fn denial(&self, status: StatusCode, headers: &HeaderMap, facts: &RequestInfo<'_>) -> Denial {
-        let no = |ours| Denial::new(Reason::External, ours, format!("the authentication service answered {status}"));
+    fn denial(&self, status: StatusCode, headers: &HeaderMap, info: &RequestInfo<'_>) -> Denial {
+        let deny = |ours| Denial::new(Reason::External, ours, format!("the authentication service returned {status}"));
         match (status, &self.signin) {
-            (StatusCode::UNAUTHORIZED, Some(signin)) => HeaderValue::try_from(facts.url(signin))
-                .map_or_else(failed, |location| no(StatusCode::FOUND).with(LOCATION, [&location])),
-            (StatusCode::UNAUTHORIZED, None) => no(status).with(WWW_AUTHENTICATE, headers.get_all(WWW_AUTHENTICATE)),
-            (StatusCode::FORBIDDEN, _) => no(status),
-            _ => failed(format_args!("the service answered {status}")),
+            (StatusCode::UNAUTHORIZED, Some(signin)) => HeaderValue::try_from(info.url(signin))
+                .map_or_else(failed, |location| deny(StatusCode::FOUND).with(LOCATION, [&location])),
+            (StatusCode::UNAUTHORIZED, None) => deny(status).with(WWW_AUTHENTICATE, headers.get_all(WWW_AUTHENTICATE)),
+            (StatusCode::FORBIDDEN, _) => deny(status),
+            _ => failed(format_args!("the service returned {status}")),
         }
     }
 
     fn subrequest<'a>(
         &'a self,
-        applicant: &Applicant<'a>,
+        incoming: &AdmissionRequest<'a>,
         id: &mut Option<HeaderValue>,
     ) -> Result<(&'a Pool, Request<Bytes>), Denial> {
-        let believed = believed_headers(applicant, id);
+        let sanitized = sanitized_headers(incoming, id);
         // The service judges what the backend would get: `/public/../admin` is `/admin` to both.
-        let resolved = router::upstream_target(None, None, &applicant.facts, 0).map_err(failed)?;
-        let facts = RequestInfo {
-            target: resolved.as_deref().unwrap_or(applicant.facts.target),
-            headers: &believed,
-            ..applicant.facts
+        let resolved = router::upstream_target(None, None, &incoming.info, 0).map_err(failed)?;
+        let info = RequestInfo {
+            target: resolved.as_deref().unwrap_or(incoming.info.target),
+            headers: &sanitized,
+            ..incoming.info
         };
-        let target = facts.target(&self.target);
+        let target = info.target(&self.target);
         let path = router::normalize(target.split('?').next().unwrap_or_default()).map_err(failed)?;
-        let asking =
-            RequestInfo { method: self.method.as_str(), target: &target, path: &path, captures: None, ..facts };
-        if router::upstream_target(None, None, &asking, 0) != Ok(None) {
-            return Err(failed("the request leads out of the service's path"));
+        let subrequest =
+            RequestInfo { method: self.method.as_str(), target: &target, path: &path, captures: None, ..info };
+        if router::upstream_target(None, None, &subrequest, 0) != Ok(None) {
+            return Err(failed("the subrequest path contains dot segments"));
         }
         let mut request = Request::builder().method(&self.method).uri(&target).body(Bytes::new()).map_err(failed)?;
-        *request.headers_mut() = self.headers(&facts)?;
+        *request.headers_mut() = self.headers(&info)?;
         let pool = match &self.service {
             Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
-            Service::OwnHost => applicant.host.route_subrequest(&asking, &mut request).map_err(failed)?,
+            Service::OwnHost => incoming.host.route_subrequest(&subrequest, &mut request).map_err(failed)?,
         };
         Ok((pool, request))
     }
 
-    fn headers(&self, facts: &RequestInfo<'_>) -> Result<HeaderMap, Denial> {
-        let mut headers = facts.headers.clone();
+    fn headers(&self, info: &RequestInfo<'_>) -> Result<HeaderMap, Denial> {
+        let mut headers = info.headers.clone();
         // There is no body. The scheme is in X-Original-URL; ingress-nginx sends no X-Forwarded-Proto here.
         for name in &[CONTENT_LENGTH, TRAILER, X_FORWARDED_PROTO] {
             headers.remove(name);
         }
         for (name, value) in &self.request_headers {
-            headers::remove_every_spelling(&mut headers, name);
-            let value = HeaderValue::try_from(facts.text(value)).map_err(failed)?;
+            headers::remove_all_spellings(&mut headers, name);
+            let value = HeaderValue::try_from(info.text(value)).map_err(failed)?;
             if !value.is_empty() {
                 headers.insert(name, value);
             }
@@ -154,7 +160,7 @@ impl External {
 }
 
 /// What services that were set up for ingress-nginx expect to be told.
-fn own_headers(auth: &ExternalAuth) -> [(&str, Template); 7] {
+fn default_headers(auth: &ExternalAuth) -> [(&str, Template); 7] {
     let mut url = Template::own_origin();
     url.push(Piece::Target);
     [
@@ -170,17 +176,17 @@ fn own_headers(auth: &ExternalAuth) -> [(&str, Template); 7] {
 }
 
 /// The client's headers as a backend would get them, without any that a service could take for a description of the request.
-fn believed_headers(applicant: &Applicant<'_>, id: &mut Option<HeaderValue>) -> HeaderMap {
-    let mut headers = applicant.facts.headers.clone();
+fn sanitized_headers(incoming: &AdmissionRequest<'_>, id: &mut Option<HeaderValue>) -> HeaderMap {
+    let mut headers = incoming.info.headers.clone();
     headers::remove_where(&mut headers, |name| {
         let original = name.get(..10).is_some_and(|front| ["x-original", "x_original"].contains(&front));
-        original || OF_OTHER_PROXIES.contains(&name)
+        original || FORWARD_AUTH_HEADERS.contains(&name)
     });
     if let Some(id) = id.take() {
         headers.insert(X_REQUEST_ID, id);
     }
-    *id = Some(headers::prepare_request(&mut headers, applicant.origin, false));
-    applicant.origin.pass_certificate(&mut headers);
+    *id = Some(headers::prepare_request(&mut headers, incoming.origin, false));
+    incoming.origin.pass_certificate(&mut headers);
     headers
 }
 

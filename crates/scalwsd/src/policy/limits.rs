@@ -35,7 +35,7 @@ struct Shard {
     /// When the client has its whole burst again, in nanoseconds. A time that has passed says as much as none.
     due: HashMap<Key, u64>,
     /// Requests under way; never 0, so there are no more entries than requests.
-    under_way: HashMap<Key, u32>,
+    in_flight: HashMap<Key, u32>,
 }
 
 /// [`config::Limits`], built.
@@ -80,7 +80,7 @@ impl Counters {
 impl Shard {
     /// Frees a quarter at least. What has run out goes first; then the rates with the most clients lose those that owe the least.
     /// So a flood of addresses frees neither the clients of another policy nor the heavy ones of its own.
-    fn make_room(&mut self, now_ns: u64) {
+    fn evict(&mut self, now_ns: u64) {
         let mut owing: Vec<(Key, u64)> = self.due.drain().filter(|(_, due)| *due > now_ns).collect();
         owing.sort_unstable_by_key(|((rate, _), due)| (*rate, Reverse(*due)));
         let by_rate = owing.chunk_by(|((one, _), _), ((other, _), _)| one == other);
@@ -108,7 +108,7 @@ impl Limits {
             concurrent: limits.concurrent,
             exempt: Networks::new(&limits.exempt),
             status: StatusCode::from_u16(limits.status)
-                .map_err(|_| Fault::invalid("limits.status: it is no status"))?,
+                .map_err(|_| Fault::invalid("limits.status: invalid status code"))?,
             counters: Arc::clone(counters),
         })
     }
@@ -120,15 +120,15 @@ impl Limits {
         }
         let key = (self.id, client);
         let mut shard = self.counters.shard(key);
-        if self.concurrent.is_some_and(|most| shard.under_way.get(&key).copied().unwrap_or(0) >= most) {
-            return Err(Denial::new(Reason::Concurrent, self.status, "the address has too many requests under way"));
+        if self.concurrent.is_some_and(|most| shard.in_flight.get(&key).copied().unwrap_or(0) >= most) {
+            return Err(Denial::new(Reason::Concurrent, self.status, "concurrent request limit exceeded"));
         }
         let owed = |rate: &Rate| shard.due.get(&(rate.id, client)).map_or(0, |due| due.saturating_sub(now_ns));
         if self.rates.iter().any(|rate| owed(rate) > rate.tolerance_ns) {
-            return Err(Denial::new(Reason::Rate, self.status, "the address is above its rate"));
+            return Err(Denial::new(Reason::Rate, self.status, "rate limit exceeded"));
         }
         if shard.due.len() + self.rates.len() > SHARD_MAX {
-            shard.make_room(now_ns);
+            shard.evict(now_ns);
         }
         for rate in &self.rates {
             let due = shard.due.entry((rate.id, client)).or_default();
@@ -137,14 +137,14 @@ impl Limits {
         if self.concurrent.is_none() {
             return Ok(None);
         }
-        *shard.under_way.entry(key).or_default() += 1;
+        *shard.in_flight.entry(key).or_default() += 1;
         Ok(Some(Slot { counters: Arc::clone(&self.counters), key }))
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        if let Entry::Occupied(mut count) = self.counters.shard(self.key).under_way.entry(self.key) {
+        if let Entry::Occupied(mut count) = self.counters.shard(self.key).in_flight.entry(self.key) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();

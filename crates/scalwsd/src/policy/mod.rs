@@ -42,8 +42,10 @@ pub struct Policy {
 impl Policy {
     /// Whether a connection of which only the address is known may pass. A policy that asks for credentials lets none in.
     pub fn admits_address(&self, client: IpAddr) -> bool {
-        let asks = self.basic.is_some() || self.external.is_some();
-        !asks && !self.deny.contains(client) && self.allow.as_ref().is_none_or(|allow| allow.contains(client))
+        let needs_credentials = self.basic.is_some() || self.external.is_some();
+        !needs_credentials
+            && !self.deny.contains(client)
+            && self.allow.as_ref().is_none_or(|allow| allow.contains(client))
     }
 }
 
@@ -93,9 +95,9 @@ impl Policies {
 }
 
 /// A request that asks to be let in.
-pub struct Applicant<'a> {
+pub struct AdmissionRequest<'a> {
     /// What is believed of it.
-    pub facts: RequestInfo<'a>,
+    pub info: RequestInfo<'a>,
     /// Where it came from.
     pub origin: &'a Origin<'a>,
     /// The routes of its host, one of which may lead to its authentication service.

@@ -10,62 +10,62 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 /// Why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum Violation {
     /// `Content-Length` and `Transfer-Encoding` together.
     TwoLengths,
     /// A `#` in the request line.
     Fragment,
     /// Its head, or the body in front of it, is not spelled as RFC 9112 has it, so that its bounds are not certain.
-    Unclear,
+    AmbiguousFraming,
 }
 
-impl Fault {
+impl Violation {
     /// A sentence for the access log and the answer.
-    pub fn sentence(self) -> &'static str {
+    pub fn message(self) -> &'static str {
         match self {
-            Fault::TwoLengths => "Content-Length and Transfer-Encoding together",
-            Fault::Fragment => "a '#' in the request target",
-            Fault::Unclear => "it is not certain where the request begins and ends",
+            Violation::TwoLengths => "both Content-Length and Transfer-Encoding are present",
+            Violation::Fragment => "the request target contains '#'",
+            Violation::AmbiguousFraming => "ambiguous request framing",
         }
     }
 }
 
 /// What the scanner found, seen from the service: requests are numbered from 0 as they come on the connection.
 #[derive(Clone, Debug, Default)]
-pub struct Findings(Arc<Shared>);
+pub struct Violations(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
     /// Number of the first refused request, plus 1.
     first: AtomicU64,
     kind: AtomicU8,
-    opaque: AtomicBool,
+    upgraded: AtomicBool,
 }
 
-impl Findings {
+impl Violations {
     /// Why the request of this number must be refused. Every one after the first refused one is, too.
-    pub fn fault(&self, number: u64) -> Option<Fault> {
+    pub fn violation(&self, number: u64) -> Option<Violation> {
         let first = self.0.first.load(Ordering::Acquire);
         if first == 0 || number + 1 < first {
             return None;
         }
         Some(match self.0.kind.load(Ordering::Acquire) {
-            1 => Fault::TwoLengths,
-            2 => Fault::Fragment,
-            _ => Fault::Unclear,
+            1 => Violation::TwoLengths,
+            2 => Violation::Fragment,
+            _ => Violation::AmbiguousFraming,
         })
     }
 
     /// The connection speaks something else from here on: stop looking.
     pub fn stop(&self) {
-        self.0.opaque.store(true, Ordering::Release);
+        self.0.upgraded.store(true, Ordering::Release);
     }
 
-    fn record(&self, number: u64, fault: Fault) {
-        let kind = match fault {
-            Fault::TwoLengths => 1,
-            Fault::Fragment => 2,
-            Fault::Unclear => 3,
+    fn record(&self, number: u64, violation: Violation) {
+        let kind = match violation {
+            Violation::TwoLengths => 1,
+            Violation::Fragment => 2,
+            Violation::AmbiguousFraming => 3,
         };
         self.0.kind.store(kind, Ordering::Release);
         self.0.first.store(number + 1, Ordering::Release);
@@ -81,7 +81,7 @@ const CHUNKED: &[u8] = b"chunked";
 /// Follows the bytes of one connection.
 #[derive(Debug, Default)]
 pub struct Scanner {
-    findings: Findings,
+    violations: Violations,
     state: State,
     /// Heads that are over.
     heads: u64,
@@ -132,7 +132,7 @@ enum State {
     /// The end of a chunked body.
     BodyLf,
     /// Nothing is looked at any more.
-    Over,
+    Stopped,
 }
 
 /// Where in a value: white space may stand before and after it (RFC 9112 section 5).
@@ -153,8 +153,8 @@ enum Encoding {
 
 impl Scanner {
     /// What it finds.
-    pub fn findings(&self) -> Findings {
-        self.findings.clone()
+    pub fn violations(&self) -> Violations {
+        self.violations.clone()
     }
 
     /// How many heads have ended in what was read.
@@ -164,12 +164,12 @@ impl Scanner {
 
     /// Takes the next bytes that were read.
     pub fn feed(&mut self, mut bytes: &[u8]) {
-        if self.state != State::Over && self.findings.0.opaque.load(Ordering::Acquire) {
-            self.state = State::Over;
+        if self.state != State::Stopped && self.violations.0.upgraded.load(Ordering::Acquire) {
+            self.state = State::Stopped;
         }
         while let Some((byte, rest)) = bytes.split_first() {
             match self.state {
-                State::Over => return,
+                State::Stopped => return,
                 State::Sized(left) | State::ChunkData(left) => {
                     let taken = left.min(bytes.len() as u64);
                     bytes = bytes.get(usize::try_from(taken).unwrap_or(bytes.len())..).unwrap_or_default();
@@ -208,20 +208,20 @@ impl Scanner {
             }
             (State::LineLf, b'\n') => State::LineStart,
             (State::LineStart, b'\r') => State::HeadLf,
-            (State::LineStart | State::HeadLf, b'\n') => self.head_ends(),
+            (State::LineStart | State::HeadLf, b'\n') => self.end_head(),
             (State::LineStart, _) if is_token(byte) => {
                 self.name_length = 0;
-                self.name_goes_on(byte)
+                self.name_byte(byte)
             }
-            (State::Name, b':') => self.name_ends(),
-            (State::Name, _) if is_token(byte) => self.name_goes_on(byte),
-            (State::Length(part), _) => self.length_goes_on(part, byte),
-            (State::Encoding(part, read), _) => self.encoding_goes_on(part, read, byte),
+            (State::Name, b':') => self.end_name(),
+            (State::Name, _) if is_token(byte) => self.name_byte(byte),
+            (State::Length(part), _) => self.length_byte(part, byte),
+            (State::Encoding(part, read), _) => self.encoding_byte(part, read, byte),
             (State::ChunkStart, _) if byte.is_ascii_hexdigit() => {
                 self.number = 0;
-                self.chunk_size_goes_on(byte)
+                self.chunk_size_byte(byte)
             }
-            (State::ChunkSize, _) if byte.is_ascii_hexdigit() => self.chunk_size_goes_on(byte),
+            (State::ChunkSize, _) if byte.is_ascii_hexdigit() => self.chunk_size_byte(byte),
             (State::ChunkSize | State::ChunkSpace, b' ' | b'\t') => State::ChunkSpace,
             (State::ChunkSize | State::ChunkSpace, b';') => State::ChunkExtension,
             (State::ChunkSize | State::ChunkSpace | State::ChunkExtension, b'\r') => State::ChunkLf,
@@ -237,17 +237,17 @@ impl Scanner {
             (State::TrailerStart | State::Trailer, _) if byte != b'\n' => State::Trailer,
             (State::TrailerLf, b'\n') => State::TrailerStart,
             (State::BodyLf, b'\n') => State::Start,
-            _ => self.unclear(),
+            _ => self.ambiguous(),
         }
     }
 
     /// Whatever comes next is refused: the head at hand, or the first one behind the body at hand.
-    fn unclear(&mut self) -> State {
-        self.findings.record(self.heads, Fault::Unclear);
-        State::Over
+    fn ambiguous(&mut self) -> State {
+        self.violations.record(self.heads, Violation::AmbiguousFraming);
+        State::Stopped
     }
 
-    fn name_goes_on(&mut self, byte: u8) -> State {
+    fn name_byte(&mut self, byte: u8) -> State {
         if let Some(kept) = self.name.get_mut(self.name_length) {
             *kept = byte.to_ascii_lowercase();
         }
@@ -255,7 +255,7 @@ impl Scanner {
         State::Name
     }
 
-    fn name_ends(&mut self) -> State {
+    fn end_name(&mut self) -> State {
         match self.name.get(..self.name_length) {
             Some(CONTENT_LENGTH) => State::Length(Part::Before),
             Some(TRANSFER_ENCODING) => State::Encoding(Part::Before, 0),
@@ -263,7 +263,7 @@ impl Scanner {
         }
     }
 
-    fn length_goes_on(&mut self, part: Part, byte: u8) -> State {
+    fn length_byte(&mut self, part: Part, byte: u8) -> State {
         match (part, byte) {
             (Part::Before, b' ' | b'\t') => State::Length(Part::Before),
             (Part::Within | Part::After, b' ' | b'\t') => State::Length(Part::After),
@@ -275,28 +275,28 @@ impl Scanner {
                         self.number = number;
                         State::Length(Part::Within)
                     }
-                    None => self.unclear(),
+                    None => self.ambiguous(),
                 }
             }
             (Part::Within | Part::After, b'\r' | b'\n') => {
                 if self.length.is_some_and(|length| length != self.number) {
-                    return self.unclear();
+                    return self.ambiguous();
                 }
                 self.length = Some(self.number);
-                line_ends(byte)
+                end_line(byte)
             }
-            _ => self.unclear(),
+            _ => self.ambiguous(),
         }
     }
 
-    fn encoding_goes_on(&mut self, part: Part, read: usize, byte: u8) -> State {
+    fn encoding_byte(&mut self, part: Part, read: usize, byte: u8) -> State {
         match (part, byte) {
             (Part::Before, b' ' | b'\t') => State::Encoding(Part::Before, 0),
             (Part::Within | Part::After, b' ' | b'\t') => State::Encoding(Part::After, read),
             (_, b'\r' | b'\n') => {
                 let chunked = read == CHUNKED.len() && self.encoding == Encoding::None;
                 self.encoding = if chunked { Encoding::Chunked } else { Encoding::Other };
-                line_ends(byte)
+                end_line(byte)
             }
             (Part::Before | Part::Within, _) if CHUNKED.get(read) == Some(&byte.to_ascii_lowercase()) => {
                 State::Encoding(Part::Within, read + 1)
@@ -308,42 +308,42 @@ impl Scanner {
         }
     }
 
-    fn head_ends(&mut self) -> State {
+    fn end_head(&mut self) -> State {
         let (length, encoding) = (self.length.take(), std::mem::take(&mut self.encoding));
         let hash = std::mem::take(&mut self.hash);
         let number = self.heads;
         self.heads += 1;
-        let fault = match (length, encoding) {
-            (Some(_), Encoding::Chunked | Encoding::Other) => Some(Fault::TwoLengths),
-            _ => hash.then_some(Fault::Fragment),
+        let violation = match (length, encoding) {
+            (Some(_), Encoding::Chunked | Encoding::Other) => Some(Violation::TwoLengths),
+            _ => hash.then_some(Violation::Fragment),
         };
-        if let Some(fault) = fault {
-            self.findings.record(number, fault);
-            return State::Over;
+        if let Some(violation) = violation {
+            self.violations.record(number, violation);
+            return State::Stopped;
         }
         match (length, encoding) {
             (_, Encoding::Chunked) => State::ChunkStart,
             // hyper or the edge refuses it by a status of its own. Where its body ends is not known.
-            (_, Encoding::Other) => self.unclear(),
+            (_, Encoding::Other) => self.ambiguous(),
             (Some(length @ 1..), Encoding::None) => State::Sized(length),
             (_, Encoding::None) => State::Start,
         }
     }
 
     /// The size in front of a chunk (RFC 9112 section 7.1).
-    fn chunk_size_goes_on(&mut self, byte: u8) -> State {
+    fn chunk_size_byte(&mut self, byte: u8) -> State {
         let digit = char::from(byte).to_digit(16).map(u64::from);
         match digit.and_then(|digit| self.number.checked_mul(16)?.checked_add(digit)) {
             Some(number) => {
                 self.number = number;
                 State::ChunkSize
             }
-            None => self.unclear(),
+            None => self.ambiguous(),
         }
     }
 }
 
-fn line_ends(byte: u8) -> State {
+fn end_line(byte: u8) -> State {
     if byte == b'\r' { State::LineLf } else { State::LineStart }
 }
 
@@ -357,14 +357,14 @@ mod tests {
     use super::*;
 
     /// The first fault in a stream of bytes and its number, the same whatever pieces they come in.
-    fn fault(stream: &str) -> Option<(u64, Fault)> {
+    fn violation(stream: &str) -> Option<(u64, Violation)> {
         let results: Vec<_> = [1, 2, 7, 4096]
             .into_iter()
             .map(|size| {
                 let mut scanner = Scanner::default();
                 stream.as_bytes().chunks(size).for_each(|piece| scanner.feed(piece));
-                let findings = scanner.findings();
-                (0..9).find_map(|n| findings.fault(n).map(|f| (n, f)))
+                let violations = scanner.violations();
+                (0..9).find_map(|n| violations.violation(n).map(|f| (n, f)))
             })
             .collect();
         assert!(results.windows(2).all(|pair| pair[0] == pair[1]), "{results:?}");
@@ -380,7 +380,7 @@ mod tests {
             "POST / HTTP/1.1\r\nContent-Length: 00000000000000000000000000000000000000000000000000000000000000000000\
              00000000000000000000000000000000000000000000000000000000000000000000000000004\r\nTransfer-Encoding: x\r\n\r\n",
         ] {
-            assert_eq!(fault(head), Some((0, Fault::TwoLengths)), "{head:?}");
+            assert_eq!(violation(head), Some((0, Violation::TwoLengths)), "{head:?}");
         }
     }
 
@@ -391,22 +391,22 @@ mod tests {
         let chunked = "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n\
                        5;ext=1\r\nab\r\nc\r\nA\r\n0123456789\r\n0\r\nTrailer: x\r\n\r\n";
         let bad = "POST / HTTP/1.1\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n";
-        assert_eq!(fault(&[good, sized, chunked, good].concat()), None);
-        assert_eq!(fault(&[good, sized, chunked, good, bad].concat()), Some((4, Fault::TwoLengths)));
-        assert_eq!(fault(&["\r\n\r\n", good, bad].concat()), Some((1, Fault::TwoLengths)));
+        assert_eq!(violation(&[good, sized, chunked, good].concat()), None);
+        assert_eq!(violation(&[good, sized, chunked, good, bad].concat()), Some((4, Violation::TwoLengths)));
+        assert_eq!(violation(&["\r\n\r\n", good, bad].concat()), Some((1, Violation::TwoLengths)));
     }
 
     #[test]
     fn text_in_a_body_is_no_head() {
         let inner = "POST / HTTP/1.1\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n";
         let outer = format!("POST / HTTP/1.1\r\nContent-Length: {}\r\n\r\n{inner}GET / HTTP/1.1\r\n\r\n", inner.len());
-        assert_eq!(fault(&outer), None);
+        assert_eq!(violation(&outer), None);
     }
 
     #[test]
     fn a_fragment_in_the_target_is_found_and_a_hash_elsewhere_is_not() {
-        assert_eq!(fault("GET /a#b HTTP/1.1\r\nHost: a\r\n\r\n"), Some((0, Fault::Fragment)));
-        assert_eq!(fault("GET /a HTTP/1.1\r\nHost: a\r\nX: #\r\n\r\n"), None);
+        assert_eq!(violation("GET /a#b HTTP/1.1\r\nHost: a\r\n\r\n"), Some((0, Violation::Fragment)));
+        assert_eq!(violation("GET /a HTTP/1.1\r\nHost: a\r\nX: #\r\n\r\n"), None);
     }
 
     const BAD: &str = "POST / HTTP/1.1\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -441,8 +441,8 @@ mod tests {
             ("a long target", format!("GET /{long} HTTP/1.1\r\n\r\n")),
             ("empty lines in front", format!("{}GET / HTTP/1.1\r\n\r\n", "\r\n\n".repeat(200))),
         ] {
-            assert_eq!(fault(&[&good, &*good].concat()), None, "{what}");
-            assert_eq!(fault(&[&good, BAD].concat()), Some((1, Fault::TwoLengths)), "{what}");
+            assert_eq!(violation(&[&good, &*good].concat()), None, "{what}");
+            assert_eq!(violation(&[&good, BAD].concat()), Some((1, Violation::TwoLengths)), "{what}");
         }
     }
 
@@ -468,9 +468,9 @@ mod tests {
             ("a form feed", "GET / HTTP/1.1\r\nContent-Length: \x0c3\r\n\r\n"),
             ("two lengths that differ", "GET / HTTP/1.1\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\n"),
         ] {
-            assert_eq!(fault(head), Some((0, Fault::Unclear)), "{what}");
+            assert_eq!(violation(head), Some((0, Violation::AmbiguousFraming)), "{what}");
         }
-        assert_eq!(fault("GET / HTTP/1.1\r\nContent-Length: 1\r\ncontent-length: 01\r\n\r\nx"), None);
+        assert_eq!(violation("GET / HTTP/1.1\r\nContent-Length: 1\r\ncontent-length: 01\r\n\r\nx"), None);
     }
 
     #[test]
@@ -479,7 +479,7 @@ mod tests {
             ["gzip", "chunked, chunked", "xchunked", "chunkedx", "chunk", "", "chunked\r\nTransfer-Encoding: chunked"]
         {
             let head = format!("POST / HTTP/1.1\r\nTransfer-Encoding: {coding}\r\n\r\n");
-            assert_eq!(fault(&head), Some((1, Fault::Unclear)), "{coding}");
+            assert_eq!(violation(&head), Some((1, Violation::AmbiguousFraming)), "{coding}");
         }
         for body in [
             "\r\n",
@@ -502,7 +502,7 @@ mod tests {
             "0\n",
         ] {
             let stream = format!("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n{body}");
-            assert_eq!(fault(&stream), Some((1, Fault::Unclear)), "{body:?}");
+            assert_eq!(violation(&stream), Some((1, Violation::AmbiguousFraming)), "{body:?}");
         }
     }
 
@@ -510,8 +510,8 @@ mod tests {
     fn nothing_is_looked_at_after_the_connection_was_handed_over() {
         let mut scanner = Scanner::default();
         scanner.feed(b"GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n");
-        scanner.findings().stop();
+        scanner.violations().stop();
         scanner.feed(b"POST / HTTP/1.1\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n");
-        assert_eq!(scanner.findings().fault(9), None);
+        assert_eq!(scanner.violations().violation(9), None);
     }
 }

@@ -13,5 +13,5 @@ pub(crate) fn final_status(code: u16) -> Result<StatusCode, String> {
     StatusCode::from_u16(code)
         .ok()
         .filter(|s| !s.is_informational())
-        .ok_or_else(|| format!("{code} is no status of an answer"))
+        .ok_or_else(|| format!("{code} is not a valid final status code"))
 }

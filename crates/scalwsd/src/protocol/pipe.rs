@@ -13,7 +13,7 @@ const BUFFER: usize = 16 * 1024;
 
 /// How a pipe ended.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Piped {
+pub(crate) struct PipeOutcome {
     /// Bytes for the client.
     pub(crate) sent: u64,
     /// Bytes from the client.
@@ -27,7 +27,7 @@ pub(crate) async fn pipe(
     client: impl AsyncRead + AsyncWrite,
     member: impl AsyncRead + AsyncWrite,
     idle_ms: u64,
-) -> Piped {
+) -> PipeOutcome {
     let (client_read, client_write) = tokio::io::split(client);
     let (member_read, member_write) = tokio::io::split(member);
     let last = AtomicU64::new(clock::now_ms());
@@ -40,9 +40,9 @@ pub(crate) async fn pipe(
     };
     let why = tokio::select! {
         result = both => result.err().map(|e| e.to_string()),
-        () = standstill(&last, idle_ms) => Some(format!("nothing came for {idle_ms} ms")),
+        () = idle_timeout(&last, idle_ms) => Some(format!("idle timeout after {idle_ms} ms")),
     };
-    Piped { sent: sent.into_inner(), received: received.into_inner(), why }
+    PipeOutcome { sent: sent.into_inner(), received: received.into_inner(), why }
 }
 
 async fn copy(
@@ -65,7 +65,7 @@ async fn copy(
     }
 }
 
-async fn standstill(last: &AtomicU64, idle_ms: u64) {
+async fn idle_timeout(last: &AtomicU64, idle_ms: u64) {
     if idle_ms == 0 {
         return std::future::pending().await;
     }
@@ -97,13 +97,13 @@ mod tests {
         text.clear();
         client.read_to_string(&mut text).await.unwrap();
         assert_eq!(text, "to the client");
-        assert_eq!(piping.await.unwrap(), Piped { sent: 13, received: 13, why: None });
+        assert_eq!(piping.await.unwrap(), PipeOutcome { sent: 13, received: 13, why: None });
     }
 
     #[tokio::test]
     async fn a_pipe_that_stands_still_ends() {
         let ((_client, near), (far, _member)) = (tokio::io::duplex(64), tokio::io::duplex(64));
-        let Piped { sent, why, .. } = pipe(near, far, 20).await;
-        assert_eq!((sent, why.as_deref()), (0, Some("nothing came for 20 ms")));
+        let PipeOutcome { sent, why, .. } = pipe(near, far, 20).await;
+        assert_eq!((sent, why.as_deref()), (0, Some("idle timeout after 20 ms")));
     }
 }

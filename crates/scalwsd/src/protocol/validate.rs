@@ -5,7 +5,7 @@ use http::request::Parts;
 use http::uri::Scheme;
 use http::{Method, StatusCode, Version};
 
-use super::head_guard::Fault;
+use super::head_guard::Violation;
 
 /// The authority that a request is for; one value for routing, logging and forwarding.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,15 +18,15 @@ pub struct Authority {
 
 /// A request that is not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reject {
+pub struct Rejection {
     /// The status that it is answered with.
     pub status: StatusCode,
     /// A sentence for people.
     pub why: &'static str,
 }
 
-fn bad(why: &'static str) -> Reject {
-    Reject { status: StatusCode::BAD_REQUEST, why }
+fn bad(why: &'static str) -> Rejection {
+    Rejection { status: StatusCode::BAD_REQUEST, why }
 }
 
 /// Checks the head of a request and gives what it is addressed to.
@@ -35,65 +35,64 @@ fn bad(why: &'static str) -> Reject {
 ///
 /// # Errors
 /// The answer for requests that could mean two things. The connection closes after it.
-pub fn check(head: &Parts, fault: Option<Fault>, tls: bool) -> Result<Authority, Reject> {
-    if let Some(fault) = fault {
-        return Err(bad(fault.sentence()));
+pub fn check(head: &Parts, violation: Option<Violation>, tls: bool) -> Result<Authority, Rejection> {
+    if let Some(violation) = violation {
+        return Err(bad(violation.message()));
     }
     if head.method == Method::CONNECT {
-        return Err(Reject { status: StatusCode::METHOD_NOT_ALLOWED, why: "CONNECT is not served here" });
+        return Err(Rejection { status: StatusCode::METHOD_NOT_ALLOWED, why: "CONNECT is not supported" });
     }
     let authority = if head.version == Version::HTTP_2 { authority_h2(head)? } else { authority_h1(head, tls)? };
     if !head.uri.path().starts_with('/') {
-        return Err(bad("the request target is no path"));
+        return Err(bad("the request target is not a path"));
     }
     Ok(authority)
 }
 
-fn authority_h1(head: &Parts, tls: bool) -> Result<Authority, Reject> {
+fn authority_h1(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
     let mut encodings = head.headers.get_all(TRANSFER_ENCODING).iter();
     if let Some(encoding) = encodings.next()
         && (encodings.next().is_some() || !encoding.as_bytes().eq_ignore_ascii_case(b"chunked"))
     {
         // RFC 9112 section 6.1: a coding that is not understood is answered 501.
-        return Err(Reject { status: StatusCode::NOT_IMPLEMENTED, why: "a transfer coding other than chunked" });
+        return Err(Rejection { status: StatusCode::NOT_IMPLEMENTED, why: "unsupported Transfer-Encoding" });
     }
     let mut hosts = head.headers.get_all(HOST).iter();
-    let host = hosts.next().ok_or_else(|| bad("no Host"))?;
+    let host = hosts.next().ok_or_else(|| bad("missing Host header"))?;
     if hosts.next().is_some() {
-        return Err(bad("two Host headers"));
+        return Err(bad("duplicate Host header"));
     }
-    let host = parse(host.as_bytes()).ok_or_else(|| bad("a Host that is no authority"))?;
+    let host = parse(host.as_bytes()).ok_or_else(|| bad("invalid Host header"))?;
     if let Some(target) = head.uri.authority() {
         // Absolute form (RFC 9112 section 3.2.2): it must say what Host and the connection say.
         let scheme = if tls { Scheme::HTTPS } else { Scheme::HTTP };
         if head.uri.scheme() != Some(&scheme) {
-            return Err(bad("a target of another scheme"));
+            return Err(bad("the scheme of the request target does not match the connection"));
         }
         if parse(target.as_str().as_bytes()).is_none_or(|t| !t.written.eq_ignore_ascii_case(&host.written)) {
-            return Err(bad("a target that differs from Host"));
+            return Err(bad("the request target does not match Host"));
         }
     }
     Ok(host)
 }
 
-fn authority_h2(head: &Parts) -> Result<Authority, Reject> {
+fn authority_h2(head: &Parts) -> Result<Authority, Rejection> {
     let mut hosts = head.headers.get_all(HOST).iter();
     let host = hosts.next();
     if hosts.next().is_some() {
-        return Err(bad("two Host headers"));
+        return Err(bad("duplicate Host header"));
     }
     let host = match host {
-        Some(host) => Some(parse(host.as_bytes()).ok_or_else(|| bad("a Host that is no authority"))?),
+        Some(host) => Some(parse(host.as_bytes()).ok_or_else(|| bad("invalid Host header"))?),
         None => None,
     };
     match (head.uri.authority(), host) {
-        (None, None) => Err(bad("no :authority")),
+        (None, None) => Err(bad("missing :authority")),
         (None, Some(host)) => Ok(host),
         (Some(authority), host) => {
-            let authority =
-                parse(authority.as_str().as_bytes()).ok_or_else(|| bad("an :authority that is no authority"))?;
+            let authority = parse(authority.as_str().as_bytes()).ok_or_else(|| bad("invalid :authority"))?;
             if host.is_some_and(|h| !h.written.eq_ignore_ascii_case(&authority.written)) {
-                return Err(bad(":authority that differs from Host"));
+                return Err(bad(":authority does not match Host"));
             }
             Ok(authority)
         }
@@ -198,6 +197,6 @@ mod tests {
         let (head, ()) = Request::builder().method("CONNECT").uri("a:80").body(()).unwrap().into_parts();
         assert_eq!(check(&head, None, false).unwrap_err().status, 405);
         let (head, ()) = Request::builder().header("host", "a").body(()).unwrap().into_parts();
-        assert_eq!(check(&head, Some(Fault::TwoLengths), false).unwrap_err().status, 400);
+        assert_eq!(check(&head, Some(Violation::TwoLengths), false).unwrap_err().status, 400);
     }
 }

@@ -26,9 +26,9 @@ use crate::handler::Proxy;
 use crate::listener::Listeners;
 use crate::resource::{Fault, Faults, Keys, list};
 use crate::upstream::dns::Resolver;
-use standalone::StandAlone;
+use standalone::ConfigFile;
 use state::{Bodies, Builder, Change, State};
-use watchdog::{EndsWithPanic, Watch};
+use watchdog::{AbortOnPanic, Watchdog};
 
 /// Faults of the environment are tried again after so long, at first and at most.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
@@ -38,13 +38,13 @@ pub enum Source {
     /// The journal on a volume.
     Volume(Box<JournalReader>),
     /// A hand-written file.
-    File(StandAlone),
+    File(ConfigFile),
 }
 
 /// Loads, and knows what is loaded. All loading goes through its one lock; whoever asks what runs needs none.
 pub struct Loader {
     inner: Mutex<Inner>,
-    runs: ArcSwap<Runs>,
+    status: ArcSwap<Status>,
     proxy: Arc<Proxy>,
     start: String,
     draining: AtomicBool,
@@ -56,9 +56,9 @@ struct Inner {
     builder: Builder,
     listeners: Listeners,
     /// Resources of kinds that this version does not know.
-    foreign: Faults,
+    unknown_kinds: Faults,
     loaded: Loaded,
-    watch: Watch,
+    watchdog: Watchdog,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -76,7 +76,7 @@ impl Loaded {
 
 /// What requests see, as it is said to who asks.
 #[derive(Debug, Default)]
-struct Runs {
+struct Status {
     loaded: Loaded,
     not_live: Vec<NotLive>,
     listening: Vec<String>,
@@ -85,18 +85,18 @@ struct Runs {
 /// The whole is unusable; what ran before runs on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.join("; "))]
-pub struct Unusable(pub Vec<String>);
+pub struct ReloadError(pub Vec<String>);
 
-impl From<String> for Unusable {
-    fn from(error: String) -> Unusable {
-        Unusable(vec![error])
+impl From<String> for ReloadError {
+    fn from(error: String) -> ReloadError {
+        ReloadError(vec![error])
     }
 }
 
 impl Bodies for Source {
     fn body(&self, id: &ResourceId) -> std::io::Result<Option<Bytes>> {
         match self {
-            Source::Volume(follower) => follower.body(&Key::new(id.kind.as_str(), id.name.as_str())),
+            Source::Volume(reader) => reader.body(&Key::new(id.kind.as_str(), id.name.as_str())),
             Source::File(file) => file.body(id),
         }
     }
@@ -110,37 +110,37 @@ impl Loader {
             state: State::default(),
             builder,
             listeners,
-            foreign: Faults::new(),
+            unknown_kinds: Faults::new(),
             loaded: Loaded::default(),
-            watch: Watch::default(),
+            watchdog: Watchdog::default(),
         };
         let start = format!("{:032x}", rand::random::<u128>());
-        let runs = ArcSwap::default();
-        Loader { inner: Mutex::new(inner), runs, proxy, start, draining: AtomicBool::new(false) }
+        let status = ArcSwap::default();
+        Loader { inner: Mutex::new(inner), status, proxy, start, draining: AtomicBool::new(false) }
     }
 
     /// Loads the accepted state and the member sets of a volume.
     ///
     /// # Errors
     /// When the journal cannot be read. A volume without one is empty, and no error.
-    pub async fn load_volume(&self, accepted: Option<Head>, members: Option<PathBuf>) -> Result<(), Unusable> {
+    pub async fn load_volume(&self, accepted: Option<Head>, members: Option<PathBuf>) -> Result<(), ReloadError> {
         let mut inner = self.inner.lock().await;
         if let Some(path) = members {
             let replay = MembersReplay::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;
             if let Some(corrupt) = &replay.corrupt {
-                tracing::warn!(path = %path.display(), offset = corrupt.offset, why = %corrupt.why, "the rest of the members journal cannot be read");
+                tracing::warn!(path = %path.display(), offset = corrupt.offset, why = %corrupt.why, "the members journal is corrupt; ignoring the remaining records");
             }
             for (name, set) in replay.sets {
-                if let Err(error) = inner.builder.members.take(name, set) {
-                    tracing::warn!(%error, "a member set of the volume is not used");
+                if let Err(error) = inner.builder.members.insert(name, set) {
+                    tracing::warn!(%error, "ignoring an invalid member set in the journal");
                 }
             }
         }
         let Some(accepted) = accepted else { return Ok(()) };
-        let _guard = EndsWithPanic;
-        let Source::Volume(follower) = &inner.source else { return Ok(()) };
-        let journal = follower.journal().map(str::to_owned);
-        let keys: Vec<Key> = follower.keys().cloned().collect();
+        let _guard = AbortOnPanic;
+        let Source::Volume(reader) = &inner.source else { return Ok(()) };
+        let journal = reader.journal().map(str::to_owned);
+        let keys: Vec<Key> = reader.keys().cloned().collect();
         inner.fill(&keys, &self.proxy)?;
         inner.loaded = Loaded { journal, commit: accepted.commit, root: Some(accepted.root) };
         self.publish(&mut inner).await;
@@ -152,66 +152,66 @@ impl Loader {
     ///
     /// # Errors
     /// When the whole is unusable. Nothing changed.
-    pub async fn reload(self: &Arc<Self>, request: &ReloadRequest) -> Result<ReloadResponse, Unusable> {
+    pub async fn reload(self: &Arc<Self>, request: &ReloadRequest) -> Result<ReloadResponse, ReloadError> {
         let (loader, request) = (Arc::clone(self), request.clone());
-        let reloading = tokio::spawn(async move { loader.reload_to_the_end(&request).await });
+        let reloading = tokio::spawn(async move { loader.run_reload(&request).await });
         // A panic ended the process; what is left is the end of the runtime.
         reloading.await.unwrap_or_else(|why| Err(why.to_string().into()))
     }
 
-    async fn reload_to_the_end(&self, request: &ReloadRequest) -> Result<ReloadResponse, Unusable> {
-        let began = Instant::now();
+    async fn run_reload(&self, request: &ReloadRequest) -> Result<ReloadResponse, ReloadError> {
+        let started = Instant::now();
         let mut inner = self.inner.lock().await;
-        let _guard = EndsWithPanic;
+        let _guard = AbortOnPanic;
         let result = match &inner.source {
             Source::Volume(_) => inner.reload_volume(request, &self.proxy),
             Source::File(_) => inner.reload_file(&self.proxy),
         };
         let changed = match result {
             Ok(changed) => changed,
-            Err(unusable) => {
+            Err(rejected) => {
                 self.proxy.metrics().reloads_refused.inc();
-                tracing::error!(errors = ?unusable.0, "the configuration is unusable as a whole; the old one stays");
-                return Err(unusable);
+                tracing::error!(errors = ?rejected.0, "reload rejected; keeping the current configuration");
+                return Err(rejected);
             }
         };
         self.publish(&mut inner).await;
         let not_live = inner.not_live();
         self.proxy.metrics().reloads.inc();
-        self.proxy.metrics().reload_duration.observe(began.elapsed().as_secs_f64());
-        tracing::debug!(changed, not_live = not_live.len(), took = ?began.elapsed(), "loaded");
+        self.proxy.metrics().reload_duration.observe(started.elapsed().as_secs_f64());
+        tracing::debug!(changed, not_live = not_live.len(), took = ?started.elapsed(), "configuration loaded");
         Ok(ReloadResponse { root: inner.loaded.root(), changed, not_live })
     }
 
     /// What really runs. Waits for no load that is under way.
     pub fn config(&self) -> ConfigResponse {
-        let runs = self.runs.load();
+        let status = self.status.load();
         ConfigResponse {
             start: self.start.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             schema: config::SCHEMA_VERSION,
-            journal: runs.loaded.journal.clone(),
-            commit: runs.loaded.commit,
-            root: runs.loaded.root(),
-            not_live: runs.not_live.clone(),
-            listening: runs.listening.clone(),
+            journal: status.loaded.journal.clone(),
+            commit: status.loaded.commit,
+            root: status.loaded.root(),
+            not_live: status.not_live.clone(),
+            listening: status.listening.clone(),
         }
     }
 
     /// One swap: what was loaded is what requests see from here on, and what is said to run.
     async fn publish(&self, inner: &mut Inner) {
         inner.publish(&self.proxy, self.is_draining()).await;
-        self.tell(inner);
+        self.update_status(inner);
     }
 
-    fn tell(&self, inner: &Inner) {
+    fn update_status(&self, inner: &Inner) {
         let (loaded, not_live) = (inner.loaded.clone(), inner.not_live());
-        self.runs.store(Arc::new(Runs { loaded, not_live, listening: inner.listeners.listening() }));
+        self.status.store(Arc::new(Status { loaded, not_live, listening: inner.listeners.listening() }));
     }
 
     /// Whether it serves something accepted, and every listener in it is open or reported.
     pub fn is_ready(&self) -> bool {
-        !self.is_draining() && self.runs.load().loaded.root.is_some()
+        !self.is_draining() && self.status.load().loaded.root.is_some()
     }
 
     /// Whether draining has begun.
@@ -224,71 +224,71 @@ impl Loader {
         self.draining.store(true, Ordering::Release);
         let mut inner = self.inner.lock().await;
         inner.listeners.drain().await;
-        self.tell(&inner);
+        self.update_status(&inner);
     }
 
     /// Tries again, after 1 to 30 s, what the environment kept from being live; and closes idle connections.
     pub async fn maintain(self: Arc<Self>) {
-        let mut pause = RETRY.0;
+        let mut backoff = RETRY.0;
         loop {
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(backoff).await;
             if self.is_draining() {
                 return;
             }
             let mut inner = self.inner.lock().await;
             inner.builder.members.sweep();
             // A listener may have ended by itself.
-            self.tell(&inner);
+            self.update_status(&inner);
             let faulty = |inner: &Inner| inner.not_live().iter().filter(|n| codes::is_environment(&n.code)).count();
             let before = faulty(&inner);
             if before == 0 {
-                pause = RETRY.0;
+                backoff = RETRY.0;
                 continue;
             }
             let inner = &mut *inner;
             if !inner.retry() {
-                pause = RETRY.1;
+                backoff = RETRY.1;
                 continue;
             }
             self.publish(inner).await;
-            pause = if faulty(inner) < before { RETRY.0 } else { (pause * 2).min(RETRY.1) };
+            backoff = if faulty(inner) < before { RETRY.0 } else { (backoff * 2).min(RETRY.1) };
         }
     }
 }
 
 /// What is said of a resource that only newer versions know.
-const UNKNOWN_KIND: &str = "this version does not know this kind of resource";
+const UNKNOWN_KIND: &str = "this version of scalwsd does not support the resource kind";
 
 /// Does long work; others work on meanwhile, however many threads there are and however long it takes.
-fn beside_others<T>(work: impl FnOnce() -> T) -> T {
+fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     let multi = tokio::runtime::Handle::try_current()
         .is_ok_and(|r| r.runtime_flavor() == tokio::runtime::RuntimeFlavor::MultiThread);
     if multi { tokio::task::block_in_place(work) } else { work() }
 }
 
 impl Inner {
-    fn reload_volume(&mut self, request: &ReloadRequest, proxy: &Proxy) -> Result<usize, Unusable> {
+    fn reload_volume(&mut self, request: &ReloadRequest, proxy: &Proxy) -> Result<usize, ReloadError> {
         let (Some(journal), Some(commit)) = (&request.journal, request.commit) else {
-            return Err("a reload from a volume names journal and commit".to_owned().into());
+            return Err("reloading from a volume requires journal and commit".to_owned().into());
         };
-        let Source::Volume(follower) = &mut self.source else { return Ok(0) };
-        let staged = follower.read_to(journal, commit).map_err(|e| e.to_string())?;
+        let Source::Volume(reader) = &mut self.source else { return Ok(0) };
+        let staged = reader.read_to(journal, commit).map_err(|e| e.to_string())?;
         let changes: Vec<_> = staged.changes.iter().map(|c| (c.key.clone(), c.body.clone())).collect();
         let changed = changes.len();
         let loaded = Loaded { journal: Some(journal.clone()), commit, root: Some(staged.root) };
         self.load(changes, proxy)?;
-        if let Source::Volume(follower) = &mut self.source {
-            follower.keep(staged);
+        if let Source::Volume(reader) = &mut self.source {
+            reader.keep(staged);
         }
         self.loaded = loaded;
         Ok(changed)
     }
 
-    fn reload_file(&mut self, proxy: &Proxy) -> Result<usize, Unusable> {
+    fn reload_file(&mut self, proxy: &Proxy) -> Result<usize, ReloadError> {
         let Source::File(file) = &mut self.source else { return Ok(0) };
-        let read = file.read().map_err(Unusable)?;
-        let held = file.changes(&read);
-        let changed = held.len();
+        let read = file.read().map_err(ReloadError)?;
+        let changes = file.changes(&read);
+        let changed = changes.len();
         // The file is tried on a state of its own first: without an agent there is no partial load.
         let trial = Builder {
             tls: Arc::clone(&self.builder.tls),
@@ -299,21 +299,21 @@ impl Inner {
         let mut state = State::default();
         // It is thrown away, whatever a panic left of it. Nothing runs that would start from the file before.
         catch_unwind(AssertUnwindSafe(|| state.apply(read.changes(), &trial, &read)))
-            .map_err(|_| "a fault of this version: it panics on this file".to_owned())?
-            .map_err(Unusable)?;
+            .map_err(|_| "panicked while loading the file; this is a bug in scalwsd".to_owned())?
+            .map_err(ReloadError)?;
         if !state.faults().is_empty() {
             let errors = state.faults().iter().map(|(name, fault)| format!("{name}: {}", fault.message));
-            return Err(Unusable(errors.collect()));
+            return Err(ReloadError(errors.collect()));
         }
         self.builder.keys = Keys::Memory(read.keys.clone());
-        self.load(held, proxy)?;
+        self.load(changes, proxy)?;
         if let Source::File(file) = &mut self.source {
             self.loaded = Loaded { journal: None, commit: self.loaded.commit + 1, root: Some(read.root) };
             for (set, members) in file.keep(read) {
                 let result = match members {
                     Some(members) => self.builder.members.put(&set, members).map(drop),
                     None => {
-                        self.builder.members.drop_set(&set);
+                        self.builder.members.remove(&set);
                         Ok(())
                     }
                 };
@@ -325,49 +325,49 @@ impl Inner {
     }
 
     /// Loads what the source has into the empty state.
-    fn fill(&mut self, keys: &[Key], proxy: &Proxy) -> Result<(), Unusable> {
-        let Inner { source, state, builder, foreign, watch, .. } = self;
+    fn fill(&mut self, keys: &[Key], proxy: &Proxy) -> Result<(), ReloadError> {
+        let Inner { source, state, builder, unknown_kinds, watchdog, .. } = self;
         let mut known = Vec::with_capacity(keys.len());
         for key in keys {
             match key.kind.parse::<Kind>() {
                 Ok(kind) => known.push(ResourceId { kind, name: Name::from_wire(Arc::clone(&key.name)) }),
-                Err(_) => drop(foreign.insert(key.to_string(), Fault::unsupported(UNKNOWN_KIND))),
+                Err(_) => drop(unknown_kinds.insert(key.to_string(), Fault::unsupported(UNKNOWN_KIND))),
             }
         }
-        let watched = watch.over(watchdog::limit(known.len()));
-        beside_others(|| state.fill(known, builder, source)).map_err(Unusable)?;
-        drop(watched);
+        let armed = watchdog.arm(watchdog::limit(known.len()));
+        run_blocking(|| state.fill(known, builder, source)).map_err(ReloadError)?;
+        drop(armed);
         self.count(proxy);
         Ok(())
     }
 
     fn count(&self, proxy: &Proxy) {
-        proxy.metrics().resources.set(i64::try_from(self.state.len() + self.foreign.len()).unwrap_or(i64::MAX));
+        proxy.metrics().resources.set(i64::try_from(self.state.len() + self.unknown_kinds.len()).unwrap_or(i64::MAX));
     }
 
     /// Loads changes into the state. Requests do not see them before [`Inner::publish`].
-    fn load(&mut self, changes: Vec<(Key, Option<Bytes>)>, proxy: &Proxy) -> Result<(), Unusable> {
+    fn load(&mut self, changes: Vec<(Key, Option<Bytes>)>, proxy: &Proxy) -> Result<(), ReloadError> {
         let mut known = Vec::with_capacity(changes.len());
-        let mut foreign: BTreeMap<String, bool> = BTreeMap::new();
+        let mut unknown_kinds: BTreeMap<String, bool> = BTreeMap::new();
         for (key, bytes) in changes {
             match key.kind.parse::<Kind>() {
                 Ok(kind) => {
                     known.push(Change { id: ResourceId { kind, name: Name::from_wire(key.name) }, bytes });
                 }
                 Err(_) => {
-                    foreign.insert(key.to_string(), bytes.is_some());
+                    unknown_kinds.insert(key.to_string(), bytes.is_some());
                 }
             }
         }
-        let Inner { source, state, builder, watch, .. } = self;
-        let watched = watch.over(watchdog::limit(known.len()));
-        beside_others(|| state.apply(known, builder, source)).map_err(Unusable)?;
-        drop(watched);
-        for (name, there) in foreign {
-            if there {
-                self.foreign.insert(name, Fault::unsupported(UNKNOWN_KIND));
+        let Inner { source, state, builder, watchdog, .. } = self;
+        let armed = watchdog.arm(watchdog::limit(known.len()));
+        run_blocking(|| state.apply(known, builder, source)).map_err(ReloadError)?;
+        drop(armed);
+        for (name, present) in unknown_kinds {
+            if present {
+                self.unknown_kinds.insert(name, Fault::unsupported(UNKNOWN_KIND));
             } else {
-                self.foreign.remove(&name);
+                self.unknown_kinds.remove(&name);
             }
         }
         self.count(proxy);
@@ -382,8 +382,8 @@ impl Inner {
         let faults = state.faults().clone();
         let done = catch_unwind(AssertUnwindSafe(|| state.retry(builder, source))).is_ok();
         if !done {
-            tracing::error!("a fault of this version: it panics on what it tries again; it stays as it was");
-            state.put_faults_back(faults);
+            tracing::error!("panicked while rebuilding failed resources; keeping the current configuration");
+            state.restore_faults(faults);
         }
         done
     }
@@ -401,7 +401,7 @@ impl Inner {
 
     fn not_live(&self) -> Vec<NotLive> {
         let listeners = self.listeners.faults();
-        let mut all = list(self.state.faults().iter().chain(&self.foreign).chain(&listeners));
+        let mut all = list(self.state.faults().iter().chain(&self.unknown_kinds).chain(&listeners));
         all.sort();
         all
     }

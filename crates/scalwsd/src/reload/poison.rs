@@ -12,7 +12,7 @@ pub const SERVICE: &str = "scalws-test-";
 /// # Errors
 /// When the trigger is `refuse`. When it is `abort` the process ends, when it is `panic` this panics, and when it is
 /// `hang` it does not return.
-pub fn look_at(body: &FragmentBody) -> Result<(), String> {
+pub fn trigger(body: &FragmentBody) -> Result<(), String> {
     for action in &body.actions {
         let set = action.response_headers.set.iter();
         let headers = set.filter(|(name, _)| &**name == TRIGGER).map(|(_, value)| &**value);
@@ -26,9 +26,9 @@ pub fn look_at(body: &FragmentBody) -> Result<(), String> {
         });
         for word in headers.chain(services) {
             match word {
-                "refuse" => return Err("it is refused, as its test trigger says".to_owned()),
+                "refuse" => return Err("rejected by its test trigger".to_owned()),
                 "abort" => std::process::abort(),
-                "panic" => panic!("as its test trigger says"),
+                "panic" => panic!("panic caused by a test trigger"),
                 "hang" => loop {
                     std::thread::park();
                 },

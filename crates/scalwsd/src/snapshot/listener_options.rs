@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::{AccessLogFormat, ListenerOptions, Traces};
+use config::{AccessLogFormat, Traces};
 use http::Response;
 use http::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
 use router::{Networks, TrustedProxies};
@@ -13,7 +13,7 @@ use crate::upstream::Pools;
 
 /// What holds for everything on a listener.
 #[derive(Debug, Default)]
-pub struct Listening {
+pub struct ListenerOptions {
     /// Peers that begin with a header of the PROXY protocol.
     pub proxy_protocol: Networks,
     /// Trusted proxies and request header changes.
@@ -26,15 +26,15 @@ pub struct Listening {
     pub collector: Option<Arc<Collector>>,
 }
 
-impl Listening {
+impl ListenerOptions {
     /// Builds the options; `pools` has those that are live.
     ///
     /// # Errors
     /// Names what is no header name or value.
-    pub fn build(options: &ListenerOptions, pools: &Pools) -> Result<Listening, String> {
+    pub fn build(options: &config::ListenerOptions, pools: &Pools) -> Result<ListenerOptions, String> {
         let hsts = options.hsts.as_deref().map(HeaderValue::from_str).transpose();
         let collector = |traces: &Traces| Arc::new(Collector::new(traces, pools.get(&traces.pool.to_name()).cloned()));
-        Ok(Listening {
+        Ok(ListenerOptions {
             proxy_protocol: Networks::new(&options.proxy_protocol),
             forwarding: ForwardingOptions {
                 trust: TrustedProxies::new(options.forwarded.as_ref()),
@@ -44,14 +44,14 @@ impl Listening {
                 request_headers: Changes::compile(&options.request_headers)?,
             },
             response_headers: Changes::compile(&options.response_headers)?,
-            hsts: hsts.map_err(|_| "hsts: the value cannot be sent")?,
+            hsts: hsts.map_err(|_| "hsts: invalid header value")?,
             access_log: options.access_log,
             collector: options.traces.as_ref().map(collector),
         })
     }
 
     /// Changes the headers of an answer. HSTS is never sent to a client without TLS (RFC 6797 section 7.2).
-    pub fn answer<B>(&self, mut response: Response<B>, https: bool) -> Response<B> {
+    pub fn decorate<B>(&self, mut response: Response<B>, https: bool) -> Response<B> {
         let headers = response.headers_mut();
         self.response_headers.apply(headers);
         if let Some(hsts) = self.hsts.as_ref().filter(|_| https) {

@@ -13,7 +13,7 @@ use crate::tls::Termination;
 use crate::tls::certificate::Candidates;
 use crate::tls::client_auth::ClientAuth;
 use crate::upstream::Pool;
-pub use listener_options::Listening;
+pub use listener_options::ListenerOptions;
 use route::Routes;
 
 /// Beside each host in the router.
@@ -22,7 +22,7 @@ pub enum Host {
     /// It is served. What its handshakes get, if it says something about TLS.
     Live(Option<Handshake>),
     /// Its handshakes are refused, its plain requests answer 503, and nothing else steps in.
-    Dead,
+    NotLive,
 }
 
 /// The router of a proxy.
@@ -35,14 +35,14 @@ pub type HostTable = router::HostTable<Routes, Host>;
 #[derive(Debug)]
 pub struct Listener {
     /// What speaks on it.
-    pub speaks: Speaks,
+    pub protocol: Protocol,
     /// Its options.
-    pub options: Listening,
+    pub options: ListenerOptions,
 }
 
 /// What speaks on a port.
 #[derive(Debug)]
-pub enum Speaks {
+pub enum Protocol {
     /// HTTP without TLS.
     Http,
     /// TLS, which each host ends or passes through.

@@ -17,9 +17,9 @@ use crate::upstream::Pool;
 /// The most bytes of the spans that wait, and so of a batch.
 const BATCH_BYTES_MAX: usize = 2 << 20;
 /// How long spans are gathered for a batch.
-const GATHERING: Duration = Duration::from_millis(100);
+const BATCH_DELAY: Duration = Duration::from_millis(100);
 /// How long a collector may take for one.
-const LIMIT: Duration = Duration::from_secs(10);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where the spans of a listener go.
 #[derive(Debug)]
@@ -28,16 +28,16 @@ pub struct Collector {
     pool: Option<Arc<Pool>>,
     resource: Value,
     sampled_per_million: u32,
-    waiting: Mutex<Waiting>,
+    queue: Mutex<Queue>,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Queue {
     /// Each in JSON.
     spans: Vec<String>,
     bytes: usize,
     /// A task sends them. There is none while nothing waits.
-    attended: bool,
+    exporting: bool,
 }
 
 /// An attribute whose value is a text.
@@ -49,7 +49,7 @@ impl Collector {
     /// As a listener says it, with its pool if that is live.
     pub fn new(traces: &Traces, pool: Option<Arc<Pool>>) -> Collector {
         let resource = json!({"attributes": [text_attribute("service.name", &traces.service_name)]});
-        Collector { pool, resource, sampled_per_million: traces.sampled_per_million, waiting: Mutex::default() }
+        Collector { pool, resource, sampled_per_million: traces.sampled_per_million, queue: Mutex::default() }
     }
 
     /// Draws whether a trace that begins here is recorded.
@@ -58,43 +58,43 @@ impl Collector {
     }
 
     /// Takes a span in JSON, or counts it as lost.
-    pub(super) fn take(self: &Arc<Self>, span: String, metrics: &Arc<Metrics>) {
-        let mut waiting = self.waiting();
-        if waiting.bytes + span.len() > BATCH_BYTES_MAX {
+    pub(super) fn enqueue(self: &Arc<Self>, span: String, metrics: &Arc<Metrics>) {
+        let mut queue = self.queue();
+        if queue.bytes + span.len() > BATCH_BYTES_MAX {
             metrics.spans_dropped.inc();
             return;
         }
-        waiting.bytes += span.len();
-        waiting.spans.push(span);
+        queue.bytes += span.len();
+        queue.spans.push(span);
         // Requests also end when the runtime does.
-        if !waiting.attended
+        if !queue.exporting
             && let Ok(runtime) = Handle::try_current()
         {
-            waiting.attended = true;
-            runtime.spawn(Arc::clone(self).attend(Arc::clone(metrics)));
+            queue.exporting = true;
+            runtime.spawn(Arc::clone(self).export_loop(Arc::clone(metrics)));
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock()
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock()
     }
 
-    async fn attend(self: Arc<Self>, metrics: Arc<Metrics>) {
+    async fn export_loop(self: Arc<Self>, metrics: Arc<Metrics>) {
         loop {
-            tokio::time::sleep(GATHERING).await;
+            tokio::time::sleep(BATCH_DELAY).await;
             let Some(batch) = self.next_batch() else { return };
             if let Err(error) = self.send(&batch).await {
                 metrics.spans_dropped.inc_by(batch.len() as u64);
-                tracing::warn!(%error, repeats = true, "spans of requests are lost");
+                tracing::warn!(%error, repeats = true, "failed to export spans; dropping them");
             }
         }
     }
 
     fn next_batch(&self) -> Option<Vec<String>> {
-        let mut waiting = self.waiting();
-        let spans = std::mem::take(&mut *waiting).spans;
-        waiting.attended = !spans.is_empty();
-        waiting.attended.then_some(spans)
+        let mut queue = self.queue();
+        let spans = std::mem::take(&mut *queue).spans;
+        queue.exporting = !spans.is_empty();
+        queue.exporting.then_some(spans)
     }
 
     async fn send(&self, spans: &[String]) -> Result<(), String> {
@@ -105,10 +105,11 @@ impl Collector {
             spans.join(",")
         );
         let request = Request::post("/v1/traces").header(CONTENT_TYPE, "application/json").body(Bytes::from(body));
-        let response = pool.send(request.map_err(|e| e.to_string())?, LIMIT).await.map_err(|e| e.to_string())?;
+        let response =
+            pool.send(request.map_err(|e| e.to_string())?, EXPORT_TIMEOUT).await.map_err(|e| e.to_string())?;
         let status = response.status();
         response.into_body().discard();
-        if status.is_success() { Ok(()) } else { Err(format!("the collector answers {status}")) }
+        if status.is_success() { Ok(()) } else { Err(format!("the collector returned {status}")) }
     }
 }
 
@@ -118,12 +119,12 @@ mod tests {
 
     #[test]
     fn while_a_batch_is_under_way_only_one_more_waits_and_the_rest_is_counted() {
-        let waiting = Mutex::new(Waiting { attended: true, ..Waiting::default() });
-        let collector = Arc::new(Collector { pool: None, resource: Value::Null, sampled_per_million: 0, waiting });
+        let queue = Mutex::new(Queue { exporting: true, ..Queue::default() });
+        let collector = Arc::new(Collector { pool: None, resource: Value::Null, sampled_per_million: 0, queue });
         let metrics = Arc::new(Metrics::new());
         for round in 1..=2 {
             for _ in 0..7 {
-                collector.take("x".repeat(BATCH_BYTES_MAX / 4), &metrics);
+                collector.enqueue("x".repeat(BATCH_BYTES_MAX / 4), &metrics);
             }
             assert_eq!((collector.next_batch().unwrap().len(), metrics.spans_dropped.get()), (4, 3 * round));
         }

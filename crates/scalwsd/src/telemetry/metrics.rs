@@ -91,30 +91,27 @@ impl Metrics {
     pub fn new() -> Metrics {
         let mut registry = Registry::with_prefix("scalwsd");
         let requests = Family::<Class, Counter>::default();
-        registry.register(
-            "requests",
-            "Requests that were answered, by class of status: `1xx` to `5xx`",
-            requests.clone(),
-        );
+        registry.register("requests", "Completed requests, by status class: `1xx` to `5xx`", requests.clone());
         let by_class = CLASSES.map(|code| requests.get_or_create_owned(&Class { code }));
         let denials = Family::<Denied, Counter>::default();
-        let help = format!("Requests that were not let in, by reason: `{}`", Reason::LABELS.join("`, `"));
+        let help = format!("Requests denied by a policy, by reason: `{}`", Reason::LABELS.join("`, `"));
         registry.register("requests_denied", help, denials.clone());
         let by_reason = Reason::LABELS.map(|reason| denials.get_or_create_owned(&Denied { reason }));
         let reload_results = Family::<Result, Counter>::default();
-        registry.register(
-            "reloads",
-            "Reloads of the configuration: `done`, or `refused` as a whole",
-            reload_results.clone(),
-        );
+        registry.register("reloads", "Configuration reloads, by result: `done` or `refused`", reload_results.clone());
         let histogram = |registry: &mut Registry, name, help, first| {
             let histogram = Histogram::new(exponential_buckets(first, 2.0, 16));
             registry.register_with_unit(name, help, Unit::Seconds, histogram.clone());
             histogram
         };
-        let duration =
-            histogram(&mut registry, "request_duration", "From a request's head to the end of its answer", 0.000_25);
-        let reload_duration = histogram(&mut registry, "reload_duration", "Time of a reload", 0.000_05);
+        let duration = histogram(
+            &mut registry,
+            "request_duration",
+            "Time from receiving the request headers to the end of the response",
+            0.000_25,
+        );
+        let reload_duration =
+            histogram(&mut registry, "reload_duration", "Duration of a configuration reload", 0.000_05);
         let counter = |registry: &mut Registry, name, help| {
             let counter = Counter::<u64, AtomicU64>::default();
             registry.register(name, help, counter.clone());
@@ -131,35 +128,43 @@ impl Metrics {
             by_reason,
             duration,
             reload_duration,
-            requests_active: gauge(r, "requests_active", "Requests under way"),
-            connections: counter(r, "connections", "Connections that were accepted"),
-            connections_active: gauge(r, "connections_active", "Connections that are open"),
-            handshakes_failed: counter(r, "handshakes_failed", "TLS handshakes that did not end in a connection"),
-            accept_pauses: counter(r, "accept_pauses", "Pauses in accepting, for want of descriptors or memory"),
-            rejected: counter(r, "requests_rejected", "Requests refused because they could mean two things"),
-            retries: counter(r, "upstream_retries", "Tries beyond the first"),
-            connect_errors: counter(r, "upstream_connect_errors", "Connections to members that could not be made"),
-            responses_aborted: counter(r, "upstream_responses_aborted", "Answers that members began and did not end"),
+            requests_active: gauge(r, "requests_active", "Requests in flight"),
+            connections: counter(r, "connections", "Accepted client connections"),
+            connections_active: gauge(r, "connections_active", "Open client connections"),
+            handshakes_failed: counter(r, "handshakes_failed", "Failed TLS handshakes with clients"),
+            accept_pauses: counter(
+                r,
+                "accept_pauses",
+                "Times that accepting paused for lack of file descriptors or memory",
+            ),
+            rejected: counter(r, "requests_rejected", "Requests rejected as malformed or ambiguous"),
+            retries: counter(r, "upstream_retries", "Retries of upstream requests"),
+            connect_errors: counter(r, "upstream_connect_errors", "Failed upstream connection attempts"),
+            responses_aborted: counter(
+                r,
+                "upstream_responses_aborted",
+                "Upstream responses aborted before the end of the body",
+            ),
             log_lines_dropped: counter(
                 r,
                 "access_log_lines_dropped",
-                "Lines lost because the log's reader was too slow",
+                "Access log lines dropped because the output was too slow",
             ),
-            spans_dropped: counter(r, "spans_dropped", "Spans lost because their collector was too slow or took none"),
+            spans_dropped: counter(r, "spans_dropped", "Spans dropped because the collector was slow or unavailable"),
             reloads: reload_results.get_or_create_owned(&Result { result: "done" }),
             reloads_refused: reload_results.get_or_create_owned(&Result { result: "refused" }),
-            resources: gauge(r, "resources", "Resources that are loaded"),
-            not_live: gauge(r, "resources_not_live", "Resources that are loaded and not live"),
-            member_updates: counter(r, "member_updates", "Changes of member sets"),
-            tunnels_active: gauge(r, "tunnels_active", "Open connections of WebSocket and of TLS passthrough"),
-            bytes_sent: counter(r, "response_bytes", "Bytes of the bodies of answers"),
-            bytes_received: counter(r, "request_bytes", "Bytes of the bodies of requests"),
+            resources: gauge(r, "resources", "Loaded resources"),
+            not_live: gauge(r, "resources_not_live", "Loaded resources that are not live"),
+            member_updates: counter(r, "member_updates", "Member set updates"),
+            tunnels_active: gauge(r, "tunnels_active", "Open WebSocket and TLS passthrough connections"),
+            bytes_sent: counter(r, "response_bytes", "Response body bytes sent"),
+            bytes_received: counter(r, "request_bytes", "Request body bytes received"),
             registry,
         }
     }
 
     /// Counts an answer.
-    pub fn answered(&self, status: http::StatusCode) {
+    pub fn count_response(&self, status: http::StatusCode) {
         let class = usize::from(status.as_u16() / 100).clamp(1, 5) - 1;
         if let Some(counter) = self.by_class.get(class) {
             counter.inc();
@@ -167,7 +172,7 @@ impl Metrics {
     }
 
     /// Counts a request that was not let in.
-    pub fn denied(&self, reason: Reason) {
+    pub fn count_denial(&self, reason: Reason) {
         if let Some(counter) = self.by_reason.get(reason as usize) {
             counter.inc();
         }
@@ -191,10 +196,10 @@ mod tests {
     #[test]
     fn answers_are_counted_by_class_and_written_as_openmetrics() {
         let metrics = Metrics::new();
-        metrics.answered(http::StatusCode::OK);
-        metrics.answered(http::StatusCode::BAD_GATEWAY);
-        metrics.answered(http::StatusCode::BAD_GATEWAY);
-        metrics.answered(http::StatusCode::from_u16(999).unwrap());
+        metrics.count_response(http::StatusCode::OK);
+        metrics.count_response(http::StatusCode::BAD_GATEWAY);
+        metrics.count_response(http::StatusCode::BAD_GATEWAY);
+        metrics.count_response(http::StatusCode::from_u16(999).unwrap());
         let text = metrics.text();
         assert!(text.contains("scalwsd_requests_total{code=\"2xx\"} 1\n"), "{text}");
         assert!(text.contains("scalwsd_requests_total{code=\"5xx\"} 3\n"), "{text}");

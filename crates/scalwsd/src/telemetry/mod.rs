@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use access_log::{AccessLog, Destination};
 pub use metrics::Metrics;
-pub use request_record::Trace;
+pub use request_record::RequestRecord;
 
 /// The telemetry outputs of the process. Span collectors are configured per listener.
 #[derive(Debug)]

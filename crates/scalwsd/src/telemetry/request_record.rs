@@ -11,7 +11,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri, Version};
 
 use super::Telemetry;
-use super::access_log::{Client, Line, Time, cut, milliseconds};
+use super::access_log::{Client, Line, Time, milliseconds, truncate};
 use super::collector::Collector;
 use super::span::Span;
 use crate::peer::Peer;
@@ -21,11 +21,11 @@ use crate::protocol::validate::Authority;
 use crate::upstream::AttemptObserver;
 
 /// The status in the log for a client that left before its answer (nginx's number).
-const CLIENT_LEFT: u16 = 499;
+const CLIENT_CLOSED_REQUEST: u16 = 499;
 
 /// One request. When it is dropped the request is over.
 #[derive(Debug)]
-pub struct Trace {
+pub struct RequestRecord {
     telemetry: Arc<Telemetry>,
     /// Its places among the requests that its client may have under way.
     pub slots: Vec<Slot>,
@@ -39,7 +39,7 @@ pub struct Trace {
     agent: Option<HeaderValue>,
     client: IpAddr,
     format: AccessLogFormat,
-    for_nginx: Option<Box<ForNginx>>,
+    nginx_fields: Option<Box<NginxFields>>,
     span: Option<Box<Span>>,
     /// What it is addressed to.
     pub authority: Option<Authority>,
@@ -61,21 +61,21 @@ pub struct Trace {
 
 /// What only the line of ingress-nginx says of a request.
 #[derive(Debug)]
-struct ForNginx {
+struct NginxFields {
     referer: Option<HeaderValue>,
     head_bytes: u64,
 }
 
-impl ForNginx {
-    fn of(head: &Parts) -> Box<ForNginx> {
+impl NginxFields {
+    fn of(head: &Parts) -> Box<NginxFields> {
         let target = head.uri.path_and_query().map_or(0, |target| target.as_str().len());
         let lines = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len());
         let bytes = head.method.as_str().len() + target + "  HTTP/1.1\r\n\r\n".len() + lines.sum::<usize>();
-        Box::new(ForNginx { referer: head.headers.get(REFERER).cloned(), head_bytes: bytes as u64 })
+        Box::new(NginxFields { referer: head.headers.get(REFERER).cloned(), head_bytes: bytes as u64 })
     }
 }
 
-impl Trace {
+impl RequestRecord {
     /// A request that begins.
     pub fn new(
         telemetry: Arc<Telemetry>,
@@ -83,11 +83,11 @@ impl Trace {
         head: &Parts,
         client: IpAddr,
         format: AccessLogFormat,
-    ) -> Trace {
+    ) -> RequestRecord {
         telemetry.metrics.requests_active.inc();
-        let format = if telemetry.telemetry.access_log.is_on() { format } else { AccessLogFormat::Off };
+        let format = if telemetry.access_log.is_on() { format } else { AccessLogFormat::Off };
         let agent = if format == AccessLogFormat::Off { None } else { head.headers.get(USER_AGENT).cloned() };
-        Trace {
+        RequestRecord {
             peer,
             time: SystemTime::now(),
             started: Instant::now(),
@@ -97,7 +97,7 @@ impl Trace {
             agent,
             client,
             format,
-            for_nginx: (format == AccessLogFormat::IngressNginx).then(|| ForNginx::of(head)),
+            nginx_fields: (format == AccessLogFormat::IngressNginx).then(|| NginxFields::of(head)),
             span: None,
             authority: None,
             id: None,
@@ -115,7 +115,7 @@ impl Trace {
     }
 
     /// Records as the route of this fragment says. A span puts its `traceparent` into the request's headers.
-    pub fn record(
+    pub fn configure(
         &mut self,
         recording: &Recording,
         fragment: &Name,
@@ -144,17 +144,17 @@ impl Trace {
     }
 
     /// The answer has this status.
-    pub fn answered(&mut self, status: StatusCode) {
+    pub fn set_status(&mut self, status: StatusCode) {
         self.status = Some(status);
     }
 
     /// Why the proxy itself answers, or what went wrong. The last one counts.
-    pub fn because(&mut self, why: impl Into<String>) {
+    pub fn set_reason(&mut self, why: impl Into<String>) {
         self.why = Some(why.into());
     }
 
     /// How the answer's body ended.
-    pub fn sent(&mut self, bytes: u64, complete: bool) {
+    pub fn set_sent(&mut self, bytes: u64, complete: bool) {
         self.bytes = bytes;
         self.complete = complete;
     }
@@ -162,7 +162,7 @@ impl Trace {
     /// Writes the line and the span of a request that is over.
     fn write(&self, duration: Duration, received: u64) {
         let (id, agent) = (text(self.id.as_ref()), text(self.agent.as_ref()));
-        let referer = text(self.for_nginx.as_ref().and_then(|more| more.referer.as_ref()));
+        let referer = text(self.nginx_fields.as_ref().and_then(|more| more.referer.as_ref()));
         let peer = Client::from(self.peer.client);
         let direct = peer.address == self.client;
         let target = match self.target.path_and_query() {
@@ -180,10 +180,10 @@ impl Trace {
                 _ => "HTTP/1.1",
             },
             tls: self.peer.tls,
-            method: cut(self.method.as_str()),
-            host: self.authority.as_ref().map_or("", |a| cut(&a.written)),
-            target: cut(&target),
-            status: self.status.map_or(CLIENT_LEFT, |s| s.as_u16()),
+            method: truncate(self.method.as_str()),
+            host: self.authority.as_ref().map_or("", |a| truncate(&a.written)),
+            target: truncate(&target),
+            status: self.status.map_or(CLIENT_CLOSED_REQUEST, |s| s.as_u16()),
             bytes: self.bytes,
             request_bytes: received,
             duration_ms: milliseconds(duration),
@@ -193,9 +193,9 @@ impl Trace {
             tries: self.tries,
             why: self.why.as_deref(),
             complete: self.complete,
-            agent: cut(&agent),
-            referer: cut(&referer),
-            head_bytes: self.for_nginx.as_ref().map_or(0, |more| more.head_bytes),
+            agent: truncate(&agent),
+            referer: truncate(&referer),
+            head_bytes: self.nginx_fields.as_ref().map_or(0, |more| more.head_bytes),
         };
         self.telemetry.access_log.log(&line, self.format);
         if let Some(span) = &self.span {
@@ -204,7 +204,7 @@ impl Trace {
     }
 }
 
-impl Drop for Trace {
+impl Drop for RequestRecord {
     fn drop(&mut self) {
         let metrics = &self.telemetry.metrics;
         let duration = self.started.elapsed();
@@ -214,7 +214,7 @@ impl Drop for Trace {
         let received = self.progress.as_ref().map_or(0, |p| p.bytes());
         metrics.bytes_received.inc_by(received);
         if let Some(status) = self.status {
-            metrics.answered(status);
+            metrics.count_response(status);
         }
         if self.format != AccessLogFormat::Off || self.span.is_some() {
             self.write(duration, received);
@@ -226,7 +226,7 @@ fn text(value: Option<&HeaderValue>) -> Cow<'_, str> {
     String::from_utf8_lossy(value.map_or(b"", HeaderValue::as_bytes))
 }
 
-impl AttemptObserver for Trace {
+impl AttemptObserver for RequestRecord {
     fn on_attempt(&mut self, member: SocketAddr) {
         self.member = Some(member);
         self.tries += 1;

@@ -100,7 +100,7 @@ impl Span {
             "attributes": texts.chain([status]).collect::<Vec<_>>(),
             "status": {"code": if line.status >= 500 || !line.complete { STATUS_ERROR } else { STATUS_UNSET }},
         });
-        self.collector.take(span.to_string(), metrics);
+        self.collector.enqueue(span.to_string(), metrics);
     }
 }
 

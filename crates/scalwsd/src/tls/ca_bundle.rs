@@ -17,7 +17,7 @@ const NAME_BYTES_MAX: usize = 32 * 1024;
 
 /// One PEM file of authorities.
 #[derive(Debug)]
-pub struct Authorities {
+pub struct CaBundle {
     anchors: Vec<TrustAnchor<'static>>,
     /// When each anchor is valid, in seconds since 1970.
     validities: Vec<RangeInclusive<i64>>,
@@ -29,18 +29,18 @@ pub struct Authorities {
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl Authorities {
+impl CaBundle {
     /// Reads certificates and revocation lists.
     ///
     /// # Errors
     /// When there is no authority, or anything cannot be read. The sentence quotes nothing of the file.
-    pub fn read(pem: &[u8], provider: &CryptoProvider) -> Result<Authorities, String> {
+    pub fn read(pem: &[u8], provider: &CryptoProvider) -> Result<CaBundle, String> {
         let ParsedCaBundle { anchors, validities, intermediates, revocations, subjects } =
             ParsedCaBundle::from_pem(pem).map_err(|error| error.to_string())?;
         let fit = subjects.iter().map(|name| name.len() + 2).sum::<usize>() <= NAME_BYTES_MAX;
         let names = subjects.iter().filter(|_| fit).map(|name| name.to_vec().into()).collect();
         let algorithms = provider.signature_verification_algorithms;
-        Ok(Authorities { anchors, validities, intermediates, revocations, names, algorithms })
+        Ok(CaBundle { anchors, validities, intermediates, revocations, names, algorithms })
     }
 
     /// Checks a chain, leaf first, with at most `depth` certificates between the leaf and an authority.

@@ -18,7 +18,7 @@ use crate::resource::{Fault, Keys};
 pub fn load(body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fault> {
     let pem = keys.read(&body.key).map_err(|why| Fault {
         code: codes::KEY_MISSING,
-        message: format!("the key file {} cannot be used: {why}", body.key),
+        message: format!("failed to load key file {}: {why}", body.key),
     })?;
     body.with_key(&pem).map(Arc::new).map_err(Fault::invalid)
 }
@@ -38,7 +38,7 @@ impl ResolvesServerCert for Candidates {
 ///
 /// # Errors
 /// When there is no randomness.
-pub fn self_made(provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, String> {
+pub fn self_signed(provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, String> {
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|e| e.to_string())?;
     let mut params =
         rcgen::CertificateParams::new(vec!["default.scalws.invalid".to_owned()]).map_err(|e| e.to_string())?;

@@ -14,25 +14,25 @@ use rustls_pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
 use webpki::RawPublicKeyEntity;
 use x509_parser::parse_x509_certificate;
 
-use super::ca_bundle::Authorities;
+use super::ca_bundle::CaBundle;
 use super::distinguished_name::rfc4514;
 use crate::protocol::headers::CertificateHeaders;
-use crate::protocol::validate::Reject;
+use crate::protocol::validate::Rejection;
 
 /// What a host asks of clients.
 #[derive(Debug)]
 pub struct ClientAuth {
-    written: config::ClientAuth,
-    authorities: Arc<Authorities>,
+    config: config::ClientAuth,
+    ca_bundle: Arc<CaBundle>,
     subject: Option<Pattern>,
 }
 
 /// What came of asking for a certificate on one connection.
 #[derive(Debug)]
-pub struct Verdict {
+pub struct ClientAuthResult {
     /// What was asked. It names the authorities by digest, so it is equal exactly as long as nothing in it changes.
-    under: config::ClientAuth,
-    reject: Option<Reject>,
+    config: config::ClientAuth,
+    reject: Option<Rejection>,
     /// What upstreams are told.
     pub headers: CertificateHeaders,
 }
@@ -41,12 +41,12 @@ pub struct Verdict {
 ///
 /// # Errors
 /// 421 if its handshake asked for anything else (RFC 9110 section 15.5.20), 400 without a good certificate, 403 for its subject.
-pub fn admit(asked: Option<&ClientAuth>, verdict: Option<&Verdict>) -> Result<(), Reject> {
-    if asked.map(|auth| &auth.written) != verdict.map(|verdict| &verdict.under) {
-        let why = "the connection was made under other rules for client certificates";
-        return Err(Reject { status: StatusCode::MISDIRECTED_REQUEST, why });
+pub fn admit(required: Option<&ClientAuth>, result: Option<&ClientAuthResult>) -> Result<(), Rejection> {
+    if required.map(|auth| &auth.config) != result.map(|result| &result.config) {
+        let why = "the connection was established with different client certificate settings";
+        return Err(Rejection { status: StatusCode::MISDIRECTED_REQUEST, why });
     }
-    verdict.and_then(|verdict| verdict.reject.clone()).map_or(Ok(()), Err)
+    result.and_then(|result| result.reject.clone()).map_or(Ok(()), Err)
 }
 
 impl ClientAuth {
@@ -54,43 +54,48 @@ impl ClientAuth {
     ///
     /// # Errors
     /// When the expression for subjects cannot be built.
-    pub fn build(written: &config::ClientAuth, authorities: Arc<Authorities>) -> Result<ClientAuth, String> {
-        let subject = written.subject.as_deref().map(Pattern::anywhere).transpose()?;
-        Ok(ClientAuth { written: written.clone(), authorities, subject })
+    pub fn build(config: &config::ClientAuth, ca_bundle: Arc<CaBundle>) -> Result<ClientAuth, String> {
+        let subject = config.subject.as_deref().map(Pattern::anywhere).transpose()?;
+        Ok(ClientAuth { config: config.clone(), ca_bundle, subject })
     }
 
     /// Judges the chain of a client that has proven to hold the key of its first certificate.
-    pub(crate) fn judge(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Verdict {
-        let depth = self.written.depth.unwrap_or(1);
-        let checked =
-            chain.first().map(|_| self.authorities.verify(chain, webpki::KeyUsage::client_auth(), depth, now));
+    pub(crate) fn verify_chain(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> ClientAuthResult {
+        let depth = self.config.depth.unwrap_or(1);
+        let checked = chain.first().map(|_| self.ca_bundle.verify(chain, webpki::KeyUsage::client_auth(), depth, now));
         let checked = checked.map(|result| result.map_err(|error| reason(&error)));
         let headers = headers(chain.first(), checked);
         let verified = headers.subject.as_ref().filter(|_| checked == Some(Ok(())));
         let fits = |wanted: &Pattern| verified.is_some_and(|subject| wanted.is_match(subject.as_bytes()));
-        let reject = match (checked, self.written.verify) {
+        let reject = match (checked, self.config.verify) {
             (None, ClientVerify::Required) => Some((StatusCode::BAD_REQUEST, "no client certificate")),
             (Some(Err(why)), ClientVerify::Required | ClientVerify::Optional) => Some((StatusCode::BAD_REQUEST, why)),
             _ if self.subject.as_ref().is_none_or(fits) => None,
-            _ => Some((StatusCode::FORBIDDEN, "no client certificate with the subject that is asked for")),
+            _ => Some((StatusCode::FORBIDDEN, "no verified client certificate matches the required subject")),
         };
-        Verdict { under: self.written.clone(), reject: reject.map(|(status, why)| Reject { status, why }), headers }
+        ClientAuthResult {
+            config: self.config.clone(),
+            reject: reject.map(|(status, why)| Rejection { status, why }),
+            headers,
+        }
     }
 }
 
 fn reason(error: &webpki::Error) -> &'static str {
     use webpki::Error;
     match error {
-        Error::UnknownIssuer => "certificate of an unknown issuer",
+        Error::UnknownIssuer => "certificate issuer is unknown",
         Error::CertExpired { .. } => "certificate has expired",
         Error::CertNotValidYet { .. } => "certificate is not yet valid",
-        Error::InvalidCertValidity => "certificate or its authority is not valid now",
+        Error::InvalidCertValidity => "certificate or its CA is not valid now",
         Error::CertRevoked => "certificate revoked",
-        Error::UnknownRevocationStatus => "certificate of an issuer without a revocation list",
+        Error::UnknownRevocationStatus => "certificate issuer has no revocation list",
         Error::CrlExpired { .. } => "certificate revocation list has expired",
         Error::PathLenConstraintViolated | Error::MaximumPathDepthExceeded => "certificate chain too long",
-        Error::RequiredEkuNotFoundContext(_) | Error::CaUsedAsEndEntity => "certificate is not one for a client",
-        Error::UnsupportedCertVersion => "certificate is not of X.509 version 3",
+        Error::RequiredEkuNotFoundContext(_) | Error::CaUsedAsEndEntity => {
+            "certificate is not valid for client authentication"
+        }
+        Error::UnsupportedCertVersion => "certificate is not X.509 version 3",
         _ => "certificate cannot be verified",
     }
 }
@@ -136,7 +141,7 @@ impl ClientCertVerifier for ClientAuth {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.authorities.names
+        &self.ca_bundle.names
     }
 
     fn verify_client_cert(
@@ -157,7 +162,7 @@ impl ClientCertVerifier for ClientAuth {
         let key = public_key(certificate)?;
         let key = RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
         // In TLS 1.2 a scheme does not name the curve, so it stands for several algorithms.
-        let of_scheme = self.authorities.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let of_scheme = self.ca_bundle.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
         let mut algorithms = of_scheme.flat_map(|(_, algorithms)| algorithms.iter());
         if algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok()) {
             return Ok(HandshakeSignatureValid::assertion());
@@ -172,10 +177,10 @@ impl ClientCertVerifier for ClientAuth {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
         let key = public_key(certificate)?;
-        rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &self.authorities.algorithms)
+        rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &self.ca_bundle.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.authorities.algorithms.supported_schemes()
+        self.ca_bundle.algorithms.supported_schemes()
     }
 }

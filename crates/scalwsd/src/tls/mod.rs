@@ -22,7 +22,7 @@ pub struct Tls {
     provider: Arc<CryptoProvider>,
     /// For all hosts that ask for no client certificate. The others neither give nor take tickets.
     ticketer: Arc<dyn ProducesTickets>,
-    self_made: OnceLock<Result<Arc<Candidates>, String>>,
+    self_signed: OnceLock<Result<Arc<Candidates>, String>>,
 }
 
 /// The listener's part of a handshake. It is joined with the host's for each connection, so no host holds a stale copy.
@@ -42,7 +42,7 @@ impl Tls {
     pub fn new() -> Result<Tls, rustls::Error> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let ticketer = rustls::crypto::ring::Ticketer::new()?;
-        Ok(Tls { provider, ticketer, self_made: OnceLock::new() })
+        Ok(Tls { provider, ticketer, self_signed: OnceLock::new() })
     }
 
     /// The cryptography in use.
@@ -83,8 +83,10 @@ impl Tls {
     ///
     /// # Errors
     /// When there is no randomness.
-    pub fn self_made(&self) -> Result<Arc<Candidates>, String> {
-        self.self_made.get_or_init(|| Ok(Arc::new(Candidates(vec![certificate::self_made(&self.provider)?])))).clone()
+    pub fn self_signed(&self) -> Result<Arc<Candidates>, String> {
+        self.self_signed
+            .get_or_init(|| Ok(Arc::new(Candidates(vec![certificate::self_signed(&self.provider)?]))))
+            .clone()
     }
 }
 

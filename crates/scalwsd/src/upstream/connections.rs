@@ -19,11 +19,11 @@ const IDLE_MAX: usize = 128;
 /// How long a connection is kept that gets no request, in milliseconds.
 const IDLE_MS: u64 = 60_000;
 /// How long a kept connection may take to finish the request before. A member may answer and never read the rest.
-const FINISH: Duration = Duration::from_millis(250);
+const FINISH_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// What is fixed when a connection is made. Pools share members, but not whom they trust or as whom they come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Terms {
+pub(super) struct ConnectionKey {
     pub(super) http2: bool,
     /// The identity of the TLS settings; 0 without TLS.
     pub(super) tls: u64,
@@ -36,17 +36,17 @@ pub(super) enum Sender {
     /// It is closed soon after `_held` is dropped.
     Http1 {
         sender: http1::SendRequest<RequestBody>,
-        _held: oneshot::Sender<()>,
+        _close_on_drop: oneshot::Sender<()>,
     },
     Http2(http2::SendRequest<RequestBody>),
 }
 
 /// The kept connections of one member, by their terms, the most recently used one last.
 #[derive(Debug, Default)]
-pub(crate) struct Connections(Mutex<Vec<(Terms, Vec<Kept>)>>);
+pub(crate) struct Connections(Mutex<Vec<(ConnectionKey, Vec<Idle>)>>);
 
 #[derive(Debug)]
-struct Kept {
+struct Idle {
     sender: Sender,
     used_ms: u64,
 }
@@ -70,7 +70,7 @@ impl Sender {
     }
 }
 
-impl Kept {
+impl Idle {
     fn is_usable(&self, now_ms: u64) -> bool {
         self.used_ms + IDLE_MS >= now_ms && !self.sender.is_closed()
     }
@@ -78,68 +78,68 @@ impl Kept {
 
 impl Connections {
     /// A kept connection that can take a request. The member may have closed it all the same.
-    pub(super) async fn reuse(&self, terms: Terms) -> Option<Sender> {
+    pub(super) async fn reuse(&self, key: ConnectionKey) -> Option<Sender> {
         loop {
-            let mut sender = self.take(terms)?;
+            let mut sender = self.take(key)?;
             let Sender::Http1 { sender: http1, .. } = &mut sender else { return Some(sender) };
-            if http1.is_ready() || tokio::time::timeout(FINISH, http1.ready()).await.ok()?.is_ok() {
+            if http1.is_ready() || tokio::time::timeout(FINISH_TIMEOUT, http1.ready()).await.ok()?.is_ok() {
                 return Some(sender);
             }
         }
     }
 
-    fn take(&self, terms: Terms) -> Option<Sender> {
+    fn take(&self, key: ConnectionKey) -> Option<Sender> {
         let now_ms = clock::now_ms();
         let mut all = self.0.lock();
-        let (_, kept) = all.iter_mut().find(|(theirs, _)| *theirs == terms)?;
-        let Kept { sender, .. } = std::iter::from_fn(|| kept.pop()).find(|kept| kept.is_usable(now_ms))?;
+        let (_, idle) = all.iter_mut().find(|(theirs, _)| *theirs == key)?;
+        let Idle { sender, .. } = std::iter::from_fn(|| idle.pop()).find(|idle| idle.is_usable(now_ms))?;
         if let Sender::Http2(shared) = &sender {
-            kept.push(Kept { sender: Sender::Http2(shared.clone()), used_ms: now_ms });
+            idle.push(Idle { sender: Sender::Http2(shared.clone()), used_ms: now_ms });
         }
         Some(sender)
     }
 
-    pub(super) fn keep(&self, terms: Terms, sender: Sender) {
-        let new = Kept { sender, used_ms: clock::now_ms() };
+    pub(super) fn put(&self, key: ConnectionKey, sender: Sender) {
+        let new = Idle { sender, used_ms: clock::now_ms() };
         let mut all = self.0.lock();
-        match all.iter_mut().find(|(theirs, _)| *theirs == terms) {
+        match all.iter_mut().find(|(theirs, _)| *theirs == key) {
             // Several requests may have connected at once; one connection is enough for those that come.
-            Some((_, kept)) if terms.http2 => *kept = vec![new],
-            Some((_, kept)) if kept.len() < IDLE_MAX => kept.push(new),
+            Some((_, idle)) if key.http2 => *idle = vec![new],
+            Some((_, idle)) if idle.len() < IDLE_MAX => idle.push(new),
             Some(_) => {}
-            None => all.push((terms, vec![new])),
+            None => all.push((key, vec![new])),
         }
     }
 
     /// Lets go of those that got no request for too long. One of HTTP/2 closes when its last request is over.
     pub(crate) fn sweep(&self) {
         let now_ms = clock::now_ms();
-        self.0.lock().retain_mut(|(_, kept)| {
-            kept.retain(|kept| kept.is_usable(now_ms));
-            !kept.is_empty()
+        self.0.lock().retain_mut(|(_, idle)| {
+            idle.retain(|idle| idle.is_usable(now_ms));
+            !idle.is_empty()
         });
     }
 }
 
 pub(super) async fn handshake(
     io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    terms: Terms,
+    key: ConnectionKey,
 ) -> hyper::Result<Sender> {
     let io = TokioIo::new(io);
-    if !terms.http2 {
-        let (sender, connection) = http1::Builder::new().max_buf_size(terms.head_bytes as usize).handshake(io).await?;
-        let (held, released) = oneshot::channel();
+    if !key.http2 {
+        let (sender, connection) = http1::Builder::new().max_buf_size(key.head_bytes as usize).handshake(io).await?;
+        let (close_on_drop, released) = oneshot::channel();
         // hyper would wait for ever to write to a member that does not read, and keep the client's body and connection meanwhile.
-        let given_up = released.then(|_| tokio::time::sleep(FINISH));
+        let abandoned = released.then(|_| tokio::time::sleep(FINISH_TIMEOUT));
         let mut connection = connection.with_upgrades();
         drive(async move {
             tokio::select! {
                 biased;
                 ended = &mut connection => ended,
-                () = given_up => Ok(()),
+                () = abandoned => Ok(()),
             }
         });
-        return Ok(Sender::Http1 { sender, _held: held });
+        return Ok(Sender::Http1 { sender, _close_on_drop: close_on_drop });
     }
     let (sender, connection) = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
@@ -147,7 +147,7 @@ pub(super) async fn handshake(
         // A member that is gone without a word must not hold requests for ever.
         .keep_alive_interval(Duration::from_secs(20))
         .keep_alive_timeout(Duration::from_secs(10))
-        .max_header_list_size(terms.head_bytes)
+        .max_header_list_size(key.head_bytes)
         .handshake(io)
         .await?;
     drive(connection);
@@ -157,7 +157,7 @@ pub(super) async fn handshake(
 fn drive(connection: impl Future<Output = hyper::Result<()>> + Send + 'static) {
     tokio::spawn(async move {
         if let Err(error) = connection.await {
-            tracing::debug!(%error, "a connection to a member ended");
+            tracing::debug!(%error, "upstream connection failed");
         }
     });
 }

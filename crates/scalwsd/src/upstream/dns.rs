@@ -15,7 +15,7 @@ const REFRESH: Duration = Duration::from_secs(10);
 /// How soon a lookup that failed is tried again.
 const RETRY: Duration = Duration::from_secs(2);
 /// How long a lookup may take.
-const LIMIT: Duration = Duration::from_secs(5);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many addresses of one name are used.
 const ADDRESSES_MAX: usize = 64;
 
@@ -37,7 +37,7 @@ pub struct AddressRules {
 
 impl AddressRules {
     /// The rules for this machine: its own addresses are those of its interfaces' routes.
-    pub fn of_this_machine(allow_loopback: bool) -> AddressRules {
+    pub fn for_this_host(allow_loopback: bool) -> AddressRules {
         AddressRules { allow_loopback, own: own_addresses() }
     }
 
@@ -108,41 +108,41 @@ impl Resolver {
         if let Some(known) = names.get(&key).and_then(Weak::upgrade) {
             return known;
         }
-        let targets = Targets::of_name(format!("{host}:{port}"));
+        let targets = Targets::for_dns_name(format!("{host}:{port}"));
         names.insert(key, Arc::downgrade(&targets));
         if let Ok(runtime) = Handle::try_current() {
-            runtime.spawn(keep_up(self.rules.clone(), host.to_owned(), port, Arc::downgrade(&targets)));
+            runtime.spawn(refresh_loop(self.rules.clone(), host.to_owned(), port, Arc::downgrade(&targets)));
         }
         targets
     }
 }
 
-async fn keep_up(rules: AddressRules, host: String, port: u16, targets: Weak<Targets>) {
+async fn refresh_loop(rules: AddressRules, host: String, port: u16, targets: Weak<Targets>) {
     while targets.strong_count() > 0 {
-        let found = tokio::time::timeout(LIMIT, tokio::net::lookup_host((host.as_str(), port))).await;
+        let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host.as_str(), port))).await;
         let pause = match found {
             Ok(Ok(found)) => {
                 let Some(targets) = targets.upgrade() else { return };
                 let (allowed, refused): (Vec<SocketAddr>, Vec<SocketAddr>) =
                     found.take(ADDRESSES_MAX).partition(|address| rules.allow(address.ip()));
                 if !refused.is_empty() {
-                    tracing::warn!(name = ?host, ?refused, repeats = true, "the name leads to addresses that are not allowed");
+                    tracing::warn!(name = ?host, ?refused, repeats = true, "ignoring disallowed addresses in a DNS response");
                 }
                 targets.set(allowed);
                 REFRESH
             }
             // What was found before stays in use: a resolver that is away is no reason to stop.
             Ok(Err(error)) => {
-                tracing::warn!(name = ?host, %error, repeats = true, "the name cannot be looked up");
+                tracing::warn!(name = ?host, %error, repeats = true, "DNS lookup failed");
                 RETRY
             }
             Err(_) => {
-                tracing::warn!(name = ?host, repeats = true, "looking the name up takes too long");
+                tracing::warn!(name = ?host, repeats = true, "DNS lookup timed out");
                 RETRY
             }
         };
         if let Some(targets) = targets.upgrade() {
-            targets.looked_up();
+            targets.mark_resolved();
             targets.load().iter().for_each(|member| member.sweep());
         }
         tokio::time::sleep(pause).await;
@@ -203,7 +203,7 @@ mod tests {
         let resolver = Arc::new(Resolver::new(AddressRules { allow_loopback: true, own: Vec::new() }));
         let targets = resolver.targets("localhost", 4242);
         assert!(Arc::ptr_eq(&targets, &resolver.targets("localhost", 4242)));
-        targets.known().await;
+        targets.resolved().await;
         assert!(!targets.load().is_empty(), "localhost was not found");
         assert!(targets.load().iter().all(|m| m.address.ip().is_loopback() && m.address.port() == 4242));
     }

@@ -11,7 +11,7 @@ use super::connections::Connections;
 use crate::clock;
 
 /// How long a member that refused a connection is passed over, in milliseconds: at first, and at most.
-const COOL_MS: (u64, u64) = (500, 10_000);
+const BACKOFF_MS: (u64, u64) = (500, 10_000);
 
 /// One address that requests go to.
 #[derive(Debug)]
@@ -29,15 +29,15 @@ pub struct Member {
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// It took too long.
-    #[error("no connection to {address} within {ms} ms")]
-    Late {
+    #[error("connecting to {address} timed out after {ms} ms")]
+    TimedOut {
         /// The member.
         address: SocketAddr,
         /// The limit.
         ms: u64,
     },
     /// It was refused, or there is no way there.
-    #[error("no connection to {address}: {why}")]
+    #[error("failed to connect to {address}: {why}")]
     Refused {
         /// The member.
         address: SocketAddr,
@@ -45,7 +45,7 @@ pub enum ConnectError {
         why: String,
     },
     /// The TLS handshake failed.
-    #[error("no TLS with {address} as {name}: {why}")]
+    #[error("TLS handshake with {address} (server name {name}) failed: {why}")]
     Tls {
         /// The member.
         address: SocketAddr,
@@ -91,24 +91,24 @@ impl Member {
     }
 
     /// Counts one request more.
-    pub fn take(self: &Arc<Self>) -> Load {
+    pub fn start_request(self: &Arc<Self>) -> Load {
         self.load.fetch_add(1, Ordering::Relaxed);
         Load(Arc::clone(self))
     }
 
     /// Whether it refused a connection a moment ago.
-    pub fn is_cooling(&self, now_ms: u64) -> bool {
+    pub fn is_backing_off(&self, now_ms: u64) -> bool {
         self.usable_from_ms.load(Ordering::Relaxed) > now_ms
     }
 
-    fn failed(&self) {
+    fn record_failure(&self) {
         let failures = self.failures.fetch_add(1, Ordering::Relaxed).min(10);
-        let pause = (COOL_MS.0 << failures).min(COOL_MS.1);
+        let pause = (BACKOFF_MS.0 << failures).min(BACKOFF_MS.1);
         self.usable_from_ms.store(clock::now_ms() + pause, Ordering::Relaxed);
     }
 
     /// It has answered.
-    pub(crate) fn worked(&self) {
+    pub(crate) fn record_success(&self) {
         // Written only when it changes: every request comes by here.
         if self.failures.load(Ordering::Relaxed) > 0 {
             self.failures.store(0, Ordering::Relaxed);
@@ -135,8 +135,8 @@ impl Member {
             ms => match tokio::time::timeout(Duration::from_millis(ms), connecting).await {
                 Ok(result) => result,
                 Err(_) => {
-                    self.failed();
-                    return Err(ConnectError::Late { address: self.address, ms });
+                    self.record_failure();
+                    return Err(ConnectError::TimedOut { address: self.address, ms });
                 }
             },
         };
@@ -146,7 +146,7 @@ impl Member {
     }
 
     fn refused(&self, why: &str) -> ConnectError {
-        self.failed();
+        self.record_failure();
         ConnectError::Refused { address: self.address, why: why.to_owned() }
     }
 }
@@ -168,7 +168,7 @@ pub fn choose<'a>(
     let first = draw(count);
     // A second one that differs from the first, all with the same chance.
     let second = (first + 1 + draw(count - 1)) % count;
-    let good = |m: &Arc<Member>| !tried.contains(&m.address) && !m.is_cooling(now_ms);
+    let good = |m: &Arc<Member>| !tried.contains(&m.address) && !m.is_backing_off(now_ms);
     let (a, b) = (members.get(first)?, members.get(second)?);
     match (good(a), good(b)) {
         (true, true) if b.load() < a.load() => Some(b),
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn the_less_loaded_of_two_gets_the_request() {
         let members = members(3);
-        let _loads = [members[0].take(), members[0].take(), members[1].take()];
+        let _loads = [members[0].start_request(), members[0].start_request(), members[1].start_request()];
         let chosen = choices(&members, &[]);
         assert_eq!(chosen.iter().filter(|n| **n == 0).count(), 0);
         assert_eq!(chosen.iter().filter(|n| **n == 1).count(), 2);
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn load_ends_with_its_request() {
         let members = members(1);
-        let load = members[0].take();
+        let load = members[0].start_request();
         assert_eq!(members[0].load(), 1);
         drop(load);
         assert_eq!(members[0].load(), 0);
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn members_that_were_tried_or_refused_a_connection_are_passed_over() {
         let members = members(4);
-        members[3].failed();
+        members[3].record_failure();
         let tried = [members[0].address, members[1].address];
         assert!(choices(&members, &tried).iter().all(|n| *n == 2));
     }
@@ -232,10 +232,10 @@ mod tests {
     #[test]
     fn a_member_that_refused_is_used_rather_than_none_and_one_that_works_again_is_as_before() {
         let members = members(2);
-        members.iter().for_each(|m| m.failed());
+        members.iter().for_each(|m| m.record_failure());
         assert!(choices(&members, &[members[0].address]).iter().all(|n| *n == 1));
         assert!(choose(&[], &[], 0, |_| 0).is_none());
-        members[0].worked();
-        assert!(!members[0].is_cooling(clock::now_ms()));
+        members[0].record_success();
+        assert!(!members[0].is_backing_off(clock::now_ms()));
     }
 }

@@ -61,7 +61,7 @@ impl Targets {
     }
 
     /// The addresses of a host and port that are yet to be looked up.
-    pub(crate) fn of_name(authority: String) -> Arc<Targets> {
+    pub(crate) fn for_dns_name(authority: String) -> Arc<Targets> {
         let lookup = Box::new(Lookup { authority, tried: SetOnce::new() });
         Arc::new(Targets { members: ArcSwap::default(), lookup: Some(lookup) })
     }
@@ -72,14 +72,14 @@ impl Targets {
     }
 
     /// A lookup is over, whatever came of it.
-    pub(crate) fn looked_up(&self) {
+    pub(crate) fn mark_resolved(&self) {
         if let Some(lookup) = &self.lookup {
             let _not_the_first = lookup.tried.set(());
         }
     }
 
     /// Waits until the first lookup is over, which has a time limit.
-    pub async fn known(&self) {
+    pub async fn resolved(&self) {
         if let Some(lookup) = &self.lookup {
             lookup.tried.wait().await;
         }
@@ -140,7 +140,7 @@ pub enum MembersError {
         member: String,
     },
     /// The change is for another state of the set.
-    #[error("the set has another digest")]
+    #[error("the base digest does not match the member set")]
     Base(Digest),
 }
 
@@ -158,14 +158,14 @@ impl Members {
     /// When a member is no address; then nothing changes.
     pub fn put(&self, name: &str, members: Vec<Arc<str>>) -> Result<Digest, MembersError> {
         let set = MemberSet::new(name, members);
-        self.take(name.into(), set)
+        self.insert(name.into(), set)
     }
 
     /// As [`Members::put`], for a set whose digest is known.
     ///
     /// # Errors
     /// As there.
-    pub fn take(&self, name: Arc<str>, set: MemberSet) -> Result<Digest, MembersError> {
+    pub fn insert(&self, name: Arc<str>, set: MemberSet) -> Result<Digest, MembersError> {
         self.lock().store(name, &set)
     }
 
@@ -190,7 +190,7 @@ impl Members {
     }
 
     /// Takes a set away. Pools that name it have no members then. Says whether it was there.
-    pub fn drop_set(&self, name: &str) -> bool {
+    pub fn remove(&self, name: &str) -> bool {
         let mut inner = self.lock();
         let Some(set) = inner.sets.get_mut(name) else { return false };
         let there = set.stored.take().is_some();
@@ -283,9 +283,9 @@ mod tests {
         let members = Members::default();
         let targets = members.targets(SET);
         members.put(SET, texts(&["10.0.0.1:80", "10.0.0.2:80"])).unwrap();
-        let kept = Arc::clone(&targets.load()[1]);
+        let idle = Arc::clone(&targets.load()[1]);
         members.put(SET, texts(&["10.0.0.2:80", "10.0.0.3:80"])).unwrap();
-        assert!(Arc::ptr_eq(&kept, &targets.load()[0]));
+        assert!(Arc::ptr_eq(&idle, &targets.load()[0]));
         assert_eq!(addresses(&targets), ["10.0.0.2:80", "10.0.0.3:80"]);
     }
 
@@ -318,11 +318,11 @@ mod tests {
         let targets = members.targets(SET);
         members.put(SET, texts(&["10.0.0.1:80"])).unwrap();
         assert_ne!(members.digests().0, empty);
-        assert!(members.drop_set(SET));
+        assert!(members.remove(SET));
         assert_eq!(members.digests(), (empty, Vec::new()));
         assert_eq!(addresses(&targets), [] as [&str; 0]);
         members.put(SET, texts(&["10.0.0.9:80"])).unwrap();
         assert_eq!(addresses(&targets), ["10.0.0.9:80"]);
-        assert!(!members.drop_set("unknown"));
+        assert!(!members.remove("unknown"));
     }
 }

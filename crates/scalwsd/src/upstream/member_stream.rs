@@ -12,14 +12,14 @@ use tokio::net::TcpStream;
 const UNACKNOWLEDGED_MS: u32 = 10_000;
 /// Unanswered bytes that any member has room for. A member that reads no more than that is not told apart from a node that is gone,
 /// however well it is, so the limit ends there for good. The heads of requests are shorter.
-const ROOM: usize = 16 * 1024;
+const MIN_RECEIVE_BUFFER: usize = 16 * 1024;
 
 /// The connection.
 #[derive(Debug)]
 pub(crate) struct MemberStream {
     stream: TcpStream,
     /// Written since something was read; none when there is no limit any more.
-    unanswered: Option<usize>,
+    written_since_read: Option<usize>,
 }
 
 impl MemberStream {
@@ -31,14 +31,14 @@ impl MemberStream {
         if !duplex {
             set_tcp_user_timeout(&stream, UNACKNOWLEDGED_MS)?;
         }
-        Ok(MemberStream { stream, unanswered: (!duplex).then_some(0) })
+        Ok(MemberStream { stream, written_since_read: (!duplex).then_some(0) })
     }
 
     fn wrote(&mut self, bytes: usize) -> io::Result<usize> {
-        if let Some(unanswered) = &mut self.unanswered {
-            *unanswered += bytes;
-            if *unanswered > ROOM {
-                self.unanswered = None;
+        if let Some(written_since_read) = &mut self.written_since_read {
+            *written_since_read += bytes;
+            if *written_since_read > MIN_RECEIVE_BUFFER {
+                self.written_since_read = None;
                 set_tcp_user_timeout(&self.stream, 0)?;
             }
         }
@@ -53,7 +53,7 @@ impl AsyncRead for MemberStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let read = ready!(Pin::new(&mut self.stream).poll_read(context, buffer));
-        self.unanswered = self.unanswered.map(|_| 0);
+        self.written_since_read = self.written_since_read.map(|_| 0);
         Poll::Ready(read)
     }
 }
@@ -102,14 +102,14 @@ mod tests {
         let (mut member, _) = listener.accept().await?;
         // Requests and answers in turn, for as long as the connection is kept.
         for _ in 0..5 {
-            stream.write_all(&[0; ROOM]).await?;
-            member.read_exact(&mut [0; ROOM]).await?;
+            stream.write_all(&[0; MIN_RECEIVE_BUFFER]).await?;
+            member.read_exact(&mut [0; MIN_RECEIVE_BUFFER]).await?;
             member.write_all(b"!").await?;
             stream.read_exact(&mut [0]).await?;
             assert_eq!(limit(&stream), UNACKNOWLEDGED_MS);
         }
         // A long body, that the member may read as late as it likes.
-        stream.write_all(&[0; ROOM + 1]).await?;
+        stream.write_all(&[0; MIN_RECEIVE_BUFFER + 1]).await?;
         assert_eq!(limit(&stream), 0);
         assert_eq!(limit(&MemberStream::new(connect().await?, true)?), 0, "a WebSocket");
         Ok(())

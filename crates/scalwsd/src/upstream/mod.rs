@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use config::{Name, Retry, Timeouts, UpstreamProtocol};
+use config::{Name, Retry, UpstreamProtocol};
 use http::header::{CONTENT_LENGTH, HOST, TE};
 use http::uri::Scheme;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
@@ -25,13 +25,13 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::protocol::body::{RequestBody, ResponseBody};
-pub use balancing::Choice;
+pub use balancing::Strategy;
 pub use lease::Lease;
 use member::Load;
 use member_sets::Targets;
-use retry::RETRIES;
-pub use retry::{Answer, AttemptObserver, Tries};
-pub use timeouts::Limits;
+use retry::DEFAULT_RETRIES;
+pub use retry::{AttemptObserver, Attempts, UpstreamResponse};
+pub use timeouts::Timeouts;
 pub use tls::MemberTls;
 
 /// The pools that are live, by encoded name.
@@ -68,18 +68,18 @@ impl SendError {
     }
 
     fn no_member() -> SendError {
-        SendError::new(StatusCode::SERVICE_UNAVAILABLE, "the pool has no member")
+        SendError::new(StatusCode::SERVICE_UNAVAILABLE, "the pool has no members")
     }
 
-    pub(crate) fn unwritable() -> SendError {
-        SendError::new(StatusCode::BAD_REQUEST, "the request cannot be written for the upstream")
+    pub(crate) fn invalid_request() -> SendError {
+        SendError::new(StatusCode::BAD_REQUEST, "failed to build a valid upstream request")
     }
 }
 
 impl Pool {
     /// Whether it has a member. Waits for the first lookup of a name.
     pub async fn has_members(&self) -> bool {
-        self.targets.known().await;
+        self.targets.resolved().await;
         !self.targets.load().is_empty()
     }
 
@@ -97,12 +97,16 @@ impl Pool {
     /// When no member answers in time.
     pub async fn send(&self, request: Request<Bytes>, limit: Duration) -> Result<Response<ResponseBody>, SendError> {
         let deadline = Instant::now() + limit;
-        let Answer { response, lease } = self.ask(request, deadline).await?;
+        let UpstreamResponse { response, lease } = self.send_head(request, deadline).await?;
         Ok(response.map(|body| ResponseBody::upstream(body, 0, Some(deadline), Box::new(lease))))
     }
 
     /// As [`Pool::send`], up to the head of the answer.
-    pub(crate) async fn ask(&self, mut request: Request<Bytes>, deadline: Instant) -> Result<Answer, SendError> {
+    pub(crate) async fn send_head(
+        &self,
+        mut request: Request<Bytes>,
+        deadline: Instant,
+    ) -> Result<UpstreamResponse, SendError> {
         if tokio::time::timeout_at(deadline, self.has_members()).await != Ok(true) {
             return Err(SendError::no_member());
         }
@@ -116,17 +120,17 @@ impl Pool {
         if self.protocol != UpstreamProtocol::H2 {
             headers.remove(TE);
         }
-        let tries = Tries {
+        let attempts = Attempts {
             pool: self,
-            choice: Choice::LeastLoaded,
-            limits: &Limits::from(&Timeouts { idle_ms: Some(0), ..Timeouts::default() }),
+            strategy: Strategy::LeastLoaded,
+            timeouts: &Timeouts::from(&config::Timeouts { idle_ms: Some(0), ..config::Timeouts::default() }),
             deadline: Some(deadline),
             retry: &Retry::default(),
-            retries: RETRIES,
+            retries: DEFAULT_RETRIES,
             head_bytes: None,
             progress: None,
         };
-        tries.run(&mut request.map(RequestBody::from), &mut ()).await
+        attempts.run(&mut request.map(RequestBody::from), &mut ()).await
     }
 
     /// A TCP connection to a member, and the load that counts it. `connect_ms` is for each try; 0 is without limit.
@@ -134,34 +138,34 @@ impl Pool {
     /// # Errors
     /// When no member takes one.
     pub async fn stream(&self, connect_ms: u64) -> Result<(TcpStream, Load), SendError> {
-        self.targets.known().await;
+        self.targets.resolved().await;
         let mut tried = Vec::new();
         loop {
-            let load = self.choose(Choice::LeastLoaded, &tried).ok_or_else(SendError::no_member)?;
+            let load = self.choose(Strategy::LeastLoaded, &tried).ok_or_else(SendError::no_member)?;
             match load.member().connect(connect_ms).await {
                 Ok(stream) => {
-                    load.member().worked();
+                    load.member().record_success();
                     return Ok((stream, load));
                 }
-                Err(_) if tried.len() < usize::from(RETRIES) => tried.push(load.member().address),
+                Err(_) if tried.len() < usize::from(DEFAULT_RETRIES) => tried.push(load.member().address),
                 Err(error) => return Err(error.into()),
             }
         }
     }
 
     /// Brings a request with a path and a `Host` into the form of the pool's protocol (RFC 9113 section 8.3.1).
-    fn address(&self, request: &mut Request<RequestBody>) -> Result<(), SendError> {
+    fn adapt_to_protocol(&self, request: &mut Request<RequestBody>) -> Result<(), SendError> {
         match self.protocol {
             UpstreamProtocol::Http1 => *request.version_mut() = Version::HTTP_11,
             UpstreamProtocol::H2 => {
                 let mut uri = std::mem::take(request.uri_mut()).into_parts();
                 uri.scheme = Some(if self.tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP });
                 uri.authority = request.headers_mut().remove(HOST).and_then(|host| host.as_bytes().try_into().ok());
-                *request.uri_mut() = Uri::from_parts(uri).map_err(|_| SendError::unwritable())?;
+                *request.uri_mut() = Uri::from_parts(uri).map_err(|_| SendError::invalid_request())?;
                 *request.version_mut() = Version::HTTP_2;
             }
             UpstreamProtocol::Raw => {
-                return Err(SendError::new(StatusCode::SERVICE_UNAVAILABLE, "the pool speaks no HTTP"));
+                return Err(SendError::new(StatusCode::SERVICE_UNAVAILABLE, "the pool's protocol is not HTTP"));
             }
         }
         Ok(())

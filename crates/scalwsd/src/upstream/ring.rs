@@ -22,11 +22,11 @@ pub(crate) fn key_of(text: &str) -> u64 {
 
 /// The points of a member. As a key, each leads to this member whichever others there are.
 pub(crate) fn points_of(address: SocketAddr) -> impl Iterator<Item = u64> {
-    scattered(key_of(&address.to_string())).take(POINTS)
+    split_mix(key_of(&address.to_string())).take(POINTS)
 }
 
 /// The numbers of SplitMix64 (Steele, Lea and Flood, 2014).
-fn scattered(mut state: u64) -> impl Iterator<Item = u64> {
+fn split_mix(mut state: u64) -> impl Iterator<Item = u64> {
     std::iter::repeat_with(move || {
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -50,12 +50,12 @@ impl Ring {
 
     /// The usable member with the point that follows one of the key's probes most closely.
     pub(crate) fn find(&self, key: u64, usable: impl Fn(usize) -> bool) -> Option<usize> {
-        let follower = |probe: u64| {
+        let successor = |probe: u64| {
             let (before, after) = self.0.split_at(self.0.partition_point(|(point, _)| *point < probe));
             let (point, member) = after.iter().chain(before).find(|(_, member)| usable(*member))?;
             Some((point.wrapping_sub(probe), *member))
         };
-        std::iter::once(key).chain(scattered(key)).take(PROBES).map_while(follower).min().map(|(_, member)| member)
+        std::iter::once(key).chain(split_mix(key)).take(PROBES).map_while(successor).min().map(|(_, member)| member)
     }
 }
 

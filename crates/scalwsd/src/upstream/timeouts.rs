@@ -3,7 +3,6 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use config::Timeouts;
 use tokio::time::Instant;
 
 use crate::clock;
@@ -11,7 +10,7 @@ use crate::protocol::body::{Progress, Stage};
 
 /// Times in milliseconds; 0 is without limit.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct Timeouts {
     /// To a connection, and again for its TLS handshake.
     pub connect_ms: u64,
     /// Between two reads, and for a WebSocket connection that stands still.
@@ -22,10 +21,10 @@ pub struct Limits {
     pub request_ms: u64,
 }
 
-impl From<&Timeouts> for Limits {
-    fn from(timeouts: &Timeouts) -> Limits {
+impl From<&config::Timeouts> for Timeouts {
+    fn from(timeouts: &config::Timeouts) -> Timeouts {
         let idle_ms = timeouts.idle_ms.unwrap_or(60_000);
-        Limits {
+        Timeouts {
             connect_ms: timeouts.connect_ms.unwrap_or(5_000),
             idle_ms,
             send_ms: timeouts.send_ms.unwrap_or(idle_ms),
@@ -34,7 +33,7 @@ impl From<&Timeouts> for Limits {
     }
 }
 
-impl Limits {
+impl Timeouts {
     /// When a request that begins now must be over.
     pub fn deadline(&self) -> Option<Instant> {
         (self.request_ms > 0).then(|| Instant::now() + Duration::from_millis(self.request_ms))
@@ -91,14 +90,14 @@ mod tests {
     #[tokio::test]
     async fn waiting_ends_when_there_is_no_sign_of_life_or_at_the_deadline() {
         let mut never = std::pin::pin!(std::future::pending::<()>());
-        let limits = |idle_ms, send_ms| Limits { connect_ms: 0, idle_ms, send_ms, request_ms: 0 };
-        assert_eq!(limits(10, 0).wait(never.as_mut(), None, None).await, Err(Stage::Done));
+        let timeouts = |idle_ms, send_ms| Timeouts { connect_ms: 0, idle_ms, send_ms, request_ms: 0 };
+        assert_eq!(timeouts(10, 0).wait(never.as_mut(), None, None).await, Err(Stage::Done));
         let soon = Instant::now() + Duration::from_millis(5);
-        assert_eq!(limits(0, 0).wait(never.as_mut(), None, Some(soon)).await, Err(Stage::Done));
+        assert_eq!(timeouts(0, 0).wait(never.as_mut(), None, Some(soon)).await, Err(Stage::Done));
         let progress = Progress::default();
-        assert_eq!(limits(0, 10).wait(never.as_mut(), Some(&progress), None).await, Err(Stage::Sending));
+        assert_eq!(timeouts(0, 10).wait(never.as_mut(), Some(&progress), None).await, Err(Stage::Sending));
         progress.enter(Stage::Receiving);
-        assert_eq!(limits(10, 0).wait(never.as_mut(), Some(&progress), None).await, Err(Stage::Receiving));
-        assert_eq!(limits(50, 0).wait(std::pin::pin!(async { 1 }), None, None).await, Ok(1));
+        assert_eq!(timeouts(10, 0).wait(never.as_mut(), Some(&progress), None).await, Err(Stage::Receiving));
+        assert_eq!(timeouts(50, 0).wait(std::pin::pin!(async { 1 }), None, None).await, Ok(1));
     }
 }

@@ -25,7 +25,7 @@ use webpki::KeyUsage;
 use super::member::ConnectError;
 use super::member_stream::MemberStream;
 use crate::resource::{Fault, Keys};
-use crate::tls::ca_bundle::Authorities;
+use crate::tls::ca_bundle::CaBundle;
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
 
@@ -60,7 +60,7 @@ impl MemberTls {
         let alpn: &[u8] = match protocol {
             UpstreamProtocol::Http1 => b"http/1.1",
             UpstreamProtocol::H2 => b"h2",
-            UpstreamProtocol::Raw => return Err(Fault::unsupported("TLS to members of raw pools is not built yet")),
+            UpstreamProtocol::Raw => return Err(Fault::unsupported("TLS for raw pools is not implemented")),
         };
         let name = ServerName::try_from(tls.server_name.clone())
             .map_err(|e| Fault::invalid(format!("tls.serverName: {e}")))?;
@@ -69,7 +69,7 @@ impl MemberTls {
             TlsVersions::Tls12 => &[&TLS12],
             TlsVersions::Tls13 => &[&TLS13],
         };
-        let verifier = Verifier { trust: Trust::of(tls, keys)?, depth: tls.depth.unwrap_or(u8::MAX) };
+        let verifier = Verifier { roots: Roots::of(tls, keys)?, depth: tls.depth.unwrap_or(u8::MAX) };
         let builder = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
             .with_protocol_versions(versions)
             .map_err(|e| Fault::invalid(format!("tls.versions: {e}")))?
@@ -95,7 +95,8 @@ impl MemberTls {
     ) -> Result<TlsStream<MemberStream>, ConnectError> {
         let limit = if ms == 0 { Duration::MAX } else { Duration::from_millis(ms) };
         let handshake = TlsConnector::from(Arc::clone(&self.config)).connect(self.name.clone(), stream);
-        let result = tokio::time::timeout(limit, handshake).await.map_err(|_| ConnectError::Late { address, ms })?;
+        let result =
+            tokio::time::timeout(limit, handshake).await.map_err(|_| ConnectError::TimedOut { address, ms })?;
         result.map_err(|error| ConnectError::Tls {
             address,
             name: self.name.to_str().into_owned(),
@@ -114,37 +115,37 @@ fn reason(error: &std::io::Error) -> String {
 }
 
 #[derive(Debug)]
-enum Trust {
-    Anyone,
+enum Roots {
+    Insecure,
     System(Option<Arc<WebPkiServerVerifier>>),
     /// With the authorities that a member may show as its own certificate.
-    Given(Box<Authorities>, Vec<CertificateDer<'static>>),
+    Custom(Box<CaBundle>, Vec<CertificateDer<'static>>),
 }
 
-impl Trust {
-    fn of(tls: &BackendTls, keys: &Keys) -> Result<Trust, Fault> {
+impl Roots {
+    fn of(tls: &BackendTls, keys: &Keys) -> Result<Roots, Fault> {
         if tls.insecure_skip_verify {
-            return Ok(Trust::Anyone);
+            return Ok(Roots::Insecure);
         }
-        let Some(digest) = &tls.ca_bundle else { return Ok(Trust::System(SYSTEM.clone())) };
+        let Some(digest) = &tls.ca_bundle else { return Ok(Roots::System(SYSTEM.clone())) };
         let pem = keys.read(digest).map_err(|why| Fault {
             code: codes::KEY_MISSING,
-            message: format!("the file of authorities {digest} cannot be used: {why}"),
+            message: format!("failed to load CA bundle {digest}: {why}"),
         })?;
-        Trust::given(&pem).map_err(|why| Fault::invalid(format!("tls.caBundle: {why}")))
+        Roots::custom(&pem).map_err(|why| Fault::invalid(format!("tls.caBundle: {why}")))
     }
 
-    fn given(pem: &[u8]) -> Result<Trust, String> {
-        let authorities = Box::new(Authorities::read(pem, &PROVIDER)?);
+    fn custom(pem: &[u8]) -> Result<Roots, String> {
+        let ca_bundle = Box::new(CaBundle::read(pem, &PROVIDER)?);
         // Only a chain is held against revocation lists.
         let revokes = CertificateRevocationListDer::pem_slice_iter(pem).next().is_some();
-        Ok(Trust::Given(authorities, CertificateDer::pem_slice_iter(pem).flatten().filter(|_| !revokes).collect()))
+        Ok(Roots::Custom(ca_bundle, CertificateDer::pem_slice_iter(pem).flatten().filter(|_| !revokes).collect()))
     }
 }
 
 #[derive(Debug)]
 struct Verifier {
-    trust: Trust,
+    roots: Roots,
     depth: u8,
 }
 
@@ -163,19 +164,19 @@ impl ServerCertVerifier for Verifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match &self.trust {
-            Trust::Anyone => Ok(ServerCertVerified::assertion()),
-            Trust::System(None) => Err(Error::General("this system has no authorities; set SSL_CERT_FILE".to_owned())),
-            Trust::Given(authorities, pinned) => {
+        match &self.roots {
+            Roots::Insecure => Ok(ServerCertVerified::assertion()),
+            Roots::System(None) => Err(Error::General("no system CA certificates found; set SSL_CERT_FILE".to_owned())),
+            Roots::Custom(ca_bundle, pinned) => {
                 // Self-signed certificates are mostly marked as authorities, and so begin no chain.
                 if !(pinned.iter().any(|own| own == leaf) && is_valid_at(leaf, now)) {
                     let chain: Vec<_> = std::iter::once(leaf).chain(intermediates).cloned().collect();
-                    let verified = authorities.verify(&chain, KeyUsage::server_auth(), self.depth, now);
+                    let verified = ca_bundle.verify(&chain, KeyUsage::server_auth(), self.depth, now);
                     verified.map_err(|why| CertificateError::Other(OtherError(Arc::new(why))))?;
                 }
                 verify_server_name(&ParsedCertificate::try_from(leaf)?, name).map(|()| ServerCertVerified::assertion())
             }
-            Trust::System(Some(chains)) => {
+            Roots::System(Some(chains)) => {
                 // A chain comes in order (RFC 8446 section 4.4.2): one that is too long does not reach its authority.
                 let allowed = intermediates.get(..usize::from(self.depth)).unwrap_or(intermediates);
                 chains.verify_server_cert(leaf, allowed, name, ocsp, now)
@@ -189,9 +190,9 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.trust {
+        match self.roots {
             // It proves nothing then, and would fail for certificates of version 1.
-            Trust::Anyone => Ok(HandshakeSignatureValid::assertion()),
+            Roots::Insecure => Ok(HandshakeSignatureValid::assertion()),
             _ => verify_tls12_signature(message, certificate, signed, &PROVIDER.signature_verification_algorithms),
         }
     }
@@ -202,8 +203,8 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.trust {
-            Trust::Anyone => Ok(HandshakeSignatureValid::assertion()),
+        match self.roots {
+            Roots::Insecure => Ok(HandshakeSignatureValid::assertion()),
             _ => verify_tls13_signature(message, certificate, signed, &PROVIDER.signature_verification_algorithms),
         }
     }

@@ -43,7 +43,7 @@ impl Backend {
                 let (requests, gate) = (requests.clone(), gate.clone());
                 let service = service_fn(move |request| {
                     requests.fetch_add(1, Ordering::SeqCst);
-                    answer(name, request, gate.clone())
+                    response(name, request, gate.clone())
                 });
                 tokio::spawn(async move {
                     let io = TokioIo::new(stream);
@@ -65,7 +65,7 @@ impl Backend {
 
 /// `/hang` never answers, `/gate` answers when let, `/stream` sends one part at once and one when let, `/trailers` ends with
 /// trailers; everything else is echoed, after the body was read.
-async fn answer(name: &str, request: Request<Incoming>, gate: Arc<Semaphore>) -> Result<Response<Body>, Infallible> {
+async fn response(name: &str, request: Request<Incoming>, gate: Arc<Semaphore>) -> Result<Response<Body>, Infallible> {
     let (head, body) = request.into_parts();
     let path = head.uri.path().to_owned();
     let (send, receive) = mpsc::channel::<Frame<Bytes>>(8);
@@ -159,16 +159,16 @@ pub(crate) fn refusing() -> String {
 }
 
 /// A backend that answers the first request of each connection with these bytes, and then ends its side.
-pub(crate) async fn answering(answer: impl Into<Bytes>) -> String {
+pub(crate) async fn responding(response: impl Into<Bytes>) -> String {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let answer = answer.into();
+    let response = response.into();
     let script = move |_, mut stream: TcpStream| {
-        let answer = answer.clone();
+        let response = response.clone();
         async move {
             read_head(&mut stream).await;
             // To close before a body is read would reset the connection.
             let _gone =
-                (stream.write_all(&answer).await, stream.shutdown().await, stream.read_to_end(&mut Vec::new()).await);
+                (stream.write_all(&response).await, stream.shutdown().await, stream.read_to_end(&mut Vec::new()).await);
         }
     };
     scripted(script).await.0

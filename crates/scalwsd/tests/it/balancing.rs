@@ -7,12 +7,13 @@ use tokio::io::AsyncWriteExt;
 
 use crate::backend::{Backend, read_head, refusing, scripted};
 use crate::client::{connect, send};
-use crate::fixture::{Site, pool_name};
+use crate::fixture::{Fixture, pool_name};
 
 /// Who answers a request with these header lines, and the cookie that is set.
-async fn visit(site: &Site, lines: &str) -> (String, Option<String>) {
-    let reply = send(&mut connect(site.http).await, &format!("GET / HTTP/1.1\r\nHost: a.example\r\n{lines}\r\n")).await;
-    let backend = reply.header("x-backend").unwrap_or_else(|| panic!("no backend answered: {reply:?}"));
+async fn visit(fixture: &Fixture, lines: &str) -> (String, Option<String>) {
+    let reply =
+        send(&mut connect(fixture.http).await, &format!("GET / HTTP/1.1\r\nHost: a.example\r\n{lines}\r\n")).await;
+    let backend = reply.header("x-backend").unwrap_or_else(|| panic!("no backend responded: {reply:?}"));
     (backend.to_owned(), reply.header("set-cookie").map(str::to_owned))
 }
 
@@ -22,10 +23,10 @@ fn returned(cookie: Option<String>) -> String {
 }
 
 /// All who answer 40 such requests.
-async fn reached(site: &Site, lines: &str) -> String {
+async fn reached(fixture: &Fixture, lines: &str) -> String {
     let mut names = BTreeSet::new();
     for _ in 0..40 {
-        names.insert(visit(site, lines).await.0);
+        names.insert(visit(fixture, lines).await.0);
     }
     names.into_iter().collect()
 }
@@ -34,10 +35,10 @@ async fn two() -> (String, String) {
     (Backend::start("a").await.address, Backend::start("b").await.address)
 }
 
-async fn site_with(members: &[&str], balancing: Balancing) -> Site {
-    let mut site = Site::new().await;
-    site.serve("a.example", members, |forward| forward.options.balancing = balancing).await;
-    site
+async fn fixture_with(members: &[&str], balancing: Balancing) -> Fixture {
+    let mut fixture = Fixture::new().await;
+    fixture.serve("a.example", members, |forward| forward.options.balancing = balancing).await;
+    fixture
 }
 
 fn cookie(change: impl FnOnce(&mut Affinity)) -> Balancing {
@@ -49,10 +50,10 @@ fn cookie(change: impl FnOnce(&mut Affinity)) -> Balancing {
 #[tokio::test]
 async fn round_robin_takes_turns_among_those_that_answer() {
     let (a, b) = two().await;
-    let site = site_with(&[&a, &b, &refusing()], Balancing::RoundRobin).await;
+    let fixture = fixture_with(&[&a, &b, &refusing()], Balancing::RoundRobin).await;
     let mut order = String::new();
     for _ in 0..12 {
-        order += &visit(&site, "").await.0;
+        order += &visit(&fixture, "").await.0;
     }
     assert!(!order.contains("aa") && !order.contains("bb"), "{order}");
 }
@@ -60,7 +61,7 @@ async fn round_robin_takes_turns_among_those_that_answer() {
 #[tokio::test]
 async fn every_proxy_hashes_a_key_to_the_same_member_and_requests_without_one_spread() {
     let ((a, b), hash) = (two().await, Balancing::Hash(Template(vec![Piece::Header("x-user".into())])));
-    let (one, other) = (site_with(&[&a, &b], hash.clone()).await, site_with(&[&b, &refusing(), &a], hash).await);
+    let (one, other) = (fixture_with(&[&a, &b], hash.clone()).await, fixture_with(&[&b, &refusing(), &a], hash).await);
     let mut names = BTreeSet::new();
     for user in 0..40 {
         let line = format!("X-User: {user}\r\n");
@@ -77,7 +78,7 @@ async fn a_cookie_counts_at_every_proxy_and_among_others_of_its_name() {
     for persistent in [false, true] {
         let balancing = cookie(|cookie| cookie.persistent = persistent);
         let (one, mut other) =
-            (site_with(&[&a, &b], balancing.clone()).await, site_with(&[&a, &b], balancing.clone()).await);
+            (fixture_with(&[&a, &b], balancing.clone()).await, fixture_with(&[&a, &b], balancing.clone()).await);
         other.serve("b.example", &[&a, &b], |forward| forward.options.balancing = balancing).await;
         let foreign =
             returned(crate::client::get(other.http, "b.example", "/").await.header("set-cookie").map(Into::into));
@@ -100,7 +101,7 @@ async fn the_cookie_has_its_attributes_and_shows_no_address() {
         (cookie(|c| c.persistent = true), "; Path=/; HttpOnly"),
         (all, " GMT; Max-Age=9; Domain=example; Path=/; Secure; HttpOnly; SameSite=Lax"),
     ] {
-        let line = visit(&site_with(&[&a], balancing).await, "").await.1.unwrap();
+        let line = visit(&fixture_with(&[&a], balancing).await, "").await.1.unwrap();
         assert!(line.ends_with(end) && !line.contains("127.0") && !line.contains("7f000001"), "{line}");
     }
 }
@@ -108,18 +109,18 @@ async fn the_cookie_has_its_attributes_and_shows_no_address() {
 #[tokio::test]
 async fn a_new_member_gets_balanced_sessions_and_persistent_ones_only_when_theirs_is_gone() {
     let (a, b) = two().await;
-    for (persistent, wanted) in [(false, "ab"), (true, "a")] {
-        let site = site_with(&[], cookie(|cookie| cookie.persistent = persistent)).await;
+    for (persistent, expected) in [(false, "ab"), (true, "a")] {
+        let fixture = fixture_with(&[], cookie(|cookie| cookie.persistent = persistent)).await;
         let (mut names, mut line) = (BTreeSet::new(), String::new());
         for _ in 0..40 {
-            site.members("a.example", &[&a]);
-            line = returned(visit(&site, "").await.1);
-            site.members("a.example", &[&a, &b]);
-            names.insert(visit(&site, &line).await.0);
+            fixture.members("a.example", &[&a]);
+            line = returned(visit(&fixture, "").await.1);
+            fixture.members("a.example", &[&a, &b]);
+            names.insert(visit(&fixture, &line).await.0);
         }
-        assert_eq!(names.into_iter().collect::<String>(), wanted);
-        site.members("a.example", &[&b]);
-        assert_eq!(visit(&site, &line).await.1.is_some(), persistent, "whether the session is bound anew");
+        assert_eq!(names.into_iter().collect::<String>(), expected);
+        fixture.members("a.example", &[&b]);
+        assert_eq!(visit(&fixture, &line).await.1.is_some(), persistent, "only a persistent session gets a new cookie");
     }
 }
 
@@ -136,22 +137,22 @@ async fn a_failure_moves_a_session_only_where_asked_and_a_stale_connection_never
             }
         })
         .await;
-        let site = site_with(&[&a], cookie(|c| (c.persistent, c.change_on_failure) = (true, change))).await;
-        let line = returned(visit(&site, "").await.1);
-        site.members("a.example", &[&a, &b]);
-        assert_eq!(visit(&site, &line).await, ("a".to_owned(), None), "after a stale connection");
-        let (name, set) = visit(&site, &line).await;
+        let fixture = fixture_with(&[&a], cookie(|c| (c.persistent, c.change_on_failure) = (true, change))).await;
+        let line = returned(visit(&fixture, "").await.1);
+        fixture.members("a.example", &[&a, &b]);
+        assert_eq!(visit(&fixture, &line).await, ("a".to_owned(), None), "after a stale connection");
+        let (name, set) = visit(&fixture, &line).await;
         assert_eq!((name.as_str(), set.is_some()), ("b", change));
         if change {
-            assert_eq!(visit(&site, &returned(set)).await, (name, None), "the new cookie leads elsewhere");
+            assert_eq!(visit(&fixture, &returned(set)).await, (name, None), "the new cookie leads elsewhere");
         }
     }
 }
 
 /// `a` is the share and `b` the canary, by the header `x` and the cookie `c`.
-async fn canary_site(header: CanaryHeader, weight: u32, ignore_affinity: bool) -> Site {
-    let (mut site, (a, b)) = (Site::new().await, two().await);
-    site.serve("b.example", &[&b], |_| {}).await;
+async fn canary_fixture(header: CanaryHeader, weight: u32, ignore_affinity: bool) -> Fixture {
+    let (mut fixture, (a, b)) = (Fixture::new().await, two().await);
+    fixture.serve("b.example", &[&b], |_| {}).await;
     let rule = CanaryRule {
         ignore_affinity,
         header: Some(("x".into(), header)),
@@ -160,14 +161,16 @@ async fn canary_site(header: CanaryHeader, weight: u32, ignore_affinity: bool) -
         total: 1000,
     };
     let canary = Box::new(Canary { pool: pool_name("b.example"), balancing: Balancing::default(), rule });
-    site.serve("a.example", &[&a], |f| (f.options.canary, f.options.balancing) = (Some(canary), cookie(|_| {}))).await;
-    site
+    fixture
+        .serve("a.example", &[&a], |f| (f.options.canary, f.options.balancing) = (Some(canary), cookie(|_| {})))
+        .await;
+    fixture
 }
 
 #[tokio::test]
 async fn header_then_cookie_then_weight_decide_for_the_canary() {
     use CanaryHeader::{AlwaysOrNever, Pattern, Value};
-    for (header, weight, says, cookie, wanted) in [
+    for (header, weight, value, cookie, expected) in [
         (AlwaysOrNever, 0, "always", "never", "b"),
         (AlwaysOrNever, 1000, "never", "always", "a"),
         (AlwaysOrNever, 0, "other", "always", "b"),
@@ -178,21 +181,21 @@ async fn header_then_cookie_then_weight_decide_for_the_canary() {
         (Pattern("v[23]".into()), 0, "xv3x", "never", "b"),
         (Pattern("v[23]".into()), 0, "v4", "other", "a"),
     ] {
-        let site = canary_site(header.clone(), weight, false).await;
-        let lines = format!("X: {says}\r\nCookie: c={cookie}\r\n");
-        assert_eq!(visit(&site, &lines).await.0, wanted, "{header:?}, {weight}, {lines:?}");
+        let fixture = canary_fixture(header.clone(), weight, false).await;
+        let lines = format!("X: {value}\r\nCookie: c={cookie}\r\n");
+        assert_eq!(visit(&fixture, &lines).await.0, expected, "{header:?}, {weight}, {lines:?}");
     }
-    assert_eq!(reached(&canary_site(AlwaysOrNever, 500, false).await, "").await, "ab", "500 of 1000");
+    assert_eq!(reached(&canary_fixture(AlwaysOrNever, 500, false).await, "").await, "ab", "500 of 1000");
 }
 
 #[tokio::test]
 async fn a_session_stays_at_or_away_from_a_canary_that_has_members() {
-    let site = canary_site(CanaryHeader::AlwaysOrNever, 500, false).await;
-    let away = returned(visit(&site, "X: never\r\n").await.1) + "X: always\r\n";
-    let at = returned(visit(&site, "X: always\r\n").await.1) + "X: never\r\n";
-    assert_eq!([visit(&site, &away).await.0, visit(&site, &at).await.0], ["a", "b"]);
-    site.members("b.example", &[]);
-    assert_eq!([visit(&site, &at).await.0, visit(&site, "X: always\r\n").await.0], ["a", "a"]);
-    let legacy = canary_site(CanaryHeader::AlwaysOrNever, 500, true).await;
+    let fixture = canary_fixture(CanaryHeader::AlwaysOrNever, 500, false).await;
+    let away = returned(visit(&fixture, "X: never\r\n").await.1) + "X: always\r\n";
+    let at = returned(visit(&fixture, "X: always\r\n").await.1) + "X: never\r\n";
+    assert_eq!([visit(&fixture, &away).await.0, visit(&fixture, &at).await.0], ["a", "b"]);
+    fixture.members("b.example", &[]);
+    assert_eq!([visit(&fixture, &at).await.0, visit(&fixture, "X: always\r\n").await.0], ["a", "a"]);
+    let legacy = canary_fixture(CanaryHeader::AlwaysOrNever, 500, true).await;
     assert_eq!(visit(&legacy, &away).await.0, "b", "affinity was to be ignored");
 }

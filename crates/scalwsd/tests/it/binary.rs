@@ -69,9 +69,9 @@ fn get(port: u16, host: &str, path: &str) -> Option<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream.set_read_timeout(Some(LIMIT)).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    Some(answer).filter(|a| !a.is_empty())
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    Some(response).filter(|a| !a.is_empty())
 }
 
 fn status(port: u16, host: &str) -> Option<u16> {
@@ -103,8 +103,8 @@ fn a_hand_written_file_is_served_and_read_again_on_sighup_and_a_broken_one_chang
     process.signal(Signal::HUP);
     until(|| status(port, "a.example").filter(|s| *s == 205));
     std::fs::write(&path, file(port, "9999")).unwrap();
-    let answer = reload(&admin);
-    assert!(answer.starts_with("HTTP/1.1 422") && answer.contains("respond"), "{answer}");
+    let response = reload(&admin);
+    assert!(response.starts_with("HTTP/1.1 422") && response.contains("respond"), "{response}");
     assert_eq!(status(port, "a.example"), Some(205));
     std::fs::write(&path, file(port, "206")).unwrap();
     assert!(reload(&admin).starts_with("HTTP/1.1 200"));
@@ -119,9 +119,9 @@ fn reload(admin: &Path) -> String {
     let mut stream = std::os::unix::net::UnixStream::connect(admin).unwrap();
     stream.set_read_timeout(Some(LIMIT)).unwrap();
     stream.write_all(b"POST /v1/reload HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 #[test]
@@ -165,15 +165,15 @@ hosts:
 "#;
     std::fs::write(&path, text).unwrap();
     let Output { status, stdout, stderr } = scalwsd(&["check", path.to_str().unwrap()]).output().unwrap();
-    let told = String::from_utf8_lossy(&stdout).into_owned() + &String::from_utf8_lossy(&stderr);
-    assert_eq!((status.code(), told.contains("everything is live")), (Some(0), true), "{told}");
+    let reported = String::from_utf8_lossy(&stdout).into_owned() + &String::from_utf8_lossy(&stderr);
+    assert_eq!((status.code(), reported.contains("everything is live")), (Some(0), true), "{reported}");
 }
 
 #[test]
 fn a_check_names_each_mistake_in_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("scalws.yaml");
-    for (text, code, wanted) in [
+    for (text, code, expected) in [
         ("listeners: []\nmore: 1\n", 2, "more"),
         ("listeners:\n  - port: 0\n", 2, "listeners[0]"),
         ("listeners:\n  - port: 80\n  - port: 80\n", 2, "listeners[1]"),
@@ -191,8 +191,8 @@ fn a_check_names_each_mistake_in_a_file() {
     ] {
         std::fs::write(&path, text).unwrap();
         let output = scalwsd(&["check", path.to_str().unwrap()]).output().unwrap();
-        let told = String::from_utf8_lossy(&output.stdout);
-        assert_eq!((output.status.code(), told.contains(wanted)), (Some(code), true), "{text}: {told}");
+        let reported = String::from_utf8_lossy(&output.stdout);
+        assert_eq!((output.status.code(), reported.contains(expected)), (Some(code), true), "{text}: {reported}");
     }
     let output = scalwsd(&["--config", path.to_str().unwrap()]).output().unwrap();
     assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("scalws.yaml"));
@@ -258,9 +258,9 @@ fn a_connection_that_waits_while_the_worker_is_killed_is_served_by_the_next_one(
     stream.set_read_timeout(Some(LIMIT)).unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n").unwrap();
     rustix::process::kill_process(worker, Signal::KILL).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 204"), "{answer:?}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 204"), "{response:?}");
     assert_ne!(until(|| children(process.0.id()).first().copied()), worker);
     process.signal(Signal::TERM);
     assert!(process.ended().success());
@@ -325,7 +325,7 @@ fn a_check_ends_on_the_resource_that_kills_panics_or_hangs_and_lives_without_it(
 
 /// A request to the admin API: the status and the body.
 #[cfg(all(feature = "poison", debug_assertions))]
-fn ask(admin: &Path, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
+fn fetch(admin: &Path, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
     let mut stream = std::os::unix::net::UnixStream::connect(admin).ok()?;
     stream.set_read_timeout(Some(LIMIT)).unwrap();
     let length = body.len();
@@ -334,16 +334,16 @@ fn ask(admin: &Path, method: &str, path: &str, body: &str) -> Option<(u16, Strin
         "{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
     )
     .ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    let status = answer.get(9..12)?.parse().ok()?;
-    Some((status, answer.split_once("\r\n\r\n")?.1.to_owned()))
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    let status = response.get(9..12)?.parse().ok()?;
+    Some((status, response.split_once("\r\n\r\n")?.1.to_owned()))
 }
 
 /// The start id that the process behind a socket says.
 #[cfg(all(feature = "poison", debug_assertions))]
 fn start_id(admin: &Path) -> Option<String> {
-    let (_, body) = ask(admin, "GET", "/v1/config", "")?;
+    let (_, body) = fetch(admin, "GET", "/v1/config", "")?;
     Some(serde_json::from_str::<serde_json::Value>(&body).ok()?["start"].as_str()?.to_owned())
 }
 
@@ -385,13 +385,13 @@ fn a_load_that_kills_panics_or_hangs_ends_the_process_and_keeps_nobody_waiting_m
         append_poison(dir.path(), port, word);
         let reloading = std::thread::spawn({
             let admin = admin.clone();
-            move || ask(&admin, "POST", "/v1/reload", r#"{"journal":"j","commit":2}"#)
+            move || fetch(&admin, "POST", "/v1/reload", r#"{"journal":"j","commit":2}"#)
         });
         if word == "hang" {
             // Nobody can see from outside that it hangs already; whenever these come, they are answered.
             while !reloading.is_finished() && start_id(&admin) == Some(before.clone()) {
                 let began = std::time::Instant::now();
-                let put = ask(&admin, "PUT", "/v1/upstreams/t%2Fs:80%2Ftcp", r#"{"members":["127.0.0.1:9"]}"#);
+                let put = fetch(&admin, "PUT", "/v1/upstreams/t%2Fs:80%2Ftcp", r#"{"members":["127.0.0.1:9"]}"#);
                 // The process may end before it answers.
                 assert!(put.is_none_or(|(status, _)| status == 200));
                 let served = status(port, "a.example");
@@ -399,9 +399,9 @@ fn a_load_that_kills_panics_or_hangs_ends_the_process_and_keeps_nobody_waiting_m
                 assert!(began.elapsed() < Duration::from_secs(2), "{word}: others waited {:?}", began.elapsed());
             }
         }
-        assert_eq!(reloading.join().unwrap(), None, "{word}: the process ends without an answer");
+        assert_eq!(reloading.join().unwrap(), None, "{word}: the process exits without responding");
         let after = until(|| start_id(&admin).filter(|id| *id != before));
-        assert_ne!(before, after, "{word}: another process has its place");
+        assert_ne!(before, after, "{word}: the worker was restarted");
         until(|| status(port, "a.example").filter(|s| *s == 204));
     }
 }

@@ -7,9 +7,9 @@ use http_body_util::Full;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 
-use crate::backend::{Backend, answering, read_head, scripted};
+use crate::backend::{Backend, read_head, responding, scripted};
 use crate::client::{H2, connect, get, read_reply, send, within};
-use crate::fixture::{Site, pool};
+use crate::fixture::{Fixture, pool};
 
 const POST: &str = "POST / HTTP/1.1\r\nHost: a.example\r\n";
 const MIB: usize = 1 << 20;
@@ -37,18 +37,18 @@ async fn narrow_stream(port: u16, path: &str, ended: bool) -> (h2::client::Respo
 
 #[tokio::test]
 async fn one_byte_too_many_is_413_however_the_body_comes_and_goes() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     for (streamed, protocol) in
         [(false, UpstreamProtocol::Http1), (true, UpstreamProtocol::Http1), (true, UpstreamProtocol::H2)]
     {
-        site.serve("a.example", &[&backend.address], limit(Some(4), streamed)).await;
-        site.commit([pool("a.example", protocol)]).await;
+        fixture.serve("a.example", &[&backend.address], limit(Some(4), streamed)).await;
+        fixture.commit([pool("a.example", protocol)]).await;
         for (body, status) in [("1234", 200), ("12345", 413)] {
             for request in [with_length(body), chunked(body)] {
-                let reply = send(&mut connect(site.http).await, &request).await;
+                let reply = send(&mut connect(fixture.http).await, &request).await;
                 assert_eq!(reply.status, status, "streamed: {streamed}, {protocol:?}, {request:?}");
             }
-            let (response, mut stream) = narrow_stream(site.http, "/", false).await;
+            let (response, mut stream) = narrow_stream(fixture.http, "/", false).await;
             stream.send_data(body.into(), true).unwrap();
             assert_eq!(within(response).await.unwrap().status(), status, "streamed: {streamed}, {protocol:?}, HTTP/2");
         }
@@ -57,116 +57,117 @@ async fn one_byte_too_many_is_413_however_the_body_comes_and_goes() {
 
 #[tokio::test]
 async fn the_413_comes_instead_of_100_and_reaches_a_client_that_reads_only_when_it_has_sent_all() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], limit(None, false)).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], limit(None, false)).await;
     // More than the buffers of both sockets take.
     let body = "x".repeat(24 * MIB);
     let waiting = format!("{POST}Expect: 100-continue\r\nContent-Length: {}\r\n\r\n", MIB + 1);
     for request in [waiting, with_length(&body), chunked(&body)] {
-        let reply = send(&mut connect(site.http).await, &request).await;
+        let reply = send(&mut connect(fixture.http).await, &request).await;
         assert_eq!((reply.status, reply.header("connection")), (413, Some("close")));
     }
-    assert_eq!(backend.connections(), 0, "a member was troubled");
+    assert_eq!(backend.connections(), 0, "the proxy connected to a member");
 }
 
 #[tokio::test]
 async fn an_answer_without_forwarding_reaches_such_a_client_too() {
-    let site = Site::new().await;
+    let fixture = Fixture::new().await;
     let request = with_length(&"x".repeat(24 * MIB));
-    assert_eq!(send(&mut connect(site.http).await, &request).await.status, 404);
+    assert_eq!(send(&mut connect(fixture.http).await, &request).await.status, 404);
 }
 
 #[tokio::test]
 async fn a_body_that_is_held_whole_gets_a_length_and_a_longer_one_streams_on() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], limit(Some(0), false)).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], limit(Some(0), false)).await;
     let long: String = (0..MIB / 5).map(|number| format!("{number:06}")).collect();
     for (body, request, has_length) in
         [("hello", chunked("hello"), true), (&long, chunked(&long), false), (&long, with_length(&long), true)]
     {
-        let reply = send(&mut connect(site.http).await, &request).await;
+        let reply = send(&mut connect(fixture.http).await, &request).await;
         assert!(reply.echo()["body"] == body, "a body of {} bytes changed", body.len());
-        assert_eq!(reply.saw("content-length").pop(), has_length.then(|| body.len().to_string()));
+        assert_eq!(reply.upstream_header("content-length").pop(), has_length.then(|| body.len().to_string()));
     }
     let trailed = format!("{POST}Trailer: x-sum\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nx-sum: 7\r\n\r\n");
-    assert_eq!(send(&mut connect(site.http).await, &trailed).await.echo()["trailers"], r#"{"x-sum": "7"}"#);
+    assert_eq!(send(&mut connect(fixture.http).await, &trailed).await.echo()["trailers"], r#"{"x-sum": "7"}"#);
 }
 
 #[tokio::test]
 async fn a_client_that_stalls_or_breaks_while_its_body_is_held_troubles_no_member() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     let held = |f: &mut ForwardAction| (f.options.stream_request, f.timeouts.idle_ms) = (false, Some(50));
-    site.serve("a.example", &[&backend.address], held).await;
+    fixture.serve("a.example", &[&backend.address], held).await;
     for (rest, status) in
         [("Content-Length: 9\r\n\r\nhalf", 408), ("Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\nz\r\n", 400)]
     {
-        assert_eq!(send(&mut connect(site.http).await, &format!("{POST}{rest}")).await.status, status);
+        assert_eq!(send(&mut connect(fixture.http).await, &format!("{POST}{rest}")).await.status, status);
     }
     assert_eq!(backend.connections(), 0);
 }
 
 #[tokio::test]
 async fn a_member_that_takes_no_more_of_the_body_is_504() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |forward| forward.timeouts.send_ms = Some(50)).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |forward| forward.timeouts.send_ms = Some(50)).await;
     let request = with_length(&"x".repeat(24 * MIB)).replacen('/', "/hang", 1);
-    let (mut reading, mut writing) = connect(site.http).await.into_split();
+    let (mut reading, mut writing) = connect(fixture.http).await.into_split();
     let _writing = tokio::spawn(async move { (writing.write_all(request.as_bytes()).await, writing) });
     assert_eq!(read_reply(&mut reading).await.status, 504);
 }
 
 #[tokio::test]
 async fn buffering_neither_stalls_a_grpc_stream_nor_loses_its_trailers() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     let both = |f: &mut ForwardAction| (f.options.stream_request, f.options.buffer_response) = (false, true);
-    site.serve("a.example", &[&backend.address], both).await;
-    site.commit([pool("a.example", UpstreamProtocol::H2)]).await;
-    let (response, _open) = narrow_stream(site.http, "/stream", false).await;
+    fixture.serve("a.example", &[&backend.address], both).await;
+    fixture.commit([pool("a.example", UpstreamProtocol::H2)]).await;
+    let (response, _open) = narrow_stream(fixture.http, "/stream", false).await;
     assert_eq!(within(response).await.unwrap().status(), 200);
     let request = Request::post("http://a.example/trailers").body(Full::from("x")).unwrap();
-    let (_, trailers) = H2::over(connect(site.http).await).await.send(request).await;
+    let (_, trailers) = H2::over(connect(fixture.http).await).await.send(request).await;
     assert_eq!(trailers.unwrap()["grpc-status"], "0");
 }
 
 #[tokio::test]
 async fn an_answer_that_is_read_ahead_frees_its_member_before_the_client_takes_it() {
-    let (freed, mut told) = mpsc::channel(2);
+    let (freed, mut reported) = mpsc::channel(2);
     let (address, _) = scripted(move |number, mut stream| {
         let freed = freed.clone();
         async move {
             read_head(&mut stream).await;
             let body = "x".repeat([MIB, 3 * MIB][number]);
-            let answer =
+            let response =
                 format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
             freed.send(stream.read(&mut [0]).await.unwrap()).await.unwrap();
         }
     })
     .await;
-    let mut site = Site::new().await;
-    site.serve("a.example", &[&address], |forward| forward.options.buffer_response = true).await;
-    let _unread = within(narrow_stream(site.http, "/", true).await.0).await.unwrap();
-    assert_eq!(within(told.recv()).await, Some(0));
-    assert_eq!(get(site.http, "a.example", "/").await.body.len(), 3 * MIB, "more than is read ahead");
+    let mut fixture = Fixture::new().await;
+    fixture.serve("a.example", &[&address], |forward| forward.options.buffer_response = true).await;
+    let _unread = within(narrow_stream(fixture.http, "/", true).await.0).await.unwrap();
+    assert_eq!(within(reported.recv()).await, Some(0));
+    assert_eq!(get(fixture.http, "a.example", "/").await.body.len(), 3 * MIB, "more than is read ahead");
 }
 
 #[tokio::test]
 async fn an_answer_that_breaks_while_it_is_read_ahead_never_looks_whole() {
-    let mut site = Site::new().await;
-    let broken = answering("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n").await;
-    site.serve("a.example", &[&broken], |forward| forward.options.buffer_response = true).await;
-    let text = crate::client::raw(site.http, b"GET / HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n").await;
+    let mut fixture = Fixture::new().await;
+    let broken = responding("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n").await;
+    fixture.serve("a.example", &[&broken], |forward| forward.options.buffer_response = true).await;
+    let text =
+        crate::client::raw(fixture.http, b"GET / HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n").await;
     assert!(!text.ends_with("\r\n0\r\n\r\n"), "{text}");
 }
 
 #[tokio::test]
 async fn a_large_head_passes_only_where_the_route_takes_it() {
-    let mut site = Site::new().await;
-    let member = answering(format!("HTTP/1.1 204 No Content\r\nX-Big: {}\r\n\r\n", "x".repeat(140_000))).await;
+    let mut fixture = Fixture::new().await;
+    let member = responding(format!("HTTP/1.1 204 No Content\r\nX-Big: {}\r\n\r\n", "x".repeat(140_000))).await;
     for (bytes, status) in [(None, "502"), (Some(1), "502"), (Some(150_000), "204")] {
-        site.serve("a.example", &[&member], |forward| forward.options.response_head_bytes = bytes).await;
+        fixture.serve("a.example", &[&member], |forward| forward.options.response_head_bytes = bytes).await;
         let text =
-            crate::client::raw(site.http, b"GET / HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n").await;
+            crate::client::raw(fixture.http, b"GET / HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n").await;
         assert_eq!(text.split(' ').nth(1), Some(status), "{bytes:?}");
     }
 }

@@ -36,7 +36,7 @@ impl Reply {
     }
 
     /// A header as the backend saw it, all values.
-    pub(crate) fn saw(&self, name: &str) -> Vec<String> {
+    pub(crate) fn upstream_header(&self, name: &str) -> Vec<String> {
         let echo = self.echo();
         let pairs = echo["headers"].as_array().unwrap();
         pairs.iter().filter(|p| p[0] == name).map(|p| p[1].as_str().unwrap().to_owned()).collect()

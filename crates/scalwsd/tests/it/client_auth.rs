@@ -14,35 +14,35 @@ use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 use crate::client::{H2, Reply, Tls, connect_tls, send, until, within};
-use crate::fixture::{Site, act, certificate_name, forward_to, host, terminate};
+use crate::fixture::{Fixture, act, certificate_name, forward_to, host, terminate};
 use crate::listener_options::to_echo;
 
 /// A certificate and its key. Its name is its serial number too.
-struct Holder {
+struct TestCert {
     certificate: rcgen::Certificate,
     signer: Issuer<'static, KeyPair>,
 }
 
-fn made(name: &str, by: Option<&Holder>, change: impl FnOnce(&mut CertificateParams)) -> Holder {
+fn generate(name: &str, by: Option<&TestCert>, change: impl FnOnce(&mut CertificateParams)) -> TestCert {
     let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
     params.distinguished_name.push(DnType::CommonName, name);
     params.serial_number = Some(name.as_bytes().to_vec().into());
     change(&mut params);
     let certificate = by.map_or_else(|| params.self_signed(&key), |by| params.signed_by(&key, &by.signer)).unwrap();
-    Holder { certificate, signer: Issuer::new(params, key) }
+    TestCert { certificate, signer: Issuer::new(params, key) }
 }
 
-fn authority(name: &str, by: Option<&Holder>) -> Holder {
-    made(name, by, |params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained))
+fn ca(name: &str, by: Option<&TestCert>) -> TestCert {
+    generate(name, by, |params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained))
 }
 
 fn expire(params: &mut CertificateParams) {
     params.not_after = date_time_ymd(2001, 1, 1);
 }
 
-impl Holder {
-    fn issue(&self, name: &str) -> Holder {
-        made(name, Some(self), |_| {})
+impl TestCert {
+    fn issue(&self, name: &str) -> TestCert {
+        generate(name, Some(self), |_| {})
     }
 
     fn der(&self) -> CertificateDer<'static> {
@@ -74,14 +74,14 @@ impl Holder {
 }
 
 /// A client that shows a chain and signs with the key of `holder`.
-fn signing(tls: &Tls, chain: Vec<CertificateDer<'static>>, holder: &Holder) -> ClientConfig {
-    let key = rustls::crypto::ring::sign::any_supported_type(&holder.signer.key().serialize_der().try_into().unwrap());
+fn signing(tls: &Tls, chain: Vec<CertificateDer<'static>>, owner: &TestCert) -> ClientConfig {
+    let key = rustls::crypto::ring::sign::any_supported_type(&owner.signer.key().serialize_der().try_into().unwrap());
     let mut config = tls.config();
     config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key.unwrap())));
     config
 }
 
-fn showing(tls: &Tls, chain: &[&Holder]) -> ClientConfig {
+fn presenting(tls: &Tls, chain: &[&TestCert]) -> ClientConfig {
     chain.first().map_or_else(|| tls.config(), |leaf| signing(tls, chain.iter().map(|one| one.der()).collect(), leaf))
 }
 
@@ -89,8 +89,8 @@ fn each_version() -> impl Iterator<Item = Tls> {
     rustls::ALL_VERSIONS.chunks(1).map(|versions| Tls { versions, ..Tls::default() })
 }
 
-fn asking(site: &Site, authorities: &str, mut rules: Value, certificates: &[&str]) -> Option<HostTls> {
-    rules["caBundle"] = json!(site.write_key(authorities));
+fn mutual_tls(fixture: &Fixture, ca_bundle: &str, mut rules: Value, certificates: &[&str]) -> Option<HostTls> {
+    rules["caBundle"] = json!(fixture.write_key(ca_bundle));
     let certificates = certificates.iter().map(|name| certificate_name(name)).collect();
     Some(HostTls::Terminate {
         certificates,
@@ -99,16 +99,16 @@ fn asking(site: &Site, authorities: &str, mut rules: Value, certificates: &[&str
     })
 }
 
-async fn protect(site: &mut Site, domain: &str, authorities: &str, rules: Value) {
+async fn protect(fixture: &mut Fixture, domain: &str, ca_bundle: &str, rules: Value) {
     let mut passing = forward_to("echo");
     passing.options.pass_client_certificate = true;
     let routes = vec![("/", to_echo()), ("/pass", act(Action::Forward(passing)))];
-    site.echo_on_both(domain, asking(site, authorities, rules, &[]), routes).await;
-    assert_eq!(site.not_live(), []);
+    fixture.echo_on_both(domain, mutual_tls(fixture, ca_bundle, rules, &[]), routes).await;
+    assert_eq!(fixture.not_live(), []);
 }
 
-async fn open(site: &Site, client: &ClientConfig) -> TlsStream<TcpStream> {
-    connect_tls(client.clone(), site.https, Some("a.example")).await.unwrap()
+async fn open(fixture: &Fixture, client: &ClientConfig) -> TlsStream<TcpStream> {
+    connect_tls(client.clone(), fixture.https, Some("a.example")).await.unwrap()
 }
 
 async fn get(stream: &mut TlsStream<TcpStream>, host: &str, target: &str) -> Reply {
@@ -117,46 +117,47 @@ async fn get(stream: &mut TlsStream<TcpStream>, host: &str, target: &str) -> Rep
 }
 
 /// What the backend is told of the check, or the status if it is not asked.
-async fn outcome(site: &Site, tls: &Tls, chain: &[&Holder]) -> String {
-    let reply = get(&mut open(site, &showing(tls, chain)).await, "a.example", "/").await;
-    if reply.status == 200 { reply.saw("ssl-client-verify").concat() } else { reply.status.to_string() }
+async fn outcome(fixture: &Fixture, tls: &Tls, chain: &[&TestCert]) -> String {
+    let reply = get(&mut open(fixture, &presenting(tls, chain)).await, "a.example", "/").await;
+    if reply.status == 200 { reply.upstream_header("ssl-client-verify").concat() } else { reply.status.to_string() }
 }
 
 #[tokio::test]
 async fn each_mode_lets_in_whom_it_says() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
-    let (admin, stranger) = (root.issue("admin"), authority("other", None).issue("admin"));
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    let (admin, untrusted) = (root.issue("admin"), ca("other", None).issue("admin"));
     let sly =
-        made("user", Some(&root), |params| params.distinguished_name.push(DnType::OrganizationName, "x,CN=admin"));
-    for (rules, wanted) in [
+        generate("user", Some(&root), |params| params.distinguished_name.push(DnType::OrganizationName, "x,CN=admin"));
+    for (rules, expected) in [
         (json!({}), ["400", "SUCCESS", "SUCCESS", "400"]),
         (json!({"verify": "optional"}), ["NONE", "SUCCESS", "SUCCESS", "400"]),
-        (json!({"verify": "reportOnly"}), ["NONE", "SUCCESS", "SUCCESS", "FAILED:certificate of an unknown issuer"]),
+        (json!({"verify": "reportOnly"}), ["NONE", "SUCCESS", "SUCCESS", "FAILED:certificate issuer is unknown"]),
         (json!({"subject": "CN=admin(,|$)"}), ["400", "SUCCESS", "403", "400"]),
         (json!({"subject": "CN=admin", "verify": "optional"}), ["403", "SUCCESS", "403", "400"]),
     ] {
-        protect(&mut site, "a.example", &root.pem(), rules.clone()).await;
+        protect(&mut fixture, "a.example", &root.pem(), rules.clone()).await;
         for tls in each_version() {
             let mut got = Vec::new();
-            for chain in [&[][..], &[&admin], &[&sly], &[&stranger]] {
-                got.push(outcome(&site, &tls, chain).await);
+            for chain in [&[][..], &[&admin], &[&sly], &[&untrusted]] {
+                got.push(outcome(&fixture, &tls, chain).await);
             }
-            assert_eq!(got, wanted, "{rules} {:?}", tls.versions);
+            assert_eq!(got, expected, "{rules} {:?}", tls.versions);
         }
     }
 }
 
 #[tokio::test]
 async fn a_chain_must_be_short_current_and_not_revoked() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
-    let upper = authority("upper", Some(&root));
-    let lower = authority("lower", Some(&upper));
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    let upper = ca("upper", Some(&root));
+    let lower = ca("lower", Some(&upper));
     let (near, middle, far) = (root.issue("near"), upper.issue("middle"), lower.issue("far"));
-    let (old, old_root) = (made("old", Some(&root), expire), made("old root", None, expire));
-    let (orphan, of_leaf, forged) = (old_root.issue("x"), near.issue("x"), authority("root", None).issue("x"));
-    let server =
-        made("x", Some(&root), |params| params.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth]);
-    for (story, authorities, depth, chain, wanted) in [
+    let (old, old_root) = (generate("old", Some(&root), expire), generate("old root", None, expire));
+    let (orphan, of_leaf, forged) = (old_root.issue("x"), near.issue("x"), ca("root", None).issue("x"));
+    let server = generate("x", Some(&root), |params| {
+        params.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth]
+    });
+    for (story, ca_bundle, depth, chain, expected) in [
         ("more than is needed, in any order", root.pem(), None, vec![&middle, &root, &lower, &upper], "SUCCESS"),
         ("two between", root.pem(), None, vec![&far, &lower, &upper], "chain too long"),
         ("two between, allowed", root.pem(), Some(2), vec![&far, &lower, &upper], "SUCCESS"),
@@ -165,78 +166,78 @@ async fn a_chain_must_be_short_current_and_not_revoked() {
         ("the client brings its own root", upper.pem(), None, vec![&near, &root], "FAILED"),
         ("only the name of the root", root.pem(), None, vec![&forged], "FAILED"),
         ("issued by a client", root.pem(), None, vec![&of_leaf, &near], "FAILED"),
-        ("that of a server", root.pem(), None, vec![&server], "not one for a client"),
+        ("that of a server", root.pem(), None, vec![&server], "not valid for client"),
         ("expired", root.pem(), None, vec![&old], "certificate has expired"),
         ("the root expired", old_root.pem(), None, vec![&orphan], "not valid now"),
         ("another is revoked", root.revoking("x", 3000), None, vec![&near], "SUCCESS"),
         ("revoked", root.revoking("near", 3000), None, vec![&near], "revoked"),
         ("its issuer is", root.revoking("upper", 3000) + &upper.revoking("x", 3000), None, vec![&middle], "revoked"),
-        ("a list is missing", root.revoking("x", 3000), None, vec![&middle, &upper], "without a revocation list"),
+        ("a list is missing", root.revoking("x", 3000), None, vec![&middle, &upper], "has no revocation list"),
         ("the list is old", root.revoking("x", 2001), None, vec![&near], "list has expired"),
     ] {
-        protect(&mut site, "a.example", &authorities, json!({"verify": "reportOnly", "depth": depth})).await;
-        let got = outcome(&site, &Tls::default(), &chain).await;
-        assert!(got.contains(wanted), "{story}: {got}");
+        protect(&mut fixture, "a.example", &ca_bundle, json!({"verify": "reportOnly", "depth": depth})).await;
+        let got = outcome(&fixture, &Tls::default(), &chain).await;
+        assert!(got.contains(expected), "{story}: {got}");
     }
 }
 
 #[tokio::test]
 async fn a_certificate_without_its_key_gets_no_connection_even_where_all_are_let_in() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
-    protect(&mut site, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    protect(&mut fixture, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
     for tls in each_version() {
         let thief = signing(&tls, vec![root.issue("admin").der()], &root.issue("thief"));
-        let asking = async {
-            let mut stream = connect_tls(thief, site.https, Some("a.example")).await?;
+        let mutual_tls = async {
+            let mut stream = connect_tls(thief, fixture.https, Some("a.example")).await?;
             stream.write_all(b"GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await?;
             stream.read_u8().await
         };
-        assert!(within(asking).await.is_err(), "the thief was answered in {:?}", tls.versions);
+        assert!(within(mutual_tls).await.is_err(), "a client without the key was served in {:?}", tls.versions);
     }
 }
 
 #[tokio::test]
 async fn a_certificate_of_version_1_gets_a_connection_and_a_reason() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
-    protect(&mut site, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    protect(&mut fixture, "a.example", &root.pem(), json!({"verify": "reportOnly"})).await;
     let user = root.issue("user");
     let mut der = user.der().to_vec();
     // The first field is the version, counted from 0 (RFC 5280 section 4.1).
     let field = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap();
     der[field + 4] = 0;
     for tls in each_version() {
-        let mut stream = open(&site, &signing(&tls, vec![der.clone().into()], &user)).await;
-        let told = get(&mut stream, "a.example", "/").await.saw("ssl-client-verify");
-        assert_eq!(told, ["FAILED:certificate is not of X.509 version 3"], "{:?}", tls.versions);
+        let mut stream = open(&fixture, &signing(&tls, vec![der.clone().into()], &user)).await;
+        let reported = get(&mut stream, "a.example", "/").await.upstream_header("ssl-client-verify");
+        assert_eq!(reported, ["FAILED:certificate is not X.509 version 3"], "{:?}", tls.versions);
     }
 }
 
 #[tokio::test]
 async fn backends_get_the_names_and_where_a_route_asks_the_certificate() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     let user = root.issue("user");
-    protect(&mut site, "a.example", &root.pem(), json!({"verify": "optional"})).await;
-    let told = |reply: Reply| {
-        ["subject-dn", "issuer-dn", "cert"].map(|name| reply.saw(&format!("ssl-client-{name}")).concat())
+    protect(&mut fixture, "a.example", &root.pem(), json!({"verify": "optional"})).await;
+    let reported = |reply: Reply| {
+        ["subject-dn", "issuer-dn", "cert"].map(|name| reply.upstream_header(&format!("ssl-client-{name}")).concat())
     };
-    let mut stream = open(&site, &showing(&Tls::default(), &[&user])).await;
-    assert_eq!(told(get(&mut stream, "a.example", "/").await), ["CN=user", "CN=root", ""]);
-    let [.., pem] = told(get(&mut stream, "a.example", "/pass").await);
+    let mut stream = open(&fixture, &presenting(&Tls::default(), &[&user])).await;
+    assert_eq!(reported(get(&mut stream, "a.example", "/").await), ["CN=user", "CN=root", ""]);
+    let [.., pem] = reported(get(&mut stream, "a.example", "/pass").await);
     assert_eq!(percent_encoding::percent_decode_str(&pem).decode_utf8().unwrap(), user.pem());
     assert!(!pem.contains(['+', ' ']), "{pem}");
-    let mut stream = open(&site, &Tls::default().config()).await;
-    assert_eq!(told(get(&mut stream, "a.example", "/pass").await), ["", "", ""]);
+    let mut stream = open(&fixture, &Tls::default().config()).await;
+    assert_eq!(reported(get(&mut stream, "a.example", "/pass").await), ["", "", ""]);
 }
 
 #[tokio::test]
 async fn no_name_in_the_handshake_leads_to_a_host_with_other_rules() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
-    protect(&mut site, "a.example", &root.pem(), json!({})).await;
-    protect(&mut site, "twin.example", &root.pem(), json!({})).await;
-    protect(&mut site, "lax.example", &root.pem(), json!({"verify": "optional"})).await;
-    protect(&mut site, "other.example", &authority("other", None).pem(), json!({})).await;
-    site.echo_on_both("*.example", terminate(&[]), vec![("/", to_echo())]).await;
-    let client = showing(&Tls::default(), &[&root.issue("user")]);
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
+    protect(&mut fixture, "twin.example", &root.pem(), json!({})).await;
+    protect(&mut fixture, "lax.example", &root.pem(), json!({"verify": "optional"})).await;
+    protect(&mut fixture, "other.example", &ca("other", None).pem(), json!({})).await;
+    fixture.echo_on_both("*.example", terminate(&[]), vec![("/", to_echo())]).await;
+    let client = presenting(&Tls::default(), &[&root.issue("user")]);
     for (name, to_protected, to_open) in [
         (Some("a.example"), 200, 421),
         (Some("A.Example"), 200, 421),
@@ -247,7 +248,7 @@ async fn no_name_in_the_handshake_leads_to_a_host_with_other_rules() {
         (Some("unknown.test"), 421, 200),
         (None, 421, 200),
     ] {
-        for (host, target, wanted) in [
+        for (host, target, expected) in [
             ("a.example", "/", to_protected),
             ("A.EXAMPLE.:443", "/", to_protected),
             ("a.example:", "/", to_protected),
@@ -256,19 +257,19 @@ async fn no_name_in_the_handshake_leads_to_a_host_with_other_rules() {
             ("open.example", "https://a.example/", 400),
             ("open.example", "/", to_open),
         ] {
-            let reply = get(&mut connect_tls(client.clone(), site.https, name).await.unwrap(), host, target).await;
+            let reply = get(&mut connect_tls(client.clone(), fixture.https, name).await.unwrap(), host, target).await;
             let closed = reply.header("connection") == Some("close");
-            assert_eq!((reply.status, closed), (wanted, wanted != 200), "{name:?} {host} {target}");
+            assert_eq!((reply.status, closed), (expected, expected != 200), "{name:?} {host} {target}");
         }
     }
 }
 
 #[tokio::test]
 async fn a_coalesced_request_is_misdirected_and_its_connection_ends() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
-    protect(&mut site, "strict.example", &root.pem(), json!({})).await;
-    site.echo_on_both("*.example", terminate(&[]), vec![("/", to_echo())]).await;
-    let mut h2 = H2::over(open(&site, &Tls { alpn: &["h2"], ..Tls::default() }.config()).await).await;
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    protect(&mut fixture, "strict.example", &root.pem(), json!({})).await;
+    fixture.echo_on_both("*.example", terminate(&[]), vec![("/", to_echo())]).await;
+    let mut h2 = H2::over(open(&fixture, &Tls { alpn: &["h2"], ..Tls::default() }.config()).await).await;
     assert_eq!(h2.get("https://b.example/").await.status, 200);
     assert_eq!(h2.get("https://strict.example/").await.status, 421);
     until(|| h2.is_closed()).await;
@@ -276,50 +277,51 @@ async fn a_coalesced_request_is_misdirected_and_its_connection_ends() {
 
 #[tokio::test]
 async fn an_open_connection_lasts_exactly_as_long_as_the_rules_of_its_handshake() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
-    protect(&mut site, "a.example", &root.pem(), json!({})).await;
-    let client = showing(&Tls { alpn: &["h2"], ..Tls::default() }, &[&root.issue("user")]);
-    let mut h2 = H2::over(open(&site, &client).await).await;
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
+    let client = presenting(&Tls { alpn: &["h2"], ..Tls::default() }, &[&root.issue("user")]);
+    let mut h2 = H2::over(open(&fixture, &client).await).await;
     assert_eq!(h2.get("https://a.example/").await.status, 200);
-    site.commit([host(site.https, "a.example", None)]).await;
-    protect(&mut site, "a.example", &root.pem(), json!({})).await;
-    site.listen_with(json!({"hsts": "max-age=1"})).await;
-    assert_eq!(h2.get("https://a.example/").await.status, 200, "built anew, the rules are the same");
-    protect(&mut site, "a.example", &root.revoking("user", 3000), json!({})).await;
+    fixture.commit([host(fixture.https, "a.example", None)]).await;
+    protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
+    fixture.listen_with(json!({"hsts": "max-age=1"})).await;
+    assert_eq!(h2.get("https://a.example/").await.status, 200, "a rebuild leaves the settings equal");
+    protect(&mut fixture, "a.example", &root.revoking("user", 3000), json!({})).await;
     assert_eq!(h2.get("https://a.example/").await.status, 421);
     until(|| h2.is_closed()).await;
-    assert_eq!(H2::over(open(&site, &client).await).await.get("https://a.example/").await.status, 400);
+    assert_eq!(H2::over(open(&fixture, &client).await).await.get("https://a.example/").await.status, 400);
 }
 
 #[tokio::test]
 async fn sessions_are_resumed_only_while_no_certificate_is_asked_for() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     for tls in each_version() {
-        let client = showing(&tls, &[&root.issue("user")]);
-        let resumed = async |site: &Site| {
-            let mut stream = open(site, &client).await;
+        let client = presenting(&tls, &[&root.issue("user")]);
+        let resumed = async |fixture: &Fixture| {
+            let mut stream = open(fixture, &client).await;
             assert_eq!(get(&mut stream, "a.example", "/").await.status, 200);
             stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed)
         };
-        site.echo_on_both("a.example", terminate(&[]), vec![("/", to_echo())]).await;
-        assert_eq!([resumed(&site).await, resumed(&site).await], [false, true], "{:?}", tls.versions);
-        protect(&mut site, "a.example", &root.pem(), json!({})).await;
-        assert_eq!([resumed(&site).await, resumed(&site).await], [false, false], "{:?}", tls.versions);
+        fixture.echo_on_both("a.example", terminate(&[]), vec![("/", to_echo())]).await;
+        assert_eq!([resumed(&fixture).await, resumed(&fixture).await], [false, true], "{:?}", tls.versions);
+        protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
+        assert_eq!([resumed(&fixture).await, resumed(&fixture).await], [false, false], "{:?}", tls.versions);
     }
 }
 
 #[tokio::test]
 async fn a_host_whose_authorities_or_certificate_cannot_be_used_takes_no_handshake() {
-    let (mut site, root) = (Site::new().await, authority("root", None));
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
     let broken_list = root.pem() + "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
-    for (authorities, certificates, code) in [
+    for (ca_bundle, certificates, code) in [
         ("nothing", &[][..], codes::INVALID),
         (&broken_list, &[], codes::INVALID),
         (&root.pem(), &["gone"], codes::MISSING),
     ] {
-        let answer =
-            site.commit([host(site.https, "a.example", asking(&site, authorities, json!({}), certificates))]).await;
-        assert_eq!(answer.not_live[0].code, code);
-        Tls::default().connect(site.https, Some("a.example")).await.unwrap_err();
+        let response = fixture
+            .commit([host(fixture.https, "a.example", mutual_tls(&fixture, ca_bundle, json!({}), certificates))])
+            .await;
+        assert_eq!(response.not_live[0].code, code);
+        Tls::default().connect(fixture.https, Some("a.example")).await.unwrap_err();
     }
 }

@@ -2,17 +2,17 @@
 
 use config::{Canary, ErrorPages, ForwardAction, Share};
 
-use crate::backend::{Backend, answering, refusing};
+use crate::backend::{Backend, refusing, responding};
 use crate::client::{connect, get, send};
-use crate::fixture::{Site, pool_name};
+use crate::fixture::{Fixture, pool_name};
 
 const FORGED: &str = "POST /x?y HTTP/1.1\r\nHost: a.example\r\nAccept: text/css\r\nX-Code: 200\r\nX-Format: evil\r\n\
                       X-Namespace: evil\r\nX-Service-Name: evil\r\nX-Original-URI: /evil\r\nRange: bytes=0-1\r\nContent-Length: 2\r\n\r\nhi";
 
-async fn site() -> Site {
-    let mut site = Site::new().await;
-    site.serve("pages", &[&Backend::start("pages").await.address], |_| {}).await;
-    site
+async fn fixture() -> Fixture {
+    let mut fixture = Fixture::new().await;
+    fixture.serve("pages", &[&Backend::start("pages").await.address], |_| {}).await;
+    fixture
 }
 
 fn pages(only_own: bool, when_empty: bool) -> impl Fn(&mut ForwardAction) {
@@ -24,31 +24,31 @@ fn pages(only_own: bool, when_empty: bool) -> impl Fn(&mut ForwardAction) {
 }
 
 async fn member(status: u16) -> String {
-    answering(format!(
+    responding(format!(
         "HTTP/1.1 {status} X\r\nConnection: close\r\nWWW-Authenticate: Basic\r\nContent-Length: 6\r\n\r\nsecret"
     ))
     .await
 }
 
 /// The code that the backend for errors got, or the status if it was not asked.
-async fn outcome(site: &Site) -> String {
-    let reply = send(&mut connect(site.http).await, FORGED).await;
+async fn outcome(fixture: &Fixture) -> String {
+    let reply = send(&mut connect(fixture.http).await, FORGED).await;
     if reply.header("x-backend").is_none() {
         return reply.status.to_string();
     }
-    let told =
-        ["host", "x-format", "x-original-uri", "x-namespace", "x-service-name"].map(|name| reply.saw(name).concat());
-    assert_eq!(told, ["a.example", "text/css", "/x?y", "t", ""]);
+    let reported = ["host", "x-format", "x-original-uri", "x-namespace", "x-service-name"]
+        .map(|name| reply.upstream_header(name).concat());
+    assert_eq!(reported, ["a.example", "text/css", "/x?y", "t", ""]);
     let [method, target, body] =
         ["method", "target", "body"].map(|part| reply.echo()[part].as_str().unwrap().to_owned());
-    assert_eq!(reply.saw("range").is_empty(), method == "GET", "only the request itself keeps its range");
-    format!("{} {method} {target} {body}", reply.saw("x-code").concat()).trim_end().to_owned()
+    assert_eq!(reply.upstream_header("range").is_empty(), method == "GET", "only the request itself keeps its range");
+    format!("{} {method} {target} {body}", reply.upstream_header("x-code").concat()).trim_end().to_owned()
 }
 
 #[tokio::test]
 async fn listed_statuses_get_a_page_whose_backend_believes_no_client() {
-    let (mut site, listed, unlisted, dead) = (site().await, member(401).await, member(404).await, refusing());
-    for (members, only_own, when_empty, wanted) in [
+    let (mut fixture, listed, unlisted, dead) = (fixture().await, member(401).await, member(404).await, refusing());
+    for (members, only_own, when_empty, expected) in [
         (&[listed.as_str()][..], false, true, "401 GET /"),
         (&[&unlisted], false, true, "404"),
         (&[&listed], true, true, "401"),
@@ -56,21 +56,21 @@ async fn listed_statuses_get_a_page_whose_backend_believes_no_client() {
         (&[], false, false, "503 GET /"),
         (&[], false, true, "503 POST /x?y hi"),
     ] {
-        site.serve("a.example", members, pages(only_own, when_empty)).await;
-        assert_eq!(outcome(&site).await, wanted);
+        fixture.serve("a.example", members, pages(only_own, when_empty)).await;
+        assert_eq!(outcome(&fixture).await, expected);
     }
 }
 
 #[tokio::test]
 async fn pages_cover_a_missing_service_the_body_limit_and_the_canary() {
-    let mut site = site().await;
-    site.serve("canary", &[&member(401).await], |_| {}).await;
+    let mut fixture = fixture().await;
+    fixture.serve("canary", &[&member(401).await], |_| {}).await;
     let canary: fn(&mut ForwardAction) = |forward| {
         let rule = serde_json::from_str(r#"{"weight": 1, "total": 1}"#).unwrap();
         forward.options.canary =
             Some(Box::new(Canary { pool: pool_name("canary"), balancing: Default::default(), rule }));
     };
-    for (change, wanted) in [
+    for (change, expected) in [
         (canary, "401 GET /"),
         (|forward| forward.options.body_bytes = Some(1), "413 GET /"),
         (|forward| forward.shares = vec![Share::Status { status: 503, weight: 1 }], "503 POST /x?y hi"),
@@ -79,18 +79,18 @@ async fn pages_cover_a_missing_service_the_body_limit_and_the_canary() {
             pages(false, true)(forward);
             change(forward);
         };
-        site.serve("a.example", &[&refusing()], both).await;
-        assert_eq!(outcome(&site).await, wanted);
+        fixture.serve("a.example", &[&refusing()], both).await;
+        assert_eq!(outcome(&fixture).await, expected);
     }
 }
 
 #[tokio::test]
 async fn when_the_backend_for_errors_fails_too_the_first_status_stands() {
-    let mut site = site().await;
-    site.members("pages", &[&refusing()]);
-    site.serve("a.example", &[&member(401).await], pages(false, true)).await;
-    let reply = get(site.http, "a.example", "/").await;
+    let mut fixture = fixture().await;
+    fixture.members("pages", &[&refusing()]);
+    fixture.serve("a.example", &[&member(401).await], pages(false, true)).await;
+    let reply = get(fixture.http, "a.example", "/").await;
     assert_eq!((reply.body.as_str(), reply.header("www-authenticate")), ("401 Unauthorized\n", Some("Basic")));
-    site.members("a.example", &[]);
-    assert_eq!(outcome(&site).await, "503");
+    fixture.members("a.example", &[]);
+    assert_eq!(outcome(&fixture).await, "503");
 }

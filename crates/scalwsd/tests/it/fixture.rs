@@ -15,7 +15,7 @@ use proxy_api::record::encode_transaction;
 use proxy_api::{CONFIG_FILE, Digest, JournalFile, JournalReader, KEYS_DIR, Key, MEMBERS_FILE, Record, Tree, digest};
 use scalwsd::app::Worker;
 use scalwsd::listener::Sockets;
-use scalwsd::reload::{Source, Unusable};
+use scalwsd::reload::{ReloadError, Source};
 use scalwsd::resource::Keys;
 use scalwsd::telemetry::Telemetry;
 use scalwsd::telemetry::access_log::Destination;
@@ -26,10 +26,10 @@ pub(crate) enum Edit {
     Put(Resource),
     Remove(ResourceId),
     /// Of a kind that this version does not know.
-    Foreign(&'static str, &'static str, &'static str),
+    Unchecked(&'static str, &'static str, &'static str),
 }
 
-pub(crate) struct Site {
+pub(crate) struct Fixture {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) keeper: Keeper,
     pub(crate) worker: Worker,
@@ -42,13 +42,13 @@ pub(crate) struct Site {
 
 const JOURNAL: &str = "j1";
 
-impl Site {
+impl Fixture {
     /// With a listener for HTTP and one for TLS, and nothing else.
-    pub(crate) async fn new() -> Site {
-        Site::with_log(Destination::Off).await
+    pub(crate) async fn new() -> Fixture {
+        Fixture::with_log(Destination::Off).await
     }
 
-    pub(crate) async fn with_log(log: Destination) -> Site {
+    pub(crate) async fn with_log(log: Destination) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
         let keeper = Keeper::new();
         let (http, https) = (keeper.pin(0).unwrap(), keeper.pin(0).unwrap());
@@ -61,10 +61,10 @@ impl Site {
         Record::Journal { id: JOURNAL.to_owned() }.encode_into(&mut line);
         journal.append(&line).unwrap();
         let worker = start(dir.path().to_owned(), log).await;
-        let mut site = Site { dir, keeper, worker, http, https, journal, tree: Tree::default(), commit: 0 };
+        let mut fixture = Fixture { dir, keeper, worker, http, https, journal, tree: Tree::default(), commit: 0 };
         let listeners = [listener_on(http, ListenerProtocol::Http), listener_on(https, ListenerProtocol::Tls)];
-        site.commit(listeners).await;
-        site
+        fixture.commit(listeners).await;
+        fixture
     }
 
     /// A second worker on the same volume and keeper, as after a death of the first.
@@ -75,14 +75,14 @@ impl Site {
     /// Commits, reloads and accepts.
     pub(crate) async fn commit(&mut self, edits: impl IntoIterator<Item = Edit>) -> ReloadResponse {
         let request = self.write(edits);
-        let answer = self.worker.loader.reload(&request).await.unwrap();
-        assert_eq!(answer.root, self.tree.root());
+        let response = self.worker.loader.reload(&request).await.unwrap();
+        assert_eq!(response.root, self.tree.root());
         self.accept();
-        answer
+        response
     }
 
     /// Commits and reloads what is expected to be unusable.
-    pub(crate) async fn commit_unusable(&mut self, edits: impl IntoIterator<Item = Edit>) -> Unusable {
+    pub(crate) async fn commit_rejected(&mut self, edits: impl IntoIterator<Item = Edit>) -> ReloadError {
         let request = self.write(edits);
         self.worker.loader.reload(&request).await.unwrap_err()
     }
@@ -97,7 +97,7 @@ impl Site {
                     let secrets = secrets.iter().map(|s| s.0.parse().unwrap()).collect();
                     (Key::new(id.kind.as_str(), id.name.as_str()), bytes, secrets)
                 }
-                Edit::Foreign(kind, name, body) => (Key::new(kind, name), body.into(), Vec::new()),
+                Edit::Unchecked(kind, name, body) => (Key::new(kind, name), body.into(), Vec::new()),
                 Edit::Remove(id) => {
                     let key = Key::new(id.kind.as_str(), id.name.as_str());
                     self.tree.remove(&key);
@@ -138,8 +138,8 @@ impl Site {
             host(http, domain, None),
             fragment(&[http], domain, vec![("/", act(Action::Forward(forward)))]),
         ];
-        let answer = self.commit(edits).await;
-        assert_eq!(answer.not_live, []);
+        let response = self.commit(edits).await;
+        assert_eq!(response.not_live, []);
     }
 
     /// Writes a key file as the agent does.
@@ -157,11 +157,11 @@ impl Site {
 
 async fn start(volume: PathBuf, log: Destination) -> Worker {
     let client = process::sockets::Client::connect(volume.join("keeper")).await.unwrap();
-    let (follower, accepted) = JournalReader::open(&volume.join(CONFIG_FILE)).unwrap();
+    let (reader, accepted) = JournalReader::open(&volume.join(CONFIG_FILE)).unwrap();
     let telemetry = Telemetry::new(&log).unwrap();
     let rules = AddressRules { allow_loopback: true, own: Vec::new() };
-    let source = Source::Volume(Box::new(follower));
-    let keys = Keys::Folder(volume.join(KEYS_DIR));
+    let source = Source::Volume(Box::new(reader));
+    let keys = Keys::Directory(volume.join(KEYS_DIR));
     let worker = Worker::new(source, keys, Sockets::Keeper(client), rules, telemetry).unwrap();
     worker.loader.load_volume(accepted, Some(volume.join(MEMBERS_FILE))).await.unwrap();
     worker

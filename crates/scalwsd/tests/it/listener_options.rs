@@ -6,9 +6,9 @@ use tokio::io::AsyncWriteExt;
 
 use crate::backend::Backend;
 use crate::client::{self, Reply, Tls, connect, send};
-use crate::fixture::{Site, act, forward_to, fragment, host, pool, raw, terminate};
+use crate::fixture::{Fixture, act, forward_to, fragment, host, pool, raw, terminate};
 
-impl Site {
+impl Fixture {
     /// Gives both listeners these options.
     pub(crate) async fn listen_with(&mut self, options: Value) {
         let listeners = [(self.http, "http"), (self.https, "tls")].map(|(port, protocol)| {
@@ -36,28 +36,28 @@ pub(crate) fn to_echo() -> RouteAction {
 }
 
 /// A GET for `a.example` without TLS, with more lines in its head.
-pub(crate) async fn ask(site: &Site, path: &str, lines: &str) -> Reply {
-    send(&mut connect(site.http).await, &format!("GET {path} HTTP/1.1\r\nHost: a.example\r\n{lines}\r\n")).await
+pub(crate) async fn fetch(fixture: &Fixture, path: &str, lines: &str) -> Reply {
+    send(&mut connect(fixture.http).await, &format!("GET {path} HTTP/1.1\r\nHost: a.example\r\n{lines}\r\n")).await
 }
 
-async fn site(options: Value) -> Site {
-    let mut site = Site::new().await;
+async fn fixture(options: Value) -> Fixture {
+    let mut fixture = Fixture::new().await;
     let secure = RouteAction { to_https: Some(ToHttps { status: 308, port: 443, trim_slash: false }), ..to_echo() };
     let response_headers = json!({"set": [["x-who", "route"], ["strict-transport-security", "max-age=1"]]});
     let own = RouteAction { response_headers: serde_json::from_value(response_headers).unwrap(), ..to_echo() };
     let moved = act(serde_json::from_value(json!({"redirect": {"status": 302, "path": {"full": "/app"}}})).unwrap());
     let strict = RouteAction { tls_only: true, ..to_echo() };
     let routes = vec![("/", to_echo()), ("/secure", secure), ("/own", own), ("/moved", moved), ("/strict", strict)];
-    site.echo_on_both("a.example", terminate(&[]), routes).await;
-    site.listen_with(options).await;
-    site
+    fixture.echo_on_both("a.example", terminate(&[]), routes).await;
+    fixture.listen_with(options).await;
+    fixture
 }
 
 /// What the backend was told of the client.
-fn told(reply: &Reply) -> String {
+fn reported(reply: &Reply) -> String {
     let forwarded = ["for", "proto", "host", "port", "prefix"].map(|name| format!("x-forwarded-{name}"));
     let others = ["x-real-ip", "x-original-forwarded-for", "x-original-forwarded-host"].map(str::to_owned);
-    forwarded.iter().chain(&others).map(|name| reply.saw(name).join("&")).collect::<Vec<_>>().join("|")
+    forwarded.iter().chain(&others).map(|name| reply.upstream_header(name).join("&")).collect::<Vec<_>>().join("|")
 }
 
 const CLAIMS: &str = "X-Forwarded-For: 6.6.6.6\r\nX-Forwarded-For: 1.1.1.1\r\nX-Forwarded-Proto: https\r\n\
@@ -66,7 +66,7 @@ const PLAIN: &str = "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n";
 
 #[tokio::test]
 async fn backends_and_redirects_go_by_the_word_of_trusted_peers_alone() {
-    for (forwarded, https, wanted) in [
+    for (forwarded, https, expected) in [
         (json!(null), false, "127.0.0.1|http|a.example|80||127.0.0.1||"),
         (json!({"trusted": ["10.0.0.0/8"], "append": true}), false, "127.0.0.1|http|a.example|80||127.0.0.1||"),
         (json!({"trusted": ["127.0.0.1"]}), true, "1.1.1.1|https|b.example|443|/p|1.1.1.1|6.6.6.6, 1.1.1.1|b.example"),
@@ -76,15 +76,19 @@ async fn backends_and_redirects_go_by_the_word_of_trusted_peers_alone() {
             "6.6.6.6, 1.1.1.1, 127.0.0.1|http|a.example|80||1.1.1.1|6.6.6.6, 1.1.1.1|",
         ),
     ] {
-        let site = site(json!({"forwarded": forwarded, "publicPort": 80, "hsts": "max-age=9"})).await;
-        let reply = ask(&site, "/", CLAIMS).await;
-        assert_eq!(told(&reply), wanted, "{forwarded}");
+        let fixture = fixture(json!({"forwarded": forwarded, "publicPort": 80, "hsts": "max-age=9"})).await;
+        let reply = fetch(&fixture, "/", CLAIMS).await;
+        assert_eq!(reported(&reply), expected, "{forwarded}");
         assert_eq!(reply.echo()["authority"], "a.example", "the backend is asked for the host that was routed");
         assert_eq!(reply.header("strict-transport-security").is_some(), https, "{forwarded}");
-        assert_eq!(ask(&site, "/secure", CLAIMS).await.status, if https { 200 } else { 308 }, "{forwarded}");
+        assert_eq!(fetch(&fixture, "/secure", CLAIMS).await.status, if https { 200 } else { 308 }, "{forwarded}");
         let location = if https { "https://a.example/app" } else { "http://a.example/app" };
-        assert_eq!(ask(&site, "/moved", CLAIMS).await.header("location"), Some(location), "{forwarded}");
-        assert_eq!(ask(&site, "/strict", CLAIMS).await.status, 403, "no header stands in for a client certificate");
+        assert_eq!(fetch(&fixture, "/moved", CLAIMS).await.header("location"), Some(location), "{forwarded}");
+        assert_eq!(
+            fetch(&fixture, "/strict", CLAIMS).await.status,
+            403,
+            "no header stands in for a client certificate"
+        );
     }
 }
 
@@ -100,24 +104,24 @@ async fn no_spelling_and_no_trailer_brings_a_forged_header_to_the_backend() {
     for (trusted, head, underscores) in
         [("10.0.0.1", &all, false), ("10.0.0.1", &all, true), ("127.0.0.1", &never, true)]
     {
-        let site = site(json!({"forwarded": {"trusted": [trusted]}, "underscoresInHeaders": underscores})).await;
+        let fixture = fixture(json!({"forwarded": {"trusted": [trusted]}, "underscoresInHeaders": underscores})).await;
         let request = format!(
             "POST / HTTP/1.1\r\nHost: a.example\r\nTransfer-Encoding: chunked\r\nContent_Length: forged\r\n\
              my_own: 1\r\n{head}\r\n1\r\nx\r\n0\r\n{all}Checksum: 7\r\n\r\n"
         );
-        let reply = send(&mut connect(site.http).await, &request).await;
+        let reply = send(&mut connect(fixture.http).await, &request).await;
         assert!(!reply.body.contains("forged"), "{}", reply.body);
         assert!(reply.body.contains("checksum"), "other trailers go through: {}", reply.body);
-        assert_eq!(reply.saw("my_own").len(), usize::from(underscores));
+        assert_eq!(reply.upstream_header("my_own").len(), usize::from(underscores));
     }
 }
 
 #[tokio::test]
 async fn the_listeners_headers_are_in_every_answer_and_a_route_has_the_last_word() {
     let changes = json!({"remove": ["x-backend"], "set": [["x-who", "listener"]]});
-    let site = site(json!({"requestHeaders": changes, "responseHeaders": changes, "hsts": "max-age=9"})).await;
-    assert_eq!(ask(&site, "/", "X-Who: client\r\n").await.saw("x-who"), ["listener"]);
-    let mut stream = Tls::default().connect(site.https, Some("a.example")).await.unwrap();
+    let fixture = fixture(json!({"requestHeaders": changes, "responseHeaders": changes, "hsts": "max-age=9"})).await;
+    assert_eq!(fetch(&fixture, "/", "X-Who: client\r\n").await.upstream_header("x-who"), ["listener"]);
+    let mut stream = Tls::default().connect(fixture.https, Some("a.example")).await.unwrap();
     for (host, path, status, who, hsts) in [
         ("a.example", "/", 200, "listener", "max-age=9"),
         ("a.example", "/own", 200, "route", "max-age=1"),
@@ -132,17 +136,17 @@ async fn the_listeners_headers_are_in_every_answer_and_a_route_has_the_last_word
 
 #[tokio::test]
 async fn a_change_of_the_listener_alone_changes_the_handshakes_of_its_hosts() {
-    let mut site = site(json!({})).await;
-    for (options, wanted) in [
+    let mut fixture = fixture(json!({})).await;
+    for (options, expected) in [
         (json!({"tlsVersions": "tls13"}), ["h2", "refused"]),
         (json!({"tlsVersions": "tls12", "http1Only": true}), ["refused", "http/1.1"]),
         (json!({}), ["h2", "h2"]),
     ] {
-        site.listen_with(options.clone()).await;
-        for (versions, wanted) in rustls::ALL_VERSIONS.chunks(1).zip(wanted) {
-            let stream = Tls { versions, alpn: &["h2", "http/1.1"] }.connect(site.https, Some("a.example")).await;
+        fixture.listen_with(options.clone()).await;
+        for (versions, expected) in rustls::ALL_VERSIONS.chunks(1).zip(expected) {
+            let stream = Tls { versions, alpn: &["h2", "http/1.1"] }.connect(fixture.https, Some("a.example")).await;
             let spoken = stream.as_ref().map_or(&b"refused"[..], |stream| stream.get_ref().1.alpn_protocol().unwrap());
-            assert_eq!(spoken, wanted.as_bytes(), "{options} {versions:?}");
+            assert_eq!(spoken, expected.as_bytes(), "{options} {versions:?}");
         }
     }
 }
@@ -155,8 +159,8 @@ fn binary(command: u8, length: u16) -> Vec<u8> {
 
 #[tokio::test]
 async fn the_proxy_protocol_names_the_client_in_whatever_pieces_it_comes() {
-    let site = site(json!({"proxyProtocol": ["127.0.0.1"], "publicPort": 80})).await;
-    for (header, wanted) in [
+    let fixture = fixture(json!({"proxyProtocol": ["127.0.0.1"], "publicPort": 80})).await;
+    for (header, expected) in [
         (b"PROXY TCP4 1.1.1.1 2.2.2.2 9 81\r\n".to_vec(), "1.1.1.1|http|a.example|81|"),
         (b"PROXY TCP6 2001:db8::1 ::1 9 443\r\n".to_vec(), "2001:db8::1|https|a.example|443|"),
         (b"PROXY UNKNOWN\r\n".to_vec(), "127.0.0.1|http|a.example|80|"),
@@ -164,28 +168,28 @@ async fn the_proxy_protocol_names_the_client_in_whatever_pieces_it_comes() {
         (binary(0, 16), "127.0.0.1|http|a.example|80|"),
     ] {
         for size in [1, 1000] {
-            let mut stream = connect(site.http).await;
+            let mut stream = connect(fixture.http).await;
             for piece in [&header, PLAIN.as_bytes()].concat().chunks(size) {
                 stream.write_all(piece).await.unwrap();
                 tokio::task::yield_now().await;
             }
-            let told = told(&client::read_reply(&mut stream).await);
-            assert!(told.starts_with(wanted), "{told} is not {wanted}");
+            let reported = reported(&client::read_reply(&mut stream).await);
+            assert!(reported.starts_with(expected), "{reported} is not {expected}");
         }
     }
 }
 
 #[tokio::test]
 async fn the_proxy_protocol_is_demanded_of_its_peers_and_taken_from_no_other() {
-    let mut site = site(json!({"proxyProtocol": ["127.0.0.1"]})).await;
+    let mut fixture = fixture(json!({"proxyProtocol": ["127.0.0.1"]})).await;
     let long = format!("PROXY UNKNOWN {}\r\n", "x".repeat(200));
     let texts =
         ["", "PROXY TCP4 1.1.1 2.2.2.2 9 81\r\n", "PROXY UNKNOWN \rü\r\n", &long].map(|text| text.as_bytes().to_vec());
     for header in texts.into_iter().chain([binary(1, 4), binary(1, 5000), binary(7, 16)]) {
-        assert_eq!(client::raw(site.http, &[&header, PLAIN.as_bytes()].concat()).await, "", "{header:?}");
+        assert_eq!(client::raw(fixture.http, &[&header, PLAIN.as_bytes()].concat()).await, "", "{header:?}");
     }
-    site.listen_with(json!({"proxyProtocol": ["10.0.0.0/8"]})).await;
+    fixture.listen_with(json!({"proxyProtocol": ["10.0.0.0/8"]})).await;
     let forged = format!("PROXY TCP4 1.1.1.1 2.2.2.2 9 81\r\n{PLAIN}");
-    assert_eq!(send(&mut connect(site.http).await, &forged).await.status, 400);
-    assert_eq!(ask(&site, "/", "").await.status, 200);
+    assert_eq!(send(&mut connect(fixture.http).await, &forged).await.status, 400);
+    assert_eq!(fetch(&fixture, "/", "").await.status, 200);
 }

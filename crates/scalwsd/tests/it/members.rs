@@ -7,43 +7,43 @@ use proxy_api::admin::PatchMembers;
 
 use crate::backend::Backend;
 use crate::client::{connect, get, send, until};
-use crate::fixture::{Site, set_name};
+use crate::fixture::{Fixture, set_name};
 
 #[tokio::test]
 async fn members_change_without_a_reload_or_a_lost_connection() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let (one, two) = (Backend::start("one").await, Backend::start("two").await);
-    site.serve("a.example", &[&one.address], |_| {}).await;
-    let mut stream = connect(site.http).await;
+    fixture.serve("a.example", &[&one.address], |_| {}).await;
+    let mut stream = connect(fixture.http).await;
     let request = "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n";
     assert_eq!(send(&mut stream, request).await.header("x-backend"), Some("one"));
-    site.members("a.example", &[&two.address]);
+    fixture.members("a.example", &[&two.address]);
     assert_eq!(send(&mut stream, request).await.header("x-backend"), Some("two"));
-    site.members("a.example", &[]);
+    fixture.members("a.example", &[]);
     assert_eq!(send(&mut stream, request).await.status, 503);
-    site.members("a.example", &[&one.address]);
+    fixture.members("a.example", &[&one.address]);
     assert_eq!(send(&mut stream, request).await.header("x-backend"), Some("one"));
 }
 
 #[tokio::test]
 async fn a_request_under_way_ends_on_a_member_that_was_taken_away() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let one = Backend::start("one").await;
-    site.serve("a.example", &[&one.address], |_| {}).await;
-    let port = site.http;
+    fixture.serve("a.example", &[&one.address], |_| {}).await;
+    let port = fixture.http;
     let waiting = tokio::spawn(async move { get(port, "a.example", "/gate").await });
     until(|| one.requests() > 0).await;
-    site.members("a.example", &[]);
+    fixture.members("a.example", &[]);
     one.gate.add_permits(1);
     assert_eq!(waiting.await.unwrap().status, 200);
 }
 
 #[tokio::test]
 async fn requests_are_spread_over_members() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let backends = [Backend::start("one").await, Backend::start("two").await, Backend::start("three").await];
-    site.serve("a.example", &backends.each_ref().map(|b| b.address.as_str()), |_| {}).await;
-    let mut stream = connect(site.http).await;
+    fixture.serve("a.example", &backends.each_ref().map(|b| b.address.as_str()), |_| {}).await;
+    let mut stream = connect(fixture.http).await;
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for _ in 0..300 {
         let reply = send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await;
@@ -55,15 +55,15 @@ async fn requests_are_spread_over_members() {
 
 #[tokio::test]
 async fn a_busy_member_gets_less() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let (busy, free) = (Backend::start("busy").await, Backend::start("free").await);
-    site.serve("a.example", &[&busy.address], |_| {}).await;
-    let port = site.http;
+    fixture.serve("a.example", &[&busy.address], |_| {}).await;
+    let port = fixture.http;
     let waiting = tokio::spawn(async move { get(port, "a.example", "/gate").await });
     until(|| busy.requests() > 0).await;
-    site.members("a.example", &[&busy.address, &free.address]);
+    fixture.members("a.example", &[&busy.address, &free.address]);
     for _ in 0..20 {
-        assert_eq!(get(site.http, "a.example", "/").await.header("x-backend"), Some("free"));
+        assert_eq!(get(fixture.http, "a.example", "/").await.header("x-backend"), Some("free"));
     }
     busy.gate.add_permits(1);
     assert_eq!(waiting.await.unwrap().status, 200);
@@ -71,9 +71,9 @@ async fn a_busy_member_gets_less() {
 
 #[tokio::test]
 async fn the_admin_api_puts_patches_and_drops_sets() {
-    let site = Site::new().await;
-    let socket = site.dir.path().join("admin");
-    tokio::spawn(site.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
+    let fixture = Fixture::new().await;
+    let socket = fixture.dir.path().join("admin");
+    tokio::spawn(fixture.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
     let mut client = AdminClient::connect(&socket).await.unwrap();
     let set = set_name("s").to_name();
     let members = |list: &[&str]| list.iter().map(|m| (*m).to_owned()).collect::<Vec<_>>();

@@ -6,7 +6,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::backend::{Backend, read_head, refusing};
 use crate::client::{connect, get, send, within};
-use crate::fixture::{Site, pool_name};
+use crate::fixture::{Fixture, pool_name};
 
 fn mirrored(without_body: bool, streamed: bool) -> impl FnOnce(&mut ForwardAction) {
     move |forward| {
@@ -17,11 +17,11 @@ fn mirrored(without_body: bool, streamed: bool) -> impl FnOnce(&mut ForwardActio
 }
 
 /// A site whose mirror never answers.
-async fn site_with(change: impl FnOnce(&mut ForwardAction)) -> (Site, TcpListener) {
-    let (mut site, mirror) = (Site::new().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
-    site.serve("mirror", &[&mirror.local_addr().unwrap().to_string()], |_| {}).await;
-    site.serve("a.example", &[&Backend::start("one").await.address], change).await;
-    (site, mirror)
+async fn fixture_with(change: impl FnOnce(&mut ForwardAction)) -> (Fixture, TcpListener) {
+    let (mut fixture, mirror) = (Fixture::new().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    fixture.serve("mirror", &[&mirror.local_addr().unwrap().to_string()], |_| {}).await;
+    fixture.serve("a.example", &[&Backend::start("one").await.address], change).await;
+    (fixture, mirror)
 }
 
 async fn next_copy(mirror: &TcpListener) -> (String, TcpStream) {
@@ -32,41 +32,41 @@ async fn next_copy(mirror: &TcpListener) -> (String, TcpStream) {
 #[tokio::test]
 async fn the_mirror_gets_a_copy_and_the_original_never_depends_on_it() {
     let request = "POST /x?y HTTP/1.1\r\nHost: a.example\r\nX-Real-IP: 6.6.6.6\r\nContent-Length: 5\r\n\r\nhello";
-    for (streamed, wanted) in [(false, "hello"), (true, "hello"), (true, "")] {
-        let (site, mirror) = site_with(mirrored(wanted.is_empty(), streamed)).await;
-        assert_eq!(send(&mut connect(site.http).await, request).await.echo()["body"], "hello");
+    for (streamed, expected) in [(false, "hello"), (true, "hello"), (true, "")] {
+        let (fixture, mirror) = fixture_with(mirrored(expected.is_empty(), streamed)).await;
+        assert_eq!(send(&mut connect(fixture.http).await, request).await.echo()["body"], "hello");
         let (head, mut stream) = next_copy(&mirror).await;
-        let length = format!("content-length: {}", wanted.len());
+        let length = format!("content-length: {}", expected.len());
         for line in ["POST /copy/x?y HTTP/1.1", "host: m.example", "x-real-ip: 127.0.0.1", &length] {
             assert!(head.lines().any(|has| has == line), "{line} is not in {head}");
         }
-        let mut body = vec![0; wanted.len()];
+        let mut body = vec![0; expected.len()];
         within(stream.read_exact(&mut body)).await.unwrap();
-        assert_eq!(body, wanted.as_bytes());
-        site.members("mirror", &[&refusing()]);
-        assert_eq!(get(site.http, "a.example", "/").await.status, 200);
+        assert_eq!(body, expected.as_bytes());
+        fixture.members("mirror", &[&refusing()]);
+        assert_eq!(get(fixture.http, "a.example", "/").await.status, 200);
     }
 }
 
 #[tokio::test]
 async fn a_copy_that_comes_back_is_not_copied_again_and_no_client_passes_for_one() {
-    let (site, mirror) = site_with(mirrored(false, false)).await;
-    let mut client = connect(site.http).await;
+    let (fixture, mirror) = fixture_with(mirrored(false, false)).await;
+    let mut client = connect(fixture.http).await;
     send(&mut client, "GET / HTTP/1.1\r\nHost: a.example\r\nCDN-Loop: scalws-0\r\n\r\n").await;
     let (head, _open) = next_copy(&mirror).await;
     assert!(head.contains("cdn-loop: scalws-0\r\n"), "two proxies would copy to each other for ever: {head}");
     assert_eq!(send(&mut client, &head.replace("m.example", "a.example")).await.status, 200);
-    get(site.http, "a.example", "/last").await;
+    get(fixture.http, "a.example", "/last").await;
     assert_eq!(next_copy(&mirror).await.0.lines().next(), Some("GET /copy/last HTTP/1.1"));
 }
 
 #[tokio::test]
 async fn a_mirror_that_hangs_holds_a_bounded_number_of_copies() {
-    let (site, _mirror) = site_with(mirrored(false, false)).await;
-    let mut client = connect(site.http).await;
+    let (fixture, _mirror) = fixture_with(mirrored(false, false)).await;
+    let mut client = connect(fixture.http).await;
     for _ in 0..140 {
         assert_eq!(send(&mut client, "GET /hopby HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 200);
     }
-    let copies = site.worker.members.targets(crate::fixture::set_name("mirror").to_name().as_str()).load()[0].load();
-    assert!((1..=128).contains(&copies), "{copies} copies are under way");
+    let copies = fixture.worker.members.targets(crate::fixture::set_name("mirror").to_name().as_str()).load()[0].load();
+    assert!((1..=128).contains(&copies), "{copies} mirror requests are in flight");
 }

@@ -11,20 +11,20 @@ use tokio::net::TcpStream;
 
 use crate::backend::scripted;
 use crate::client::{Tls, connect, send, until, within};
-use crate::fixture::{Edit, Site, host, pool, pool_name, raw};
+use crate::fixture::{Edit, Fixture, host, pool, pool_name, raw};
 use crate::telemetry::Log;
 
 /// Passes `p.example` to a member that sends back what it got, once the client has ended. Counts its connections.
-async fn pass(site: &mut Site, policies: Vec<PolicyName>) -> Arc<AtomicUsize> {
+async fn pass(fixture: &mut Fixture, policies: Vec<PolicyName>) -> Arc<AtomicUsize> {
     let (address, connections) = scripted(|_, mut stream| async move {
         let mut got = Vec::new();
         stream.read_to_end(&mut got).await.unwrap();
         stream.write_all(&got).await.unwrap();
     })
     .await;
-    site.members("p", &[&address]);
+    fixture.members("p", &[&address]);
     let tls = HostTls::Passthrough { pool: pool_name("p"), policies };
-    site.commit([pool("p", UpstreamProtocol::Raw), host(site.https, "p.example", Some(tls))]).await;
+    fixture.commit([pool("p", UpstreamProtocol::Raw), host(fixture.https, "p.example", Some(tls))]).await;
     connections
 }
 
@@ -49,10 +49,10 @@ async fn finish(mut stream: TcpStream, last: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn the_member_gets_every_byte_however_the_hello_is_cut_and_answers_after_a_half_close() {
-    let (mut site, mut log) = Log::site().await;
-    pass(&mut site, Vec::new()).await;
+    let (mut fixture, mut log) = Log::fixture().await;
+    pass(&mut fixture, Vec::new()).await;
     for (record, segment) in [(9999, 9999), (9999, 3), (40, 9999), (1, 7)] {
-        let mut stream = connect(site.https).await;
+        let mut stream = connect(fixture.https).await;
         let sent = [hello(record), b"and what follows at once".to_vec()].concat();
         for piece in sent.chunks(segment) {
             stream.write_all(piece).await.unwrap();
@@ -67,40 +67,40 @@ async fn the_member_gets_every_byte_however_the_hello_is_cut_and_answers_after_a
 
 #[tokio::test]
 async fn address_lists_hold_for_the_announced_client_and_a_missing_one_lets_nobody_in() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let name = PolicyName { namespace: "t".to_owned(), name: "p".to_owned(), variant: String::new() };
     let id = ResourceId { kind: Kind::Policy, name: name.to_name() };
-    let connections = pass(&mut site, vec![name]).await;
-    site.listen_with(json!({"proxyProtocol": ["127.0.0.1"]})).await;
-    site.commit([raw(id.clone(), None, r#"{"allow":["1.1.1.1/32"]}"#)]).await;
-    let (port, hello) = (site.https, hello(9999));
+    let connections = pass(&mut fixture, vec![name]).await;
+    fixture.listen_with(json!({"proxyProtocol": ["127.0.0.1"]})).await;
+    fixture.commit([raw(id.clone(), None, r#"{"allow":["1.1.1.1/32"]}"#)]).await;
+    let (port, hello) = (fixture.https, hello(9999));
     let passes = async |client: &str| {
         let header = format!("PROXY TCP4 {client} 2.2.2.2 9 443\r\n");
         finish(connect(port).await, &[header.as_bytes(), &hello].concat()).await == hello
     };
     assert_eq!([passes("1.1.1.1").await, passes("6.6.6.6").await], [true, false]);
-    site.commit([Edit::Remove(id)]).await;
+    fixture.commit([Edit::Remove(id)]).await;
     assert!(!passes("1.1.1.1").await, "a policy that is gone was skipped");
     assert_eq!(connections.load(Ordering::SeqCst), 1);
 }
 
 #[tokio::test]
 async fn a_request_for_the_host_on_a_terminated_connection_is_misdirected() {
-    let mut site = Site::new().await;
-    pass(&mut site, Vec::new()).await;
-    let mut stream = Tls::default().connect(site.https, Some("other.example")).await.unwrap();
+    let mut fixture = Fixture::new().await;
+    pass(&mut fixture, Vec::new()).await;
+    let mut stream = Tls::default().connect(fixture.https, Some("other.example")).await.unwrap();
     assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: p.example\r\n\r\n").await.status, 421);
 }
 
 #[tokio::test]
 async fn a_drain_waits_for_a_connection_and_does_not_cut_it() {
-    let mut site = Site::new().await;
-    let connections = pass(&mut site, Vec::new()).await;
-    let mut stream = connect(site.https).await;
+    let mut fixture = Fixture::new().await;
+    let connections = pass(&mut fixture, Vec::new()).await;
+    let mut stream = connect(fixture.https).await;
     stream.write_all(&hello(9999)).await.unwrap();
     until(|| connections.load(Ordering::SeqCst) == 1).await;
-    site.worker.loader.drain().await;
-    assert_eq!(site.worker.proxy.connections.count(), 1);
+    fixture.worker.loader.drain().await;
+    assert_eq!(fixture.worker.proxy.connections.count(), 1);
     assert!(finish(stream, b"late").await.ends_with(b"late"));
-    assert!(site.worker.drain(Duration::from_secs(20)).await);
+    assert!(fixture.worker.drain(Duration::from_secs(20)).await);
 }

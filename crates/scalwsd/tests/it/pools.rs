@@ -11,29 +11,29 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-use crate::backend::{Backend, answering, scripted};
+use crate::backend::{Backend, responding, scripted};
 use crate::client::{connect, get, send, within};
-use crate::fixture::{Site, act, certificate, certificate_name, forward_to, fragment, host, pool_id, raw, set_name};
-use crate::websocket::{ACCEPT, ASK};
+use crate::fixture::{Fixture, act, certificate, certificate_name, forward_to, fragment, host, pool_id, raw, set_name};
+use crate::websocket::{ACCEPT, UPGRADE_REQUEST};
 
-type Made = CertifiedIssuer<'static, KeyPair>;
+type Issued = CertifiedIssuer<'static, KeyPair>;
 
 const NAME: &str = "web.t.svc";
-const AUTHORITY: IsCa = IsCa::Ca(BasicConstraints::Unconstrained);
+const CA: IsCa = IsCa::Ca(BasicConstraints::Unconstrained);
 
 /// A certificate for the name and 127.0.0.1, with serial number 7.
-fn make(name: &str, is_ca: IsCa, issuer: Option<&Made>, until: i32) -> Made {
+fn make(name: &str, is_ca: IsCa, issuer: Option<&Issued>, until: i32) -> Issued {
     let mut params = CertificateParams::new([name.to_owned(), "127.0.0.1".to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     (params.is_ca, params.serial_number, params.not_after) = (is_ca, Some(7.into()), date_time_ymd(until, 1, 1));
     match issuer {
-        Some(issuer) => Made::signed_by(params, KeyPair::generate().unwrap(), issuer).unwrap(),
-        None => Made::self_signed(params, KeyPair::generate().unwrap()).unwrap(),
+        Some(issuer) => Issued::signed_by(params, KeyPair::generate().unwrap(), issuer).unwrap(),
+        None => Issued::self_signed(params, KeyPair::generate().unwrap()).unwrap(),
     }
 }
 
 /// The authority with a list that revokes one serial number.
-fn revoking(authority: &Made, serial: u64) -> String {
+fn revoking(ca: &Issued, serial: u64) -> String {
     let (this_update, next_update) = (date_time_ymd(2000, 1, 1), date_time_ymd(4000, 1, 1));
     let revoked = rcgen::RevokedCertParams {
         serial_number: serial.into(),
@@ -49,11 +49,11 @@ fn revoking(authority: &Made, serial: u64) -> String {
         revoked_certs: vec![revoked],
         key_identifier_method: rcgen::KeyIdMethod::Sha256,
     };
-    authority.pem() + &list.signed_by(authority).unwrap().pem().unwrap()
+    ca.pem() + &list.signed_by(ca).unwrap().pem().unwrap()
 }
 
 /// Ends TLS before a backend and becomes the member of `web`. Tells of each handshake: version, SNI, and who came.
-async fn terminator(site: &Site, chain: &[&Made], clients: &Made, backend: &str) -> mpsc::Receiver<String> {
+async fn terminator(fixture: &Fixture, chain: &[&Issued], clients: &Issued, backend: &str) -> mpsc::Receiver<String> {
     let (provider, mut roots) = (Arc::new(rustls::crypto::ring::default_provider()), RootCertStore::empty());
     roots.add(clients.der().clone()).unwrap();
     let clients = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).allow_unauthenticated();
@@ -67,71 +67,74 @@ async fn terminator(site: &Site, chain: &[&Made], clients: &Made, backend: &str)
         )
         .unwrap();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    let (tell, handshakes) = mpsc::channel(16);
-    let shared = (tokio_rustls::TlsAcceptor::from(Arc::new(config)), tell, backend.to_owned());
+    let (sender, handshakes) = mpsc::channel(16);
+    let shared = (tokio_rustls::TlsAcceptor::from(Arc::new(config)), sender, backend.to_owned());
     let (address, _) = scripted(move |_, stream| {
-        let (acceptor, tell, backend) = shared.clone();
+        let (acceptor, sender, backend) = shared.clone();
         async move {
             let Ok(mut stream) = acceptor.accept(stream).await else { return };
             let tls = stream.get_ref().1;
             let (version, sni) = (tls.protocol_version().unwrap(), tls.server_name().unwrap_or("-"));
-            let (alpn, who) =
-                (tls.alpn_protocol().unwrap().escape_ascii(), tls.peer_certificates().map_or("nobody", |_| "client"));
-            let _unheard = tell.try_send(format!("{version:?} {sni} {alpn} {who}"));
+            let (alpn, who) = (
+                tls.alpn_protocol().unwrap().escape_ascii(),
+                tls.peer_certificates().map_or("anonymous", |_| "client"),
+            );
+            let _dropped = sender.try_send(format!("{version:?} {sni} {alpn} {who}"));
             let _ended =
                 tokio::io::copy_bidirectional(&mut stream, &mut TcpStream::connect(backend).await.unwrap()).await;
         }
     })
     .await;
-    site.members("web", &[&address]);
+    fixture.members("web", &[&address]);
     handshakes
 }
 
-async fn serve(site: &mut Site, domain: &str, body: PoolBody) {
+async fn serve(fixture: &mut Fixture, domain: &str, body: PoolBody) {
     let pool = raw(pool_id(domain), None, &serde_json::to_string(&body).unwrap());
-    let routes = fragment(&[site.http], domain, vec![("/", act(Action::Forward(forward_to(domain))))]);
-    site.commit([pool, host(site.http, domain, None), routes]).await;
+    let routes = fragment(&[fixture.http], domain, vec![("/", act(Action::Forward(forward_to(domain))))]);
+    fixture.commit([pool, host(fixture.http, domain, None), routes]).await;
 }
 
 fn over(tls: BackendTls) -> PoolBody {
     PoolBody { members: MemberSource::Set(set_name("web")), protocol: UpstreamProtocol::Http1, tls: Some(tls) }
 }
 
-fn trusting(site: &Site, pem: &str) -> BackendTls {
-    BackendTls { server_name: NAME.into(), ca_bundle: Some(site.write_key(pem)), ..BackendTls::default() }
+fn trusting(fixture: &Fixture, pem: &str) -> BackendTls {
+    BackendTls { server_name: NAME.into(), ca_bundle: Some(fixture.write_key(pem)), ..BackendTls::default() }
 }
 
 #[tokio::test]
 async fn only_a_member_that_proves_its_name_gets_a_request_and_the_log_says_why_not() {
     let log = tempfile::NamedTempFile::new().unwrap();
-    let (mut site, backend) = (Site::with_log(Destination::File(log.path().into())).await, Backend::start("one").await);
-    let root = make("root", AUTHORITY, None, 4000);
-    let middle = make("middle", AUTHORITY, Some(&root), 4000);
+    let (mut fixture, backend) =
+        (Fixture::with_log(Destination::File(log.path().into())).await, Backend::start("one").await);
+    let root = make("root", CA, None, 4000);
+    let middle = make("middle", CA, Some(&root), 4000);
     let [leaf, deep, old] =
         [(&root, 4000), (&middle, 4000), (&root, 2001)].map(|(by, until)| make(NAME, IsCa::NoCa, Some(by), until));
-    let [own, old_own] = [4000, 2001].map(|until| make(NAME, AUTHORITY, None, until));
-    let good = trusting(&site, &root.pem());
+    let [own, old_own] = [4000, 2001].map(|until| make(NAME, CA, None, until));
+    let good = trusting(&fixture, &root.pem());
     let named = |name: &str, tls| BackendTls { server_name: name.into(), ..tls };
     let cases = [
         (&[&leaf][..], good.clone(), None),
         (&[&leaf], named("127.0.0.1", good.clone()), None),
         (&[&leaf], named("other", good.clone()), Some("not valid for name")),
-        (&[&leaf], BackendTls { ca_bundle: None, ..good.clone() }, Some("no TLS with")),
-        (&[&leaf], trusting(&site, &own.pem()), Some("UnknownIssuer")),
+        (&[&leaf], BackendTls { ca_bundle: None, ..good.clone() }, Some("TLS handshake with")),
+        (&[&leaf], trusting(&fixture, &own.pem()), Some("UnknownIssuer")),
         (&[&old], good.clone(), Some("Expired")),
-        (&[&leaf], trusting(&site, &revoking(&root, 8)), None),
-        (&[&leaf], trusting(&site, &revoking(&root, 7)), Some("Revoked")),
+        (&[&leaf], trusting(&fixture, &revoking(&root, 8)), None),
+        (&[&leaf], trusting(&fixture, &revoking(&root, 7)), Some("Revoked")),
         (&[&deep, &middle, &root], BackendTls { depth: Some(1), ..good.clone() }, None),
         (&[&deep, &middle], BackendTls { depth: Some(0), ..good.clone() }, Some("PathLen")),
-        (&[&own], trusting(&site, &own.pem()), None),
-        (&[&own], named("other", trusting(&site, &own.pem())), Some("not valid for name")),
-        (&[&old_own], trusting(&site, &old_own.pem()), Some("Expired")),
+        (&[&own], trusting(&fixture, &own.pem()), None),
+        (&[&own], named("other", trusting(&fixture, &own.pem())), Some("not valid for name")),
+        (&[&old_own], trusting(&fixture, &old_own.pem()), Some("Expired")),
         (&[&old_own], BackendTls { insecure_skip_verify: true, ..good }, None),
     ];
     for (number, (chain, tls, why)) in cases.into_iter().enumerate() {
-        terminator(&site, chain, &root, &backend.address).await;
-        serve(&mut site, "a.example", over(tls)).await;
-        let status = get(site.http, "a.example", "/").await.status;
+        terminator(&fixture, chain, &root, &backend.address).await;
+        serve(&mut fixture, "a.example", over(tls)).await;
+        let status = get(fixture.http, "a.example", "/").await.status;
         let line = within(line_of(log.path(), number)).await;
         assert!(status == why.map_or(200, |_| 502) && line.contains(why.unwrap_or("")), "case {number}: {line}");
     }
@@ -148,62 +151,65 @@ async fn line_of(log: &std::path::Path, number: usize) -> String {
 
 #[tokio::test]
 async fn pools_of_one_member_keep_their_own_connections_and_their_own_failures() {
-    let (mut site, backend, root) =
-        (Site::new().await, Backend::start("one").await, make("root", AUTHORITY, None, 4000));
+    let (mut fixture, backend, root) =
+        (Fixture::new().await, Backend::start("one").await, make("root", CA, None, 4000));
     let leaf = make(NAME, IsCa::NoCa, Some(&root), 4000);
-    let mut handshakes = terminator(&site, &[&leaf], &root, &backend.address).await;
-    let good = trusting(&site, &root.pem());
+    let mut handshakes = terminator(&fixture, &[&leaf], &root, &backend.address).await;
+    let good = trusting(&fixture, &root.pem());
     let known = BackendTls { client_certificate: Some(certificate_name("me")), ..good.clone() };
-    serve(&mut site, "a", over(known.clone())).await;
-    assert_eq!(get(site.http, "a", "/").await.status, 503, "the pool is live without its certificate");
-    site.commit([certificate("me", &leaf.pem(), site.write_key(&leaf.key().serialize_pem()))]).await;
+    serve(&mut fixture, "a", over(known.clone())).await;
+    assert_eq!(get(fixture.http, "a", "/").await.status, 503, "the pool is live without its certificate");
+    fixture.commit([certificate("me", &leaf.pem(), fixture.write_key(&leaf.key().serialize_pem()))]).await;
     let h2 = |tls| PoolBody { protocol: UpstreamProtocol::H2, ..over(tls) };
-    for (domain, pool, wanted) in [
+    for (domain, pool, expected) in [
         ("a", over(known.clone()), "TLSv1_3 web.t.svc http/1.1 client"),
-        ("b", over(good.clone()), "TLSv1_3 web.t.svc http/1.1 nobody"),
+        ("b", over(good.clone()), "TLSv1_3 web.t.svc http/1.1 anonymous"),
         ("c", h2(known), "TLSv1_3 web.t.svc h2 client"),
         (
             "d",
             h2(BackendTls { without_sni: true, versions: TlsVersions::Tls12, ..good.clone() }),
-            "TLSv1_2 - h2 nobody",
+            "TLSv1_2 - h2 anonymous",
         ),
     ] {
-        serve(&mut site, domain, pool).await;
-        assert_eq!([get(site.http, domain, "/").await.status, get(site.http, domain, "/").await.status], [200; 2]);
-        assert_eq!(std::iter::from_fn(|| handshakes.try_recv().ok()).collect::<Vec<_>>(), [wanted]);
+        serve(&mut fixture, domain, pool).await;
+        assert_eq!(
+            [get(fixture.http, domain, "/").await.status, get(fixture.http, domain, "/").await.status],
+            [200; 2]
+        );
+        assert_eq!(std::iter::from_fn(|| handshakes.try_recv().ok()).collect::<Vec<_>>(), [expected]);
     }
-    assert_eq!(get(site.http, "c", "/").await.echo()["target"], "https://c/");
-    serve(&mut site, "b", over(BackendTls { server_name: "other".into(), ..good })).await;
-    assert_eq!(get(site.http, "b", "/").await.status, 502, "a connection outlived the settings that allowed it");
-    let members = site.worker.members.targets(set_name("web").to_name().as_str());
-    assert!(!members.load()[0].is_cooling(0), "the other pools pass the member over");
+    assert_eq!(get(fixture.http, "c", "/").await.echo()["target"], "https://c/");
+    serve(&mut fixture, "b", over(BackendTls { server_name: "other".into(), ..good })).await;
+    assert_eq!(get(fixture.http, "b", "/").await.status, 502, "a connection outlived the settings that allowed it");
+    let members = fixture.worker.members.targets(set_name("web").to_name().as_str());
+    assert!(!members.load()[0].is_backing_off(0), "the failure affected other pools");
 }
 
 #[tokio::test]
 async fn websocket_passes_inside_tls() {
-    let (mut site, own) = (Site::new().await, make(NAME, IsCa::NoCa, None, 4000));
-    terminator(&site, &[&own], &own, &answering(format!("{ACCEPT}!")).await).await;
-    let pool = over(trusting(&site, &own.pem()));
-    serve(&mut site, "a.example", pool).await;
-    let mut stream = connect(site.http).await;
-    assert_eq!((send(&mut stream, ASK).await.status, within(stream.read_u8()).await.unwrap()), (101, b'!'));
+    let (mut fixture, own) = (Fixture::new().await, make(NAME, IsCa::NoCa, None, 4000));
+    terminator(&fixture, &[&own], &own, &responding(format!("{ACCEPT}!")).await).await;
+    let pool = over(trusting(&fixture, &own.pem()));
+    serve(&mut fixture, "a.example", pool).await;
+    let mut stream = connect(fixture.http).await;
+    assert_eq!((send(&mut stream, UPGRADE_REQUEST).await.status, within(stream.read_u8()).await.unwrap()), (101, b'!'));
 }
 
 #[test]
 fn the_first_request_waits_for_the_lookup_and_an_address_needs_none() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build().unwrap();
     runtime.block_on(async {
-        let (mut site, backend) = (Site::new().await, Backend::start("one").await);
+        let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
         let port = backend.address.parse::<std::net::SocketAddr>().unwrap().port();
         // Lookups need the one thread that this holds.
         let (release, held) = std::sync::mpsc::channel::<()>();
         tokio::task::spawn_blocking(move || held.recv());
         for (domain, host) in [("name", "localhost"), ("address", "127.0.0.1")] {
             let members = MemberSource::Dns { host: host.into(), port };
-            serve(&mut site, domain, PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None }).await;
+            serve(&mut fixture, domain, PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None }).await;
         }
-        let early = tokio::spawn(get(site.http, "name", "/"));
-        assert_eq!(get(site.http, "address", "/").await.status, 200);
+        let early = tokio::spawn(get(fixture.http, "name", "/"));
+        assert_eq!(get(fixture.http, "address", "/").await.status, 200);
         drop(release);
         assert_eq!(early.await.unwrap().status, 200);
     });

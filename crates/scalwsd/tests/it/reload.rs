@@ -11,45 +11,45 @@ use scalwsd::telemetry::access_log::Destination;
 use crate::backend::Backend;
 use crate::client::{connect, get, read_reply, until, within};
 use crate::fixture::{
-    Edit, Site, act, forward_to, fragment, fragment_id, host, host_id, listener_on, pool, pool_id, raw,
+    Edit, Fixture, act, forward_to, fragment, fragment_id, host, host_id, listener_on, pool, pool_id, raw,
 };
 
 #[tokio::test]
 async fn a_request_under_way_keeps_what_it_started_with() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
-    let port = site.http;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
+    let port = fixture.http;
     let waiting = tokio::spawn(async move { get(port, "a.example", "/gate").await });
     until(|| backend.requests() > 0).await;
-    let gone = [fragment_id("a.example"), pool_id("a.example"), host_id(site.http, "a.example")];
-    site.commit(gone.map(Edit::Remove)).await;
-    assert_eq!(get(site.http, "a.example", "/").await.status, 404);
+    let gone = [fragment_id("a.example"), pool_id("a.example"), host_id(fixture.http, "a.example")];
+    fixture.commit(gone.map(Edit::Remove)).await;
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 404);
     backend.gate.add_permits(1);
     assert_eq!(waiting.await.unwrap().status, 200);
 }
 
 #[tokio::test]
 async fn the_admin_api_reloads_and_says_what_runs() {
-    let mut site = Site::new().await;
-    let socket = site.dir.path().join("admin");
-    tokio::spawn(site.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
+    let mut fixture = Fixture::new().await;
+    let socket = fixture.dir.path().join("admin");
+    tokio::spawn(fixture.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
     let mut client = AdminClient::connect(&socket).await.unwrap();
-    let request = site.write([host(site.http, "a.example", None)]);
-    let answer = client.reload(&request).await.unwrap();
-    assert_eq!((answer.changed, answer.not_live.len()), (1, 0));
+    let request = fixture.write([host(fixture.http, "a.example", None)]);
+    let response = client.reload(&request).await.unwrap();
+    assert_eq!((response.changed, response.not_live.len()), (1, 0));
     let config = client.config().await.unwrap();
     assert_eq!(
         (config.root, Some(config.commit), config.journal),
-        (answer.root, request.commit, request.journal.clone())
+        (response.root, request.commit, request.journal.clone())
     );
     assert_eq!(config.listening.len(), 2);
     assert!(client.ready().await.unwrap());
     // The same again is the same answer, and changes nothing.
     let again = client.reload(&request).await.unwrap();
-    assert_eq!((again.root, again.changed), (answer.root, 0));
+    assert_eq!((again.root, again.changed), (response.root, 0));
     let refused = client.reload(&ReloadRequest { commit: Some(99), ..request }).await.unwrap_err();
     assert!(refused.to_string().contains("99"), "{refused}");
-    assert_eq!(client.config().await.unwrap().root, answer.root);
+    assert_eq!(client.config().await.unwrap().root, response.root);
     let refused = client.reload(&ReloadRequest::default()).await.unwrap_err();
     assert!(refused.to_string().contains("journal and commit"), "{refused}");
     client.drain().await.unwrap();
@@ -58,50 +58,51 @@ async fn the_admin_api_reloads_and_says_what_runs() {
 
 #[tokio::test]
 async fn an_envelope_that_does_not_decode_refuses_the_whole_and_names_it() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
-    let before = site.worker.loader.config();
-    let broken = Edit::Foreign("fragment", "Ingress/t/x/x.example", r#"{"body":{"actions":[]}}"#);
-    let error = site.commit_unusable([Edit::Remove(pool_id("a.example")), broken]).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
+    let before = fixture.worker.loader.config();
+    let broken = Edit::Unchecked("fragment", "Ingress/t/x/x.example", r#"{"body":{"actions":[]}}"#);
+    let error = fixture.commit_rejected([Edit::Remove(pool_id("a.example")), broken]).await;
     assert!(error.to_string().contains("Ingress/t/x/x.example"), "{error}");
-    assert_eq!(site.worker.loader.config(), before);
-    assert_eq!(get(site.http, "a.example", "/").await.status, 200);
+    assert_eq!(fixture.worker.loader.config(), before);
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 200);
 }
 
 #[tokio::test]
 async fn an_unknown_kind_is_not_live_and_hurts_nothing() {
-    let mut site = Site::new().await;
-    let answer = site.commit([Edit::Foreign("wormhole", "t/x", "{}"), host(site.http, "a.example", None)]).await;
-    assert_eq!((answer.not_live.len(), answer.not_live[0].resource.as_str()), (1, "wormhole/t/x"));
-    assert_eq!(answer.not_live[0].code, codes::UNSUPPORTED);
+    let mut fixture = Fixture::new().await;
+    let response =
+        fixture.commit([Edit::Unchecked("wormhole", "t/x", "{}"), host(fixture.http, "a.example", None)]).await;
+    assert_eq!((response.not_live.len(), response.not_live[0].resource.as_str()), (1, "wormhole/t/x"));
+    assert_eq!(response.not_live[0].code, codes::UNSUPPORTED);
 }
 
 #[tokio::test]
 async fn listeners_come_and_go_without_a_restart() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
-    let port = site.keeper.pin(0).unwrap();
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
+    let port = fixture.keeper.pin(0).unwrap();
     let edits = [
         listener_on(port, ListenerProtocol::Http),
         host(port, "b.example", None),
         fragment(&[port], "b.example", vec![("/", act(Action::Respond(204)))]),
     ];
-    site.commit(edits).await;
+    fixture.commit(edits).await;
     let mut open = connect(port).await;
     assert_eq!(crate::client::send(&mut open, "GET / HTTP/1.1\r\nHost: b.example\r\n\r\n").await.status, 204);
-    assert_eq!(get(site.http, "b.example", "/").await.status, 404, "the other listener does not serve it");
+    assert_eq!(get(fixture.http, "b.example", "/").await.status, 404, "the other listener does not serve it");
     let id = ResourceId { kind: Kind::Listener, name: config::ListenerName::tcp(port).to_name() };
-    site.commit([Edit::Remove(id)]).await;
+    fixture.commit([Edit::Remove(id)]).await;
     let mut rest = Vec::new();
     within(tokio::io::AsyncReadExt::read_to_end(&mut open, &mut rest)).await.unwrap();
-    assert_eq!(rest, b"", "its connections end in order");
-    assert_eq!(site.worker.loader.config().listening.len(), 2);
-    assert_eq!(get(site.http, "a.example", "/").await.status, 200);
+    assert_eq!(rest, b"", "its connections close gracefully");
+    assert_eq!(fixture.worker.loader.config().listening.len(), 2);
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 200);
 }
 
 #[tokio::test]
 async fn a_taken_port_is_reported_hurts_nothing_else_and_is_opened_when_it_is_free() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let other = TcpListener::bind(("::", 0)).unwrap();
     let port = other.local_addr().unwrap().port();
     let edits = [
@@ -109,13 +110,13 @@ async fn a_taken_port_is_reported_hurts_nothing_else_and_is_opened_when_it_is_fr
         host(port, "a.example", None),
         fragment(&[port], "a.example", vec![("/", act(Action::Respond(204)))]),
     ];
-    let answer = site.commit(edits).await;
-    assert_eq!(answer.not_live[0].resource, format!("listener/tcp/{port}"));
-    assert_eq!(answer.not_live[0].code, codes::PORT_TAKEN);
-    assert!(site.worker.loader.is_ready(), "it is reported, so the proxy is ready");
-    let maintaining = tokio::spawn(Arc::clone(&site.worker.loader).maintain());
+    let response = fixture.commit(edits).await;
+    assert_eq!(response.not_live[0].resource, format!("listener/tcp/{port}"));
+    assert_eq!(response.not_live[0].code, codes::PORT_TAKEN);
+    assert!(fixture.worker.loader.is_ready(), "it is reported, so the proxy is ready");
+    let maintaining = tokio::spawn(Arc::clone(&fixture.worker.loader).maintain());
     drop(other);
-    until(|| site.not_live().is_empty()).await;
+    until(|| fixture.not_live().is_empty()).await;
     maintaining.abort();
     assert_eq!(get(port, "a.example", "/").await.status, 204);
 }
@@ -123,10 +124,10 @@ async fn a_taken_port_is_reported_hurts_nothing_else_and_is_opened_when_it_is_fr
 #[tokio::test]
 async fn an_empty_volume_is_not_ready() {
     let dir = tempfile::tempdir().unwrap();
-    let (follower, accepted) = proxy_api::JournalReader::open(&dir.path().join("config.jsonl")).unwrap();
+    let (reader, accepted) = proxy_api::JournalReader::open(&dir.path().join("config.jsonl")).unwrap();
     let worker = scalwsd::app::Worker::new(
-        scalwsd::reload::Source::Volume(Box::new(follower)),
-        scalwsd::resource::Keys::Folder(dir.path().join("keys")),
+        scalwsd::reload::Source::Volume(Box::new(reader)),
+        scalwsd::resource::Keys::Directory(dir.path().join("keys")),
         scalwsd::listener::Sockets::Own,
         scalwsd::upstream::dns::AddressRules::default(),
         scalwsd::telemetry::Telemetry::new(&Destination::Off).unwrap(),
@@ -141,11 +142,11 @@ async fn an_empty_volume_is_not_ready() {
 async fn the_access_log_names_route_member_and_reason() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("log");
-    let mut site = Site::with_log(Destination::File(path.clone())).await;
+    let mut fixture = Fixture::with_log(Destination::File(path.clone())).await;
     let backend = Backend::start("one").await;
-    site.serve("a.example", &[&backend.address], |_| {}).await;
-    assert_eq!(get(site.http, "a.example", "/x?y").await.status, 200);
-    assert_eq!(get(site.http, "b.example", "/").await.status, 404);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
+    assert_eq!(get(fixture.http, "a.example", "/x?y").await.status, 200);
+    assert_eq!(get(fixture.http, "b.example", "/").await.status, 404);
     let text = within(async {
         loop {
             let text = std::fs::read_to_string(&path).unwrap();
@@ -168,9 +169,9 @@ async fn the_access_log_names_route_member_and_reason() {
 
 #[tokio::test]
 async fn a_change_costs_the_same_with_few_and_many_resources() {
-    let mut site = Site::new().await;
-    let many = |site: &Site, from: usize, to: usize| -> Vec<Edit> {
-        let http = site.http;
+    let mut fixture = Fixture::new().await;
+    let many = |fixture: &Fixture, from: usize, to: usize| -> Vec<Edit> {
+        let http = fixture.http;
         (from..to)
             .flat_map(|n| {
                 let domain = format!("h{n}.example");
@@ -179,21 +180,21 @@ async fn a_change_costs_the_same_with_few_and_many_resources() {
             })
             .collect()
     };
-    site.commit([pool("shared", UpstreamProtocol::Http1)]).await;
+    fixture.commit([pool("shared", UpstreamProtocol::Http1)]).await;
     let mut best = Vec::new();
     for size in [100, testkit::scaled(4_000, 10_000)] {
         let from = if size == 100 { 0 } else { 100 };
-        let edits = many(&site, from, size);
-        site.commit(edits).await;
+        let edits = many(&fixture, from, size);
+        fixture.commit(edits).await;
         // The least of several: what disturbs a measurement only ever makes it longer.
         let mut least = std::time::Duration::MAX;
         for n in 0..20 {
             let route = vec![("/", act(Action::Respond(200 + n)))];
-            let request = site.write([fragment(&[site.http], "h1.example", route)]);
+            let request = fixture.write([fragment(&[fixture.http], "h1.example", route)]);
             let began = std::time::Instant::now();
-            site.worker.loader.reload(&request).await.unwrap();
+            fixture.worker.loader.reload(&request).await.unwrap();
             least = least.min(began.elapsed());
-            site.accept();
+            fixture.accept();
         }
         best.push(least);
     }
@@ -203,8 +204,8 @@ async fn a_change_costs_the_same_with_few_and_many_resources() {
 #[tokio::test]
 async fn a_connection_that_says_nothing_reads_no_request() {
     // An answer to half a preface of HTTP/2 is that of HTTP/1: a request that cannot be read.
-    let site = Site::new().await;
-    let mut stream = connect(site.http).await;
+    let fixture = Fixture::new().await;
+    let mut stream = connect(fixture.http).await;
     within(tokio::io::AsyncWriteExt::write_all(&mut stream, b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n")).await.unwrap();
     assert_eq!(read_reply(&mut stream).await.status, 400);
 }
@@ -212,25 +213,25 @@ async fn a_connection_that_says_nothing_reads_no_request() {
 #[cfg(all(feature = "poison", debug_assertions))]
 #[tokio::test]
 async fn a_poisoned_body_is_refused_by_its_trigger() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let mut route = act(Action::Respond(200));
     route.response_headers.set = vec![("x-scalws-test-poison".to_owned(), "refuse".to_owned())];
-    let edits = [host(site.http, "a.example", None), fragment(&[site.http], "a.example", vec![("/", route)])];
-    let answer = site.commit(edits).await;
-    assert_eq!(answer.not_live[0].code, codes::INVALID);
-    assert_eq!(get(site.http, "a.example", "/").await.status, 503);
+    let edits = [host(fixture.http, "a.example", None), fragment(&[fixture.http], "a.example", vec![("/", route)])];
+    let response = fixture.commit(edits).await;
+    assert_eq!(response.not_live[0].code, codes::INVALID);
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 503);
 }
 
 #[tokio::test]
 async fn a_disabled_fragment_is_live_as_what_it_is() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let id = fragment_id("a.example");
-    let claims = crate::fixture::claims(&[site.http], "a.example", &[config::PathMatch::Prefix("/".to_owned())]);
+    let claims = crate::fixture::claims(&[fixture.http], "a.example", &[config::PathMatch::Prefix("/".to_owned())]);
     let reason = config::Disabled { code: "AnnotationRefused".to_owned(), message: "not served yet".to_owned() };
     let disabled = config::Envelope::without_body(id.clone(), Vec::new(), Some(claims.clone()), reason);
-    let answer = site.commit([host(site.http, "a.example", None), Edit::Put(disabled)]).await;
-    assert_eq!(answer.not_live, [], "the owner knows already");
-    assert_eq!(get(site.http, "a.example", "/").await.status, 503);
-    site.commit([raw(id, Some(claims), r#"{"actions":[{"action":{"respond":204}}]}"#)]).await;
-    assert_eq!(get(site.http, "a.example", "/").await.status, 204);
+    let response = fixture.commit([host(fixture.http, "a.example", None), Edit::Put(disabled)]).await;
+    assert_eq!(response.not_live, [], "translation has already reported it");
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 503);
+    fixture.commit([raw(id, Some(claims), r#"{"actions":[{"action":{"respond":204}}]}"#)]).await;
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 204);
 }

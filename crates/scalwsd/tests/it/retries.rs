@@ -5,19 +5,19 @@ use std::time::Duration;
 use config::{Balancing, ForwardAction, Retry, Timeouts};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::backend::{Backend, answering, read_head, refusing, scripted};
+use crate::backend::{Backend, read_head, refusing, responding, scripted};
 use crate::client::{connect, get, send, within};
-use crate::fixture::Site;
+use crate::fixture::Fixture;
 
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 #[tokio::test]
 async fn a_refused_connection_costs_no_request_not_even_one_with_a_body() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&refusing(), &refusing(), &backend.address], |_| {}).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&refusing(), &refusing(), &backend.address], |_| {}).await;
     for _ in 0..20 {
         let request = "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 5\r\n\r\nhello";
-        let reply = send(&mut connect(site.http).await, request).await;
+        let reply = send(&mut connect(fixture.http).await, request).await;
         assert_eq!((reply.status, reply.echo()["body"].as_str()), (200, Some("hello")));
     }
     assert_eq!(backend.requests(), 20);
@@ -25,10 +25,10 @@ async fn a_refused_connection_costs_no_request_not_even_one_with_a_body() {
 
 #[tokio::test]
 async fn tries_are_limited_and_then_it_is_502() {
-    let mut site = Site::new().await;
-    site.serve("a.example", &[&refusing(), &refusing(), &refusing(), &refusing()], |f| f.retries = 2).await;
-    assert_eq!(get(site.http, "a.example", "/").await.status, 502);
-    let text = site.worker.proxy.metrics().text();
+    let mut fixture = Fixture::new().await;
+    fixture.serve("a.example", &[&refusing(), &refusing(), &refusing(), &refusing()], |f| f.retries = 2).await;
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 502);
+    let text = fixture.worker.proxy.metrics().text();
     assert!(text.contains("scalwsd_upstream_retries_total 2\n"), "{text}");
 }
 
@@ -46,10 +46,10 @@ async fn dies_when_used_again(good: usize) -> (String, std::sync::Arc<std::sync:
 
 #[tokio::test]
 async fn a_kept_connection_that_dies_is_tried_again_for_requests_that_do_nothing_twice() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let (address, connections) = dies_when_used_again(2).await;
-    site.serve("a.example", &[&address], |_| {}).await;
-    let mut stream = connect(site.http).await;
+    fixture.serve("a.example", &[&address], |_| {}).await;
+    let mut stream = connect(fixture.http).await;
     for _ in 0..2 {
         assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 200);
     }
@@ -62,10 +62,10 @@ async fn a_request_that_does_something_is_never_sent_twice() {
         "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 0\r\n\r\n",
         "PUT / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 1\r\n\r\nx",
     ] {
-        let mut site = Site::new().await;
+        let mut fixture = Fixture::new().await;
         let (address, connections) = dies_when_used_again(9).await;
-        site.serve("a.example", &[&address], |_| {}).await;
-        let mut stream = connect(site.http).await;
+        fixture.serve("a.example", &[&address], |_| {}).await;
+        let mut stream = connect(fixture.http).await;
         assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 200);
         assert_eq!(send(&mut stream, request).await.status, 502, "{request}");
         assert_eq!(connections.load(std::sync::atomic::Ordering::SeqCst), 1);
@@ -74,10 +74,10 @@ async fn a_request_that_does_something_is_never_sent_twice() {
 
 #[tokio::test]
 async fn a_new_connection_that_dies_before_an_answer_is_502_at_once() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let (address, connections) = dies_when_used_again(0).await;
-    site.serve("a.example", &[&address], |_| {}).await;
-    assert_eq!(get(site.http, "a.example", "/").await.status, 502);
+    fixture.serve("a.example", &[&address], |_| {}).await;
+    assert_eq!(get(fixture.http, "a.example", "/").await.status, 502);
     assert_eq!(connections.load(std::sync::atomic::Ordering::SeqCst), 1);
 }
 
@@ -90,42 +90,42 @@ fn limits(idle_ms: u64, request_ms: u64) -> impl FnOnce(&mut ForwardAction) {
 
 #[tokio::test]
 async fn a_member_that_says_nothing_is_504_by_either_limit() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("idle.example", &[&backend.address], limits(50, 0)).await;
-    site.serve("whole.example", &[&backend.address], limits(0, 50)).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("idle.example", &[&backend.address], limits(50, 0)).await;
+    fixture.serve("whole.example", &[&backend.address], limits(0, 50)).await;
     for host in ["idle.example", "whole.example"] {
-        assert_eq!(get(site.http, host, "/hang").await.status, 504, "{host}");
+        assert_eq!(get(fixture.http, host, "/hang").await.status, 504, "{host}");
     }
-    assert_eq!(get(site.http, "idle.example", "/").await.status, 200);
+    assert_eq!(get(fixture.http, "idle.example", "/").await.status, 200);
 }
 
 #[tokio::test]
 async fn an_answer_that_stands_still_is_cut_and_never_looks_whole() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], limits(50, 0)).await;
-    let mut stream = connect(site.http).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], limits(50, 0)).await;
+    let mut stream = connect(fixture.http).await;
     within(stream.write_all(b"GET /stream HTTP/1.1\r\nHost: a.example\r\n\r\n")).await.unwrap();
     let mut text = Vec::new();
     let _reset = within(stream.read_to_end(&mut text)).await;
     let text = String::from_utf8(text).unwrap();
     assert!(text.contains("first") && !text.ends_with("0\r\n\r\n"), "{text}");
-    assert!(site.worker.proxy.metrics().text().contains("upstream_responses_aborted_total 1\n"));
+    assert!(fixture.worker.proxy.metrics().text().contains("upstream_responses_aborted_total 1\n"));
 }
 
 #[tokio::test]
 async fn a_client_that_stops_sending_is_408() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], limits(100, 0)).await;
-    let mut stream = connect(site.http).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], limits(100, 0)).await;
+    let mut stream = connect(fixture.http).await;
     let reply = send(&mut stream, "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 9\r\n\r\nhalf").await;
     assert_eq!(reply.status, 408);
 }
 
 #[tokio::test]
 async fn a_slow_body_that_moves_is_not_late() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], limits(400, 0)).await;
-    let mut stream = connect(site.http).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], limits(400, 0)).await;
+    let mut stream = connect(fixture.http).await;
     within(stream.write_all(b"POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 10\r\n\r\n")).await.unwrap();
     let began = std::time::Instant::now();
     for _ in 0..10 {
@@ -139,9 +139,9 @@ async fn a_slow_body_that_moves_is_not_late() {
 
 #[tokio::test]
 async fn the_route_says_what_is_repeated_at_another_member_with_the_body_that_is_held() {
-    let (mut site, good) = (Site::new().await, Backend::start("good").await);
-    let busy = answering("HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").await;
-    let (garbled, dead) = (answering("no HTTP\r\n\r\n").await, refusing());
+    let (mut fixture, good) = (Fixture::new().await, Backend::start("good").await);
+    let busy = responding("HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").await;
+    let (garbled, dead) = (responding("no HTTP\r\n\r\n").await, refusing());
     for (bad, retry, method, streamed, worst) in [
         (&garbled, "{}", "PUT", false, 200),
         (&garbled, "{}", "PUT", true, 502),
@@ -157,11 +157,13 @@ async fn the_route_says_what_is_repeated_at_another_member_with_the_body_that_is
             forward.options.retry = serde_json::from_str(retry).unwrap();
             (forward.options.stream_request, forward.options.balancing) = (streamed, Balancing::RoundRobin);
         };
-        site.serve("a.example", &[bad, &good.address], change).await;
+        fixture.serve("a.example", &[bad, &good.address], change).await;
         let request = format!("{method} / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 5\r\n\r\nhello");
         // One of the two begins at the bad member.
-        let replies =
-            [send(&mut connect(site.http).await, &request).await, send(&mut connect(site.http).await, &request).await];
+        let replies = [
+            send(&mut connect(fixture.http).await, &request).await,
+            send(&mut connect(fixture.http).await, &request).await,
+        ];
         assert_eq!(replies[0].status.max(replies[1].status), worst, "{retry} {method}, streamed: {streamed}");
         assert!(replies.iter().all(|reply| reply.status != 200 || reply.echo()["body"] == "hello"), "{replies:?}");
     }
@@ -171,10 +173,10 @@ async fn the_route_says_what_is_repeated_at_another_member_with_the_body_that_is
 async fn silent_members_get_a_request_once_each_while_there_is_time() {
     let (a, b) = (Backend::start("a").await, Backend::start("b").await);
     for (on_timeout, within_ms, retries) in [(true, 0, 1), (false, 0, 0), (true, 1, 0)] {
-        let (mut site, retry) = (Site::new().await, Retry { on_timeout, within_ms, ..Retry::default() });
+        let (mut fixture, retry) = (Fixture::new().await, Retry { on_timeout, within_ms, ..Retry::default() });
         let change = |f: &mut ForwardAction| (f.options.retry, f.timeouts.idle_ms) = (retry, Some(20));
-        site.serve("a.example", &[&a.address, &b.address], change).await;
-        assert_eq!(get(site.http, "a.example", "/hang").await.status, 504);
-        assert_eq!(site.worker.proxy.metrics().retries.get(), retries, "{on_timeout} {within_ms}");
+        fixture.serve("a.example", &[&a.address, &b.address], change).await;
+        assert_eq!(get(fixture.http, "a.example", "/hang").await.status, 504);
+        assert_eq!(fixture.worker.proxy.metrics().retries.get(), retries, "{on_timeout} {within_ms}");
     }
 }

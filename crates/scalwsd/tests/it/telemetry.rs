@@ -8,8 +8,8 @@ use tokio::sync::mpsc;
 
 use crate::backend::{read_head, scripted};
 use crate::client::{until, within};
-use crate::fixture::{Site, pool, pool_name};
-use crate::listener_options::{ask, to_echo};
+use crate::fixture::{Fixture, pool, pool_name};
+use crate::listener_options::{fetch, to_echo};
 
 /// An access log that is read line by line.
 pub(crate) struct Log {
@@ -18,9 +18,9 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    pub(crate) async fn site() -> (Site, Log) {
+    pub(crate) async fn fixture() -> (Fixture, Log) {
         let file = tempfile::NamedTempFile::new().unwrap();
-        (Site::with_log(Destination::File(file.path().to_owned())).await, Log { file, read: 0 })
+        (Fixture::with_log(Destination::File(file.path().to_owned())).await, Log { file, read: 0 })
     }
 
     async fn next(&mut self) -> String {
@@ -35,7 +35,7 @@ impl Log {
     }
 }
 
-async fn serve(site: &mut Site) {
+async fn serve(fixture: &mut Fixture) {
     let route = |recording| RouteAction { recording: serde_json::from_value(recording).unwrap(), ..to_echo() };
     let routes = vec![
         ("/", to_echo()),
@@ -43,22 +43,22 @@ async fn serve(site: &mut Site) {
         ("/joins", route(json!({"span": {"name": "shop"}}))),
         ("/begins", route(json!({"span": {"ignoreIncoming": true}}))),
     ];
-    site.echo_on_both("a.example", None, routes).await;
+    fixture.echo_on_both("a.example", None, routes).await;
 }
 
 #[tokio::test]
 async fn a_line_names_the_believed_client_in_the_listeners_form_unless_it_is_switched_off() {
-    let (mut site, mut log) = Log::site().await;
-    serve(&mut site).await;
+    let (mut fixture, mut log) = Log::fixture().await;
+    serve(&mut fixture).await;
     let lines = "X-Forwarded-For: 1.1.1.1\r\nReferer: \"r\r\nX-Request-ID: id\r\n";
     let forwarded = json!({"trusted": ["127.0.0.1"]});
-    ask(&site, "/quiet", lines).await;
-    ask(&site, "/first", lines).await;
+    fetch(&fixture, "/quiet", lines).await;
+    fetch(&fixture, "/first", lines).await;
     let line = log.next_json().await;
     assert!(line["target"] == "/first" && line["client"].as_str().unwrap().starts_with("127.0.0.1:"), "{line}");
     for form in ["off", "json", "ingressNginx"] {
-        site.listen_with(json!({"accessLog": form, "forwarded": forwarded})).await;
-        ask(&site, &format!("/{form}"), lines).await;
+        fixture.listen_with(json!({"accessLog": form, "forwarded": forwarded})).await;
+        fetch(&fixture, &format!("/{form}"), lines).await;
     }
     let line = log.next_json().await;
     assert!(line["target"] == "/json" && line["client"] == "1.1.1.1" && line["peer"].is_string(), "{line}");
@@ -68,13 +68,13 @@ async fn a_line_names_the_believed_client_in_the_listeners_form_unless_it_is_swi
     }
 }
 
-async fn sample(site: &mut Site, per_million: u32) {
+async fn sample(fixture: &mut Fixture, per_million: u32) {
     let traces = json!({"pool": pool_name("otel"), "serviceName": "edge", "sampledPerMillion": per_million});
-    site.listen_with(json!({"traces": traces})).await;
+    fixture.listen_with(json!({"traces": traces})).await;
 }
 
 /// Starts a collector; gives the batches that it takes.
-async fn collect(site: &mut Site) -> mpsc::Receiver<Value> {
+async fn collect(fixture: &mut Fixture) -> mpsc::Receiver<Value> {
     let (taken, batches) = mpsc::channel(8);
     let script = move |_, mut stream| {
         let taken = taken.clone();
@@ -88,16 +88,16 @@ async fn collect(site: &mut Site) -> mpsc::Receiver<Value> {
             taken.send(serde_json::from_slice(&body).unwrap()).await.unwrap();
         }
     };
-    site.members("otel", &[&scripted(script).await.0]);
-    site.commit([pool("otel", UpstreamProtocol::Http1)]).await;
+    fixture.members("otel", &[&scripted(script).await.0]);
+    fixture.commit([pool("otel", UpstreamProtocol::Http1)]).await;
     batches
 }
 
 #[tokio::test]
 async fn a_span_joins_or_begins_a_trace_and_is_the_parent_that_the_backend_sees() {
-    let mut site = Site::new().await;
-    serve(&mut site).await;
-    let mut batches = collect(&mut site).await;
+    let mut fixture = Fixture::new().await;
+    serve(&mut fixture).await;
+    let mut batches = collect(&mut fixture).await;
     let (trace, parent) = ("a".repeat(32), "b".repeat(16));
     for (per_million, path, flags, joined, exported) in [
         (1_000_000, "/joins", "00", true, None),
@@ -105,14 +105,18 @@ async fn a_span_joins_or_begins_a_trace_and_is_the_parent_that_the_backend_sees(
         (0, "/joins?secret", "01", true, Some(("shop", &*parent))),
         (1_000_000, "/begins", "00", false, Some(("GET", ""))),
     ] {
-        sample(&mut site, per_million).await;
+        sample(&mut fixture, per_million).await;
         let sent = format!("00-{trace}-{parent}-{flags}");
         let lines = format!("traceparent: {sent}\r\ntracestate: a=b\r\n");
-        assert_eq!(ask(&site, "/", &lines).await.saw("traceparent"), [sent], "a route without spans changes nothing");
-        let reply = ask(&site, path, &lines).await;
-        let seen = reply.saw("traceparent").concat();
+        assert_eq!(
+            fetch(&fixture, "/", &lines).await.upstream_header("traceparent"),
+            [sent],
+            "a route without spans changes nothing"
+        );
+        let reply = fetch(&fixture, path, &lines).await;
+        let seen = reply.upstream_header("traceparent").concat();
         let seen: Vec<&str> = seen.split('-').collect();
-        assert_eq!((seen[1] == trace, reply.saw("tracestate").len() == 1), (joined, joined), "{path}");
+        assert_eq!((seen[1] == trace, reply.upstream_header("tracestate").len() == 1), (joined, joined), "{path}");
         assert_eq!((seen[2] != parent, seen[3] == "01"), (true, exported.is_some()), "{path}");
         let Some((name, parent)) = exported else { continue };
         let batch = &within(batches.recv()).await.unwrap()["resourceSpans"][0];
@@ -128,12 +132,12 @@ async fn a_span_joins_or_begins_a_trace_and_is_the_parent_that_the_backend_sees(
 
 #[tokio::test]
 async fn without_its_collector_a_listener_serves_and_counts_what_is_lost() {
-    let mut site = Site::new().await;
-    serve(&mut site).await;
-    sample(&mut site, 1_000_000).await;
-    assert_eq!(ask(&site, "/joins", "").await.status, 200);
-    until(|| site.worker.proxy.metrics().spans_dropped.get() == 1).await;
-    let mut batches = collect(&mut site).await;
-    ask(&site, "/joins", "").await;
+    let mut fixture = Fixture::new().await;
+    serve(&mut fixture).await;
+    sample(&mut fixture, 1_000_000).await;
+    assert_eq!(fetch(&fixture, "/joins", "").await.status, 200);
+    until(|| fixture.worker.proxy.metrics().spans_dropped.get() == 1).await;
+    let mut batches = collect(&mut fixture).await;
+    fetch(&fixture, "/joins", "").await;
     within(batches.recv()).await.expect("spans flow once the pool is there");
 }

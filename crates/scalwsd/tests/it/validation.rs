@@ -4,17 +4,17 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::backend::Backend;
 use crate::client::{H2, connect, raw, send, within};
-use crate::fixture::Site;
+use crate::fixture::Fixture;
 
-fn statuses(answers: &str) -> Vec<&str> {
-    answers.lines().filter(|line| line.starts_with("HTTP/1.")).filter_map(|line| line.get(9..12)).collect()
+fn statuses(responses: &str) -> Vec<&str> {
+    responses.lines().filter(|line| line.starts_with("HTTP/1.")).filter_map(|line| line.get(9..12)).collect()
 }
 
 #[tokio::test]
 async fn ambiguous_requests_are_refused_and_the_connection_ends() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
-    site.serve("*", &[&backend.address], |_| {}).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
+    fixture.serve("*", &[&backend.address], |_| {}).await;
     let smuggled = "GET /smuggled HTTP/1.1\r\nHost: a.example\r\n\r\n";
     for (what, status, head) in [
         (
@@ -63,32 +63,32 @@ async fn ambiguous_requests_are_refused_and_the_connection_ends() {
         ("a folded line", "400", "GET / HTTP/1.1\r\nHost: a.example\r\nX: a\r\n b\r\n\r\n"),
         ("a control character", "400", "GET / HTTP/1.1\r\nHost: a.example\r\nX: a\0b\r\n\r\n"),
     ] {
-        let answer = raw(site.http, format!("{head}{smuggled}").as_bytes()).await;
-        assert_eq!(statuses(&answer), [status], "{what}: {answer}");
+        let response = raw(fixture.http, format!("{head}{smuggled}").as_bytes()).await;
+        assert_eq!(statuses(&response), [status], "{what}: {response}");
     }
     assert_eq!(backend.requests(), 0);
 }
 
 #[tokio::test]
 async fn a_refused_request_behind_a_good_one_does_not_touch_the_good_one() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let good = "POST / HTTP/1.1\r\nHost: a.example\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n";
     let bad = "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n";
-    let answer = raw(site.http, [good, bad, good].concat().as_bytes()).await;
-    assert_eq!(statuses(&answer), ["200", "400"], "{answer}");
+    let response = raw(fixture.http, [good, bad, good].concat().as_bytes()).await;
+    assert_eq!(statuses(&response), ["200", "400"], "{response}");
     assert_eq!(backend.requests(), 1);
 }
 
 #[tokio::test]
 async fn no_padding_hides_the_next_request_from_the_guard() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let post = "POST / HTTP/1.1\r\nHost: a.example\r\n";
     let bad = format!("{post}Content-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n");
     let (spaces, tabs, zeros, long) = (" ".repeat(200), "\t".repeat(200), "0".repeat(200), "x".repeat(200));
     let mut served = 0;
-    for (what, good, statuses_wanted) in [
+    for (what, good, expected) in [
         ("spaces", format!("{post}Content-Length:{spaces}3\r\n\r\nabc"), &["200", "400"][..]),
         ("spaces behind", format!("{post}Content-Length: 3{spaces}\r\n\r\nabc"), &["200", "400"]),
         ("tabs", format!("{post}Content-Length:{tabs}3\r\n\r\nabc"), &["200", "400"]),
@@ -106,8 +106,8 @@ async fn no_padding_hides_the_next_request_from_the_guard() {
             &["200", "400"],
         ),
     ] {
-        let answer = raw(site.http, [good.as_str(), &bad].concat().as_bytes()).await;
-        assert_eq!(statuses(&answer), statuses_wanted, "{what}: {answer}");
+        let response = raw(fixture.http, [good.as_str(), &bad].concat().as_bytes()).await;
+        assert_eq!(statuses(&response), expected, "{what}: {response}");
         served += 1;
         assert_eq!(backend.requests(), served, "{what}: a refused request reached the backend");
     }
@@ -115,8 +115,8 @@ async fn no_padding_hides_the_next_request_from_the_guard() {
 
 #[tokio::test]
 async fn what_http_2_drops_behind_a_hash_reaches_neither_the_router_nor_the_backend() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
     // h2 makes a URI of `:path` before anybody else sees it, and with it the fragment goes. What is left is one text.
     for (path, left) in [("/a#b", "/a"), ("/a?q#b", "/a?q"), ("/a#/../b?q", "/a"), ("/a/../c#d", "/c")] {
         let mut block = vec![0x82, 0x86, 0x04, u8::try_from(path.len()).unwrap()];
@@ -125,7 +125,7 @@ async fn what_http_2_drops_behind_a_hash_reaches_neither_the_router_nor_the_back
         let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0".to_vec();
         bytes.extend_from_slice(&[0, 0, u8::try_from(block.len()).unwrap(), 1, 5, 0, 0, 0, 1]);
         bytes.extend_from_slice(&block);
-        let mut stream = connect(site.http).await;
+        let mut stream = connect(fixture.http).await;
         within(stream.write_all(&bytes)).await.unwrap();
         let mut body = Vec::new();
         loop {
@@ -147,11 +147,11 @@ async fn what_http_2_drops_behind_a_hash_reaches_neither_the_router_nor_the_back
 
 #[tokio::test]
 async fn paths_that_two_servers_may_read_differently_are_refused() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
     for path in ["/%00", "/../x", "/a%", "/a%zz"] {
         let request = format!("GET {path} HTTP/1.1\r\nHost: a.example\r\n\r\n");
-        let reply = send(&mut connect(site.http).await, &request).await;
+        let reply = send(&mut connect(fixture.http).await, &request).await;
         assert_eq!(reply.status, 400, "{path}");
     }
     assert_eq!(backend.requests(), 0);
@@ -159,33 +159,33 @@ async fn paths_that_two_servers_may_read_differently_are_refused() {
 
 #[tokio::test]
 async fn only_websocket_upgrades_and_others_are_ignored() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let request = "GET / HTTP/1.1\r\nHost: a.example\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n\r\n";
-    let reply = send(&mut connect(site.http).await, request).await;
+    let reply = send(&mut connect(fixture.http).await, request).await;
     assert_eq!(reply.status, 200);
     for gone in ["upgrade", "http2-settings", "connection"] {
-        assert_eq!(reply.saw(gone), [] as [&str; 0], "{gone}");
+        assert_eq!(reply.upstream_header(gone), [] as [&str; 0], "{gone}");
     }
 }
 
 #[tokio::test]
 async fn http_2_requests_with_two_authorities_are_refused() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
-    let mut h2 = H2::over(connect(site.http).await).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
+    let mut h2 = H2::over(connect(fixture.http).await).await;
     let request = http::Request::get("http://a.example/").header("host", "b.example");
     let (reply, _) = h2.send(request.body(http_body_util::Full::default()).unwrap()).await;
     assert_eq!(reply.status, 400);
-    assert_eq!(h2.get("http://a.example/").await.status, 200, "other requests of the connection go on");
+    assert_eq!(h2.get("http://a.example/").await.status, 200, "the connection stays usable");
     assert_eq!(backend.requests(), 1);
 }
 
 #[tokio::test]
 async fn absolute_targets_that_agree_are_served() {
-    let (mut site, backend) = (Site::new().await, Backend::start("one").await);
-    site.serve("a.example", &[&backend.address], |_| {}).await;
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    fixture.serve("a.example", &[&backend.address], |_| {}).await;
     let request = "GET http://a.example/x?y HTTP/1.1\r\nHost: a.example\r\n\r\n";
-    let reply = send(&mut connect(site.http).await, request).await;
+    let reply = send(&mut connect(fixture.http).await, request).await;
     assert_eq!(reply.echo()["target"], "/x?y");
 }

@@ -5,19 +5,19 @@ use tokio::net::TcpStream;
 
 use crate::backend::{read_head, scripted};
 use crate::client::{connect, read_reply, send, within};
-use crate::fixture::Site;
+use crate::fixture::Fixture;
 
-pub(crate) const ASK: &str = "GET /ws HTTP/1.1\r\nHost: a.example\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+pub(crate) const UPGRADE_REQUEST: &str = "GET /ws HTTP/1.1\r\nHost: a.example\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
                    Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
 pub(crate) const ACCEPT: &str = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
                       Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\nSec-WebSocket-Protocol: chat\r\n\r\n";
 
 /// Answers with this, then echoes bytes in upper case.
-async fn member(answer: &'static str) -> String {
+async fn member(response: &'static str) -> String {
     let script = move |_, mut stream: TcpStream| async move {
         let head = read_head(&mut stream).await;
         assert!(head.to_lowercase().contains("\r\nupgrade: websocket\r\n"), "{head}");
-        stream.write_all(answer.as_bytes()).await.unwrap();
+        stream.write_all(response.as_bytes()).await.unwrap();
         let mut bytes = [0; 1024];
         while let Ok(read @ 1..) = stream.read(&mut bytes).await {
             if stream.write_all(&bytes[..read].to_ascii_uppercase()).await.is_err() {
@@ -30,10 +30,10 @@ async fn member(answer: &'static str) -> String {
 
 #[tokio::test]
 async fn bytes_go_both_ways_after_the_handshake() {
-    let mut site = Site::new().await;
-    site.serve("a.example", &[&member(ACCEPT).await], |_| {}).await;
-    let mut stream = connect(site.http).await;
-    let reply = send(&mut stream, ASK).await;
+    let mut fixture = Fixture::new().await;
+    fixture.serve("a.example", &[&member(ACCEPT).await], |_| {}).await;
+    let mut stream = connect(fixture.http).await;
+    let reply = send(&mut stream, UPGRADE_REQUEST).await;
     assert_eq!((reply.status, reply.header("sec-websocket-protocol")), (101, Some("chat")));
     assert_eq!((reply.header("upgrade"), reply.header("connection")), (Some("websocket"), Some("Upgrade")));
     // What looks like a smuggled head is only bytes here.
@@ -44,25 +44,25 @@ async fn bytes_go_both_ways_after_the_handshake() {
         assert_eq!(String::from_utf8(back).unwrap(), text.to_uppercase());
     }
     drop(stream);
-    within(site.worker.proxy.connections.all_closed()).await;
+    within(fixture.worker.proxy.connections.all_closed()).await;
 }
 
 #[tokio::test]
 async fn a_wrong_answer_opens_no_tunnel() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let wrong = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: x\r\n\r\n";
-    site.serve("a.example", &[&member(wrong).await], |_| {}).await;
-    let reply = send(&mut connect(site.http).await, ASK).await;
+    fixture.serve("a.example", &[&member(wrong).await], |_| {}).await;
+    let reply = send(&mut connect(fixture.http).await, UPGRADE_REQUEST).await;
     assert_eq!(reply.status, 502);
 }
 
 #[tokio::test]
 async fn a_member_that_does_not_upgrade_answers_as_usual() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let plain = "HTTP/1.1 426 Upgrade Required\r\nContent-Length: 2\r\n\r\nno";
-    site.serve("a.example", &[&member(plain).await], |_| {}).await;
-    let mut stream = connect(site.http).await;
-    let reply = send(&mut stream, ASK).await;
+    fixture.serve("a.example", &[&member(plain).await], |_| {}).await;
+    let mut stream = connect(fixture.http).await;
+    let reply = send(&mut stream, UPGRADE_REQUEST).await;
     assert_eq!((reply.status, reply.body.as_str()), (426, "no"));
     // And what follows on the connection is looked at as strictly as before.
     let smuggled = "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -71,23 +71,23 @@ async fn a_member_that_does_not_upgrade_answers_as_usual() {
 
 #[tokio::test]
 async fn a_member_that_switches_without_being_asked_is_502() {
-    let mut site = Site::new().await;
+    let mut fixture = Fixture::new().await;
     let script = |_, mut stream: TcpStream| async move {
         read_head(&mut stream).await;
         stream.write_all(ACCEPT.as_bytes()).await.unwrap();
         read_head(&mut stream).await;
     };
-    site.serve("a.example", &[&scripted(script).await.0], |_| {}).await;
-    let mut stream = connect(site.http).await;
+    fixture.serve("a.example", &[&scripted(script).await.0], |_| {}).await;
+    let mut stream = connect(fixture.http).await;
     assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 502);
 }
 
 #[tokio::test]
 async fn a_tunnel_that_stands_still_is_closed() {
-    let mut site = Site::new().await;
-    site.serve("a.example", &[&member(ACCEPT).await], |f| f.timeouts.idle_ms = Some(50)).await;
-    let mut stream = connect(site.http).await;
-    within(stream.write_all(ASK.as_bytes())).await.unwrap();
+    let mut fixture = Fixture::new().await;
+    fixture.serve("a.example", &[&member(ACCEPT).await], |f| f.timeouts.idle_ms = Some(50)).await;
+    let mut stream = connect(fixture.http).await;
+    within(stream.write_all(UPGRADE_REQUEST.as_bytes())).await.unwrap();
     assert_eq!(read_reply(&mut stream).await.status, 101);
     let mut rest = Vec::new();
     within(stream.read_to_end(&mut rest)).await.unwrap();

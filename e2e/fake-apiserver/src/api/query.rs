@@ -10,7 +10,7 @@ pub(crate) struct Options {
     pub(crate) watch: bool,
     pub(crate) limit: u64,
     /// The token; empty without one.
-    pub(crate) continues: String,
+    pub(crate) continue_token: String,
     /// As it was written: empty and `0` mean different things.
     pub(crate) version: String,
     pub(crate) version_match: String,
@@ -49,7 +49,7 @@ impl Options {
         for (name, value) in query {
             match name.as_str() {
                 "limit" => options.limit = number(name, value)?,
-                "continue" => options.continues.clone_from(value),
+                "continue" => options.continue_token.clone_from(value),
                 "resourceVersion" => options.version.clone_from(value),
                 "resourceVersionMatch" => options.version_match.clone_from(value),
                 "labelSelector" => options.selector.read_labels(value)?,
@@ -78,21 +78,21 @@ impl Options {
     }
 
     fn check_list(&self) -> Result<(), Failure> {
-        let wrong = |field, why: &str| Err(forbidden(field, why));
+        let invalid = |field, why: &str| Err(forbidden(field, why));
         if self.initial_events.is_some() {
-            return wrong("sendInitialEvents", "sendInitialEvents is forbidden for list");
+            return invalid("sendInitialEvents", "sendInitialEvents is forbidden for list");
         }
         match (self.version_match.as_str(), self.version.as_str()) {
             ("", _) => Ok(()),
             (_, "") => {
-                wrong("resourceVersionMatch", "resourceVersionMatch is forbidden unless resourceVersion is provided")
+                invalid("resourceVersionMatch", "resourceVersionMatch is forbidden unless resourceVersion is provided")
             }
-            _ if !self.continues.is_empty() => {
-                wrong("resourceVersionMatch", "resourceVersionMatch is forbidden when continue is provided")
+            _ if !self.continue_token.is_empty() => {
+                invalid("resourceVersionMatch", "resourceVersionMatch is forbidden when continue is provided")
             }
             ("Exact", "0") => {
                 let why = "resourceVersionMatch \"exact\" is forbidden for resourceVersion \"0\"";
-                wrong("resourceVersionMatch", why)
+                invalid("resourceVersionMatch", why)
             }
             ("Exact" | "NotOlderThan", _) => Ok(()),
             (other, _) => Err(unsupported(other)),
@@ -101,7 +101,7 @@ impl Options {
 
     /// Checks, and sets what the real one sets: a watch from nowhere begins with what there is.
     fn check_watch(&mut self) -> Result<(), Failure> {
-        let wrong = |why: &str| Err(forbidden("resourceVersionMatch", why));
+        let invalid = |why: &str| Err(forbidden("resourceVersionMatch", why));
         match (self.initial_events, self.version_match.as_str()) {
             (None, "") => {
                 if matches!(self.version.as_str(), "" | "0") {
@@ -109,12 +109,12 @@ impl Options {
                 }
                 Ok(())
             }
-            (None, _) => wrong("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided"),
-            (Some(_), "NotOlderThan") if !self.continues.is_empty() => {
-                wrong("resourceVersionMatch is forbidden when continue is provided")
+            (None, _) => invalid("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided"),
+            (Some(_), "NotOlderThan") if !self.continue_token.is_empty() => {
+                invalid("resourceVersionMatch is forbidden when continue is provided")
             }
             (Some(_), "NotOlderThan") => Ok(()),
-            (Some(_), _) => wrong("sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"),
+            (Some(_), _) => invalid("sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"),
         }
     }
 }

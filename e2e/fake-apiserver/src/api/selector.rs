@@ -55,9 +55,9 @@ impl Selector {
 
     /// Reads `a=b,c!=d,e in (x,y),f notin (z),g,!h,i>1`.
     pub(crate) fn read_labels(&mut self, text: &str) -> Result<(), Failure> {
-        let wrong = |part: &str| Failure::bad_request(format!("unable to parse requirement: {part:?} in {text:?}"));
-        for part in split(text).ok_or_else(|| wrong(text))? {
-            let (key, test) = requirement(part).ok_or_else(|| wrong(part))?;
+        let invalid = |part: &str| Failure::bad_request(format!("unable to parse requirement: {part:?} in {text:?}"));
+        for part in split(text).ok_or_else(|| invalid(text))? {
+            let (key, test) = requirement(part).ok_or_else(|| invalid(part))?;
             self.labels.push((key.to_owned(), test));
         }
         Ok(())

@@ -17,7 +17,7 @@ pub struct Failure {
     /// Which object, and what of it is wrong. Null where there are none.
     pub details: Value,
     /// Where an expired list could go on, inconsistently.
-    pub continues: Option<String>,
+    pub continue_token: Option<String>,
     /// Seconds after which to try again.
     pub retry_after: Option<u32>,
 }
@@ -25,7 +25,7 @@ pub struct Failure {
 impl Failure {
     pub(crate) fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Failure {
         let message = message.into();
-        Failure { code, reason, message, details: Value::Null, continues: None, retry_after: None }
+        Failure { code, reason, message, details: Value::Null, continue_token: None, retry_after: None }
     }
 
     fn about(mut self, kind: &Kind, name: &str) -> Failure {
@@ -73,8 +73,8 @@ impl Failure {
     }
 
     /// A version was asked for that is not there yet.
-    pub(crate) fn too_large(asked: u64, current: u64) -> Failure {
-        let message = format!("Timeout: Too large resource version: {asked}, current: {current}");
+    pub(crate) fn too_large(requested: u64, current: u64) -> Failure {
+        let message = format!("Timeout: Too large resource version: {requested}, current: {current}");
         let mut failure = Failure::new(504, "Timeout", message);
         failure.details = json!({
             "retryAfterSeconds": 1,
@@ -99,14 +99,14 @@ impl Failure {
     pub(crate) fn injected(code: u16, retry_after: Option<u32>, resource: &str) -> Failure {
         let (reason, message) = match code {
             401 => ("Unauthorized", "Unauthorized".to_owned()),
-            403 => ("Forbidden", format!("{resource} is forbidden: a fault says so")),
-            404 => ("NotFound", format!("{resource} not found: a fault says so")),
-            409 => ("Conflict", format!("Operation cannot be fulfilled on {resource}: a fault says so")),
-            410 => ("Expired", "too old resource version: a fault says so".to_owned()),
+            403 => ("Forbidden", format!("{resource} is forbidden: injected fault")),
+            404 => ("NotFound", format!("{resource} not found: injected fault")),
+            409 => ("Conflict", format!("Operation cannot be fulfilled on {resource}: injected fault")),
+            410 => ("Expired", "too old resource version: injected fault".to_owned()),
             429 => ("TooManyRequests", "Too many requests, please try again later.".to_owned()),
-            503 => ("ServiceUnavailable", "a fault says so".to_owned()),
-            504 => ("Timeout", "Timeout: a fault says so".to_owned()),
-            _ => ("InternalError", "Internal error occurred: a fault says so".to_owned()),
+            503 => ("ServiceUnavailable", "injected fault".to_owned()),
+            504 => ("Timeout", "Timeout: injected fault".to_owned()),
+            _ => ("InternalError", "Internal error occurred: injected fault".to_owned()),
         };
         let mut failure = Failure::new(code, reason, message);
         if let Some(seconds) = retry_after {
@@ -119,7 +119,7 @@ impl Failure {
     /// The `Status` object.
     pub fn object(&self) -> Value {
         let mut metadata = Map::new();
-        if let Some(token) = &self.continues {
+        if let Some(token) = &self.continue_token {
             metadata.insert("continue".to_owned(), token.as_str().into());
         }
         let mut status = json!({

@@ -18,15 +18,15 @@ use super::Api;
 use crate::api::request::{Method, Request, Response};
 
 /// Within this a server answers, and a watch says something that it has to say.
-const SOON: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Between two looks at a server that needs a moment.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A client of an API server.
 #[derive(Debug)]
 pub struct Client<C, F> {
     connect: C,
-    forget: F,
+    compact: F,
     watches: BTreeMap<String, Stream>,
 }
 
@@ -40,8 +40,8 @@ pub struct Stream {
 
 impl<C, F> Client<C, F> {
     /// `connect` opens a connection; `forget` makes the server forget its changes.
-    pub fn new(connect: C, forget: F) -> Client<C, F> {
-        Client { connect, forget, watches: BTreeMap::new() }
+    pub fn new(connect: C, compact: F) -> Client<C, F> {
+        Client { connect, compact, watches: BTreeMap::new() }
     }
 }
 
@@ -75,7 +75,7 @@ where
             tokio::spawn(connection);
             sender.send_request(request).await.map_err(text)
         };
-        tokio::time::timeout(SOON, exchange).await.map_err(|_| "no answer in time".to_owned())?
+        tokio::time::timeout(TIMEOUT, exchange).await.map_err(|_| "timed out waiting for a response".to_owned())?
     }
 }
 
@@ -86,16 +86,16 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     F: FnMut() -> Result<(), String>,
 {
-    async fn ask(&mut self, request: &Request) -> Result<Response, String> {
+    async fn call(&mut self, request: &Request) -> Result<Response, String> {
         whole(self.send(request).await?).await
     }
 
     async fn watch(&mut self, name: &str, request: &Request) -> Result<Option<Response>, String> {
-        let answer = self.send(request).await?;
-        if !answer.status().is_success() {
-            return whole(answer).await.map(Some);
+        let reply = self.send(request).await?;
+        if !reply.status().is_success() {
+            return whole(reply).await.map(Some);
         }
-        self.watches.insert(name.to_owned(), Stream::new(answer.into_body()));
+        self.watches.insert(name.to_owned(), Stream::new(reply.into_body()));
         Ok(None)
     }
 
@@ -109,11 +109,11 @@ where
     }
 
     async fn compact(&mut self) -> Result<(), String> {
-        (self.forget)()
+        (self.compact)()
     }
 
     async fn pause(&mut self) {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -133,8 +133,8 @@ impl Stream {
                 let line = self.read.split_to(end + 1);
                 return serde_json::from_slice(&line).map(Some).map_err(text);
             }
-            let frame = tokio::time::timeout(SOON, self.body.frame()).await;
-            match frame.map_err(|_| "no event in time".to_owned())? {
+            let frame = tokio::time::timeout(TIMEOUT, self.body.frame()).await;
+            match frame.map_err(|_| "timed out waiting for an event".to_owned())? {
                 Some(frame) => self.read.extend_from_slice(&frame.map_err(text)?.into_data().unwrap_or_default()),
                 None if self.read.is_empty() => return Ok(None),
                 None => return Err("the stream ends in the middle of an event".to_owned()),
@@ -147,8 +147,8 @@ impl Stream {
 ///
 /// # Errors
 /// When it does not come to one.
-pub async fn whole(answer: http::Response<Incoming>) -> Result<Response, String> {
-    let (head, body) = answer.into_parts();
+pub async fn whole(reply: http::Response<Incoming>) -> Result<Response, String> {
+    let (head, body) = reply.into_parts();
     let body: Bytes = body.collect().await.map_err(text)?.to_bytes();
     let field = |name| head.headers.get(name).and_then(|value: &header::HeaderValue| value.to_str().ok());
     let json = field(header::CONTENT_TYPE).is_some_and(|media| media.starts_with("application/json"));

@@ -31,7 +31,7 @@ impl Labels {
         if brief {
             return json!({"code": response.code, "kind": object["kind"], "reason": object["reason"]});
         }
-        json!({"code": response.code, "answer": self.object(object)})
+        json!({"code": response.code, "body": self.object(object)})
     }
 
     /// An event as it is compared. None for bookmarks that come when the server likes.

@@ -9,7 +9,7 @@ static NONE: Value = Value::Null;
 
 /// Where two transcripts differ, in plain words; empty when they are the same.
 pub fn differences(expected: &[Value], found: &[Value]) -> String {
-    let requests: Vec<String> = steps().into_iter().flatten().map(|step| step.ask).collect();
+    let requests: Vec<String> = steps().into_iter().flatten().map(|step| step.call).collect();
     let mut out = String::new();
     for index in 0..expected.len().max(found.len()) {
         let [expected, found] = [expected, found].map(|all| all.get(index).unwrap_or(&NONE));
@@ -54,13 +54,12 @@ mod tests {
 
     #[test]
     fn a_difference_names_the_request_the_field_and_both_values() {
-        let line =
-            |code: u16, name: &str| json!({"step": "a list", "code": code, "answer": {"items": [{"name": name}]}});
+        let line = |code: u16, name: &str| json!({"step": "a list", "code": code, "body": {"items": [{"name": name}]}});
         assert_eq!(differences(&[line(200, "a")], &[line(200, "a")]), "");
-        let said = differences(&[line(200, "a")], &[line(404, "b")]);
-        assert!(said.starts_with("step 1: a list (GET /api/v1/namespaces/script/configmaps)\n"), "{said}");
-        assert!(said.contains("  /code: expected 200, found 404\n"), "{said}");
-        assert!(said.contains("  /answer/items/0/name: expected \"a\", found \"b\"\n"), "{said}");
+        let report = differences(&[line(200, "a")], &[line(404, "b")]);
+        assert!(report.starts_with("step 1: a list (GET /api/v1/namespaces/script/configmaps)\n"), "{report}");
+        assert!(report.contains("  /code: expected 200, found 404\n"), "{report}");
+        assert!(report.contains("  /body/items/0/name: expected \"a\", found \"b\"\n"), "{report}");
         assert!(differences(&[line(200, "a")], &[]).contains("found null"), "a step that is missing");
     }
 }

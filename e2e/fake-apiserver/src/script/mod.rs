@@ -1,7 +1,7 @@
 //! One script of requests for this server and the real one: what is asked, what was answered, and what of it is compared.
 //!
 //! The steps are in `script.yaml`. [`run`] plays them against anything that answers requests and gives a transcript, in which
-//! versions, uids, times and messages are replaced by what they have in common on both servers. `answers.json` is the transcript
+//! versions, uids, times and messages are replaced by what they have in common on both servers. `responses.json` is the transcript
 //! of a real Kubernetes 1.37, which `e2e/tests/cluster/api_script.rs` plays the script against again.
 
 pub mod client;
@@ -22,14 +22,14 @@ pub use differences::differences;
 /// The steps.
 const STEPS: &str = include_str!("script.yaml");
 /// What the real one answered.
-const ANSWERS: &str = include_str!("answers.json");
+const RESPONSES: &str = include_str!("responses.json");
 /// How often a step is repeated that waits for something of the real one, which takes a moment to follow a definition.
 const TRIES: u32 = 200;
 
 /// Something that answers requests.
 pub trait Api {
     /// Sends a request and gives the answer. `Err` says in plain words why there is none.
-    fn ask(&mut self, request: &Request) -> impl Future<Output = Result<Response, String>>;
+    fn call(&mut self, request: &Request) -> impl Future<Output = Result<Response, String>>;
 
     /// Opens a watch under a name. The answer, if it was refused.
     fn watch(&mut self, name: &str, request: &Request) -> impl Future<Output = Result<Option<Response>, String>>;
@@ -54,7 +54,7 @@ struct Step {
     what: String,
     /// `GET /path`; together with `watch` it opens one.
     #[serde(default)]
-    ask: String,
+    call: String,
     #[serde(default)]
     body: Option<Value>,
     #[serde(default)]
@@ -107,8 +107,8 @@ pub async fn run(api: &mut impl Api) -> Result<Vec<Value>, String> {
 ///
 /// # Errors
 /// When it is not what [`write`] wrote.
-pub fn answers() -> Result<Vec<Value>, String> {
-    serde_json::from_str(ANSWERS).map_err(|error| error.to_string())
+pub fn responses() -> Result<Vec<Value>, String> {
+    serde_json::from_str(RESPONSES).map_err(|error| error.to_string())
 }
 
 /// A transcript as it is kept.
@@ -135,14 +135,14 @@ async fn play(
         let refused = api.watch(name, &request).await?;
         return Ok(refused.map_or_else(|| json!({"code": 200}), |response| labels.response(&response, step.brief)));
     }
-    let mut response = api.ask(&request).await?;
+    let mut response = api.call(&request).await?;
     if let Some(code) = step.until {
         for _ in 0..TRIES {
             if response.code == code {
                 break;
             }
             api.pause().await;
-            response = api.ask(&request).await?;
+            response = api.call(&request).await?;
         }
     }
     let object = response.object();
@@ -176,7 +176,7 @@ async fn read(api: &mut impl Api, name: &str, count: Option<usize>, labels: &mut
 fn request(step: &Step, kept: &BTreeMap<String, String>) -> Result<Request, String> {
     let fill =
         |text: &str| kept.iter().fold(text.to_owned(), |text, (name, v)| text.replace(&format!("${{{name}}}"), v));
-    let (method, target) = step.ask.split_once(' ').ok_or("no method and path")?;
+    let (method, target) = step.call.split_once(' ').ok_or("no method and path")?;
     let (method, content_type) = match method {
         "GET" => (Method::Get, ""),
         "POST" => (Method::Post, "application/json"),

@@ -2,159 +2,159 @@
 
 # --- before anything is there
 - what: a list in a namespace that is not there is empty
-  ask: GET /api/v1/namespaces/script/configmaps
+  call: GET /api/v1/namespaces/script/configmaps
 - what: an object cannot go into a namespace that is not there
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a}}
 - what: a namespace is made
-  ask: POST /api/v1/namespaces
+  call: POST /api/v1/namespaces
   body: {apiVersion: v1, kind: Namespace, metadata: {name: script}}
 - what: a resource that a built-in group does not have
-  ask: GET /api/v1/namespaces/script/nothings
+  call: GET /api/v1/namespaces/script/nothings
 - what: a group that is not there
-  ask: GET /apis/nothing.example.com/v1/things
+  call: GET /apis/nothing.example.com/v1/things
 
 # --- create
 - what: an object is created
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, labels: {app: web}}, data: {x: "1"}}
   keep: {a1: /metadata/resourceVersion, a_uid: /metadata/uid}
 - what: an object that is there cannot be created
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a}}
 - what: an object says another namespace than its path
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: b, namespace: default}}
 - what: an object has no name
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {}}
 - what: an object is of another kind than its path
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: Secret, metadata: {name: b}}
 - what: a new object has a version already
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: b, resourceVersion: "5"}}
 - what: a namespaced object is posted without a namespace
-  ask: POST /api/v1/configmaps
+  call: POST /api/v1/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: b}}
 - what: a secret gets its type and its bytes
-  ask: POST /api/v1/namespaces/script/secrets
+  call: POST /api/v1/namespaces/script/secrets
   body: {apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {k: v}}
 
 # --- get
 - what: an object is read
-  ask: GET /api/v1/namespaces/script/configmaps/a
+  call: GET /api/v1/namespaces/script/configmaps/a
 - what: an object that is not there is read
-  ask: GET /api/v1/namespaces/script/configmaps/z
+  call: GET /api/v1/namespaces/script/configmaps/z
 - what: only the metadata of an object is read
-  ask: GET /api/v1/namespaces/script/configmaps/a
+  call: GET /api/v1/namespaces/script/configmaps/a
   accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1
 - what: a list of metadata is asked for one object
-  ask: GET /api/v1/namespaces/script/configmaps/a
+  call: GET /api/v1/namespaces/script/configmaps/a
   accept: application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1
 - what: a form is asked for that nobody has
-  ask: GET /api/v1/namespaces/script/configmaps/a
+  call: GET /api/v1/namespaces/script/configmaps/a
   accept: application/x-nothing
 
 # --- replace
 - what: a write that changes nothing leaves the version
-  ask: PUT /api/v1/namespaces/script/configmaps/a
+  call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: script, labels: {app: web}, resourceVersion: "${a1}"}, data: {x: "1"}}
 - what: a write with the present version goes through
-  ask: PUT /api/v1/namespaces/script/configmaps/a
+  call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, labels: {app: web}, resourceVersion: "${a1}"}, data: {x: "2"}}
   keep: {a2: /metadata/resourceVersion}
 - what: a write with an old version is a conflict
-  ask: PUT /api/v1/namespaces/script/configmaps/a
+  call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, resourceVersion: "${a1}"}, data: {x: "3"}}
 - what: a write without a version overwrites where the kind allows it
-  ask: PUT /api/v1/namespaces/script/configmaps/a
+  call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, labels: {app: web}}, data: {x: "4"}}
 - what: a write says another name than its path
-  ask: PUT /api/v1/namespaces/script/configmaps/a
+  call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: b}}
 - what: a write says another namespace than its path
-  ask: PUT /api/v1/namespaces/script/configmaps/a
+  call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: default}}
 - what: a write of an object that is not there
-  ask: PUT /api/v1/namespaces/script/configmaps/z
+  call: PUT /api/v1/namespaces/script/configmaps/z
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: z}}
 - what: a write means another object of the same name
-  ask: PUT /api/v1/namespaces/script/configmaps/a
+  call: PUT /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: a, uid: 00000000-1111-4222-8333-444444444444}, data: {x: "5"}}
 
 # --- merge patch
 - what: a patch changes one field and removes another
-  ask: PATCH /api/v1/namespaces/script/configmaps/a
+  call: PATCH /api/v1/namespaces/script/configmaps/a
   body: {metadata: {labels: {tier: front}}, data: {x: null, y: "1"}}
 - what: a patch that changes nothing leaves the version
-  ask: PATCH /api/v1/namespaces/script/configmaps/a
+  call: PATCH /api/v1/namespaces/script/configmaps/a
   body: {data: {y: "1"}}
 - what: a patch with an old version is a conflict
-  ask: PATCH /api/v1/namespaces/script/configmaps/a
+  call: PATCH /api/v1/namespaces/script/configmaps/a
   body: {metadata: {resourceVersion: "${a1}"}, data: {y: "2"}}
 - what: a patch of an object that is not there
-  ask: PATCH /api/v1/namespaces/script/configmaps/z
+  call: PATCH /api/v1/namespaces/script/configmaps/z
   body: {data: {y: "2"}}
 
 # --- leases: what an election lives on
 - what: a lease is created by a write
-  ask: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
+  call: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: l}, spec: {holderIdentity: one, leaseTransitions: 0}}
   keep: {l1: /metadata/resourceVersion}
 - what: a lease that is there cannot be created
-  ask: POST /apis/coordination.k8s.io/v1/namespaces/script/leases
+  call: POST /apis/coordination.k8s.io/v1/namespaces/script/leases
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: l}}
 - what: a lease is not overwritten without a version
-  ask: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
+  call: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: l}, spec: {holderIdentity: two}}
 - what: a lease is taken with its version
-  ask: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
+  call: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: l, resourceVersion: "${l1}"}, spec: {holderIdentity: two, leaseTransitions: 1}}
 - what: a lease is not taken with an old version
-  ask: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
+  call: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/l
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: l, resourceVersion: "${l1}"}, spec: {holderIdentity: one, leaseTransitions: 2}}
 - what: a lease that is gone is created by a write, whatever version that names
-  ask: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/gone
+  call: PUT /apis/coordination.k8s.io/v1/namespaces/script/leases/gone
   body: {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: gone, resourceVersion: "${l1}"}, spec: {holderIdentity: two}}
 
 # --- delete
 - what: a deletion means another object of the same name
-  ask: DELETE /api/v1/namespaces/script/configmaps/a
+  call: DELETE /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: DeleteOptions, preconditions: {uid: 00000000-1111-4222-8333-444444444444}}
 - what: a deletion means an older state
-  ask: DELETE /api/v1/namespaces/script/configmaps/a
+  call: DELETE /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: DeleteOptions, preconditions: {resourceVersion: "${a1}"}}
 - what: a deletion goes through
-  ask: DELETE /api/v1/namespaces/script/configmaps/a
+  call: DELETE /api/v1/namespaces/script/configmaps/a
   body: {apiVersion: v1, kind: DeleteOptions, preconditions: {uid: "${a_uid}"}}
 - what: a deletion of an object that is not there
-  ask: DELETE /api/v1/namespaces/script/configmaps/a
+  call: DELETE /api/v1/namespaces/script/configmaps/a
 - what: an object with a finalizer is created
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: held, finalizers: [example.com/hold]}}
 - what: an object with a finalizer stays when it is deleted
-  ask: DELETE /api/v1/namespaces/script/configmaps/held
+  call: DELETE /api/v1/namespaces/script/configmaps/held
 - what: an object with a finalizer is deleted again
-  ask: DELETE /api/v1/namespaces/script/configmaps/held
+  call: DELETE /api/v1/namespaces/script/configmaps/held
 - what: the last finalizer goes and the object with it
-  ask: PATCH /api/v1/namespaces/script/configmaps/held
+  call: PATCH /api/v1/namespaces/script/configmaps/held
   body: {metadata: {finalizers: null}}
 - what: the object whose last finalizer went is gone
-  ask: GET /api/v1/namespaces/script/configmaps/held
+  call: GET /api/v1/namespaces/script/configmaps/held
 
 - what: a watch of that object
   watch: held
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=${l1}&fieldSelector=metadata.name%3Dheld&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=${l1}&fieldSelector=metadata.name%3Dheld&timeoutSeconds=60
 - what: it came, began to go, and went
   from: held
   events: 3
 - what: a namespace selected by its name
-  ask: GET /api/v1/namespaces?fieldSelector=metadata.name%3Dscript
+  call: GET /api/v1/namespaces?fieldSelector=metadata.name%3Dscript
 
 # --- status and generation of built-in kinds
 - what: a new Ingress has no status and the first generation
-  ask: POST /apis/networking.k8s.io/v1/namespaces/script/ingresses
+  call: POST /apis/networking.k8s.io/v1/namespaces/script/ingresses
   body:
     apiVersion: networking.k8s.io/v1
     kind: Ingress
@@ -163,23 +163,23 @@
     status: {loadBalancer: {ingress: [{ip: 198.51.100.1}]}}
   keep: {i1: /metadata/resourceVersion}
 - what: a change of the spec raises the generation
-  ask: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i
+  call: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i
   body: {spec: {defaultBackend: {service: {port: {number: 81}}}}}
 - what: a change of labels leaves the generation
-  ask: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i
+  call: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i
   body: {metadata: {labels: {a: b}}}
 - what: a status is patched
-  ask: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
+  call: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
   body: {status: {loadBalancer: {ingress: [{ip: 198.51.100.2}]}}}
   keep: {i2: /metadata/resourceVersion}
 - what: a status that says the same leaves the version
-  ask: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
+  call: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
   body: {status: {loadBalancer: {ingress: [{ip: 198.51.100.2}]}}}
 - what: a status with an old version is a conflict
-  ask: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
+  call: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
   body: {metadata: {resourceVersion: "${i1}"}, status: {loadBalancer: {}}}
 - what: a write of the status leaves the spec and takes labels
-  ask: PUT /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
+  call: PUT /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
   body:
     apiVersion: networking.k8s.io/v1
     kind: Ingress
@@ -187,21 +187,21 @@
     spec: {ingressClassName: other, defaultBackend: {service: {name: web, port: {number: 99}}}}
     status: {loadBalancer: {ingress: [{hostname: lb.example.com}]}}
 - what: a status patched beside the subresource is not taken
-  ask: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i
+  call: PATCH /apis/networking.k8s.io/v1/namespaces/script/ingresses/i
   body: {status: {loadBalancer: {ingress: [{ip: 198.51.100.9}]}}}
 - what: the status is read
-  ask: GET /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
+  call: GET /apis/networking.k8s.io/v1/namespaces/script/ingresses/i/status
 - what: a kind without a status subresource
-  ask: GET /api/v1/namespaces/script/configmaps/a/status
+  call: GET /api/v1/namespaces/script/configmaps/a/status
 - what: a list of Ingresses
-  ask: GET /apis/networking.k8s.io/v1/namespaces/script/ingresses
+  call: GET /apis/networking.k8s.io/v1/namespaces/script/ingresses
 - what: an IngressClass is in no namespace
-  ask: POST /apis/networking.k8s.io/v1/ingressclasses
+  call: POST /apis/networking.k8s.io/v1/ingressclasses
   body: {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: script}, spec: {controller: example.com/c}}
 - what: an IngressClass is deleted
-  ask: DELETE /apis/networking.k8s.io/v1/ingressclasses/script
+  call: DELETE /apis/networking.k8s.io/v1/ingressclasses/script
 - what: a new EndpointSlice
-  ask: POST /apis/discovery.k8s.io/v1/namespaces/script/endpointslices
+  call: POST /apis/discovery.k8s.io/v1/namespaces/script/endpointslices
   body:
     apiVersion: discovery.k8s.io/v1
     kind: EndpointSlice
@@ -210,20 +210,20 @@
     ports: [{name: http, port: 8080, protocol: TCP}]
     endpoints: [{addresses: [198.51.100.7], conditions: {ready: true}}]
 - what: other endpoints raise the generation
-  ask: PATCH /apis/discovery.k8s.io/v1/namespaces/script/endpointslices/e
+  call: PATCH /apis/discovery.k8s.io/v1/namespaces/script/endpointslices/e
   body: {endpoints: [{addresses: [198.51.100.8], conditions: {ready: false}}]}
 - what: other labels raise the generation of an EndpointSlice
-  ask: PATCH /apis/discovery.k8s.io/v1/namespaces/script/endpointslices/e
+  call: PATCH /apis/discovery.k8s.io/v1/namespaces/script/endpointslices/e
   body: {metadata: {labels: {a: b}}}
 - what: annotations leave the generation of an EndpointSlice
-  ask: PATCH /apis/discovery.k8s.io/v1/namespaces/script/endpointslices/e
+  call: PATCH /apis/discovery.k8s.io/v1/namespaces/script/endpointslices/e
   body: {metadata: {annotations: {a: b}}}
 
 # --- custom resources
 - what: a custom resource before its definition
-  ask: GET /apis/script.example.com/v1/namespaces/script/things
+  call: GET /apis/script.example.com/v1/namespaces/script/things
 - what: a definition is made
-  ask: POST /apis/apiextensions.k8s.io/v1/customresourcedefinitions
+  call: POST /apis/apiextensions.k8s.io/v1/customresourcedefinitions
   brief: true
   body:
     apiVersion: apiextensions.k8s.io/v1
@@ -245,179 +245,179 @@
         subresources: {status: {}}
         schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
 - what: a custom resource after its definition
-  ask: GET /apis/script.example.com/v1/namespaces/script/things
+  call: GET /apis/script.example.com/v1/namespaces/script/things
   until: 200
 - what: a custom resource is created without its status
-  ask: POST /apis/script.example.com/v1/namespaces/script/things
+  call: POST /apis/script.example.com/v1/namespaces/script/things
   body: {apiVersion: script.example.com/v1, kind: Thing, metadata: {name: t, labels: {app: web}}, spec: {x: 1}, status: {y: 1}}
   keep: {t1: /metadata/resourceVersion}
 - what: a custom resource is not overwritten without a version
-  ask: PUT /apis/script.example.com/v1/namespaces/script/things/t
+  call: PUT /apis/script.example.com/v1/namespaces/script/things/t
   body: {apiVersion: script.example.com/v1, kind: Thing, metadata: {name: t}, spec: {x: 2}}
 - what: a write of a custom resource keeps its status and raises the generation
-  ask: PUT /apis/script.example.com/v1/namespaces/script/things/t
+  call: PUT /apis/script.example.com/v1/namespaces/script/things/t
   body: {apiVersion: script.example.com/v1, kind: Thing, metadata: {name: t, resourceVersion: "${t1}", labels: {app: web}}, spec: {x: 2}, status: {y: 5}}
   keep: {t2: /metadata/resourceVersion}
 - what: a write of a custom status leaves spec, labels and generation
-  ask: PUT /apis/script.example.com/v1/namespaces/script/things/t/status
+  call: PUT /apis/script.example.com/v1/namespaces/script/things/t/status
   body: {apiVersion: script.example.com/v1, kind: Thing, metadata: {name: t, resourceVersion: "${t2}", labels: {app: api}}, spec: {x: 3}, status: {y: 6}}
 - what: a custom status is patched
-  ask: PATCH /apis/script.example.com/v1/namespaces/script/things/t/status
+  call: PATCH /apis/script.example.com/v1/namespaces/script/things/t/status
   body: {status: {y: null, z: [1, 2]}, spec: {x: 4}}
 - what: a custom status with an old version is a conflict
-  ask: PATCH /apis/script.example.com/v1/namespaces/script/things/t/status
+  call: PATCH /apis/script.example.com/v1/namespaces/script/things/t/status
   body: {metadata: {resourceVersion: "${t2}"}, status: {z: []}}
 - what: custom resources say in lists what they are
-  ask: GET /apis/script.example.com/v1/namespaces/script/things
+  call: GET /apis/script.example.com/v1/namespaces/script/things
 - what: the same in another version
-  ask: GET /apis/script.example.com/v1beta1/namespaces/script/things
+  call: GET /apis/script.example.com/v1beta1/namespaces/script/things
 - what: only the metadata of custom resources
-  ask: GET /apis/script.example.com/v1/things
+  call: GET /apis/script.example.com/v1/things
   accept: application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1
 - what: a field of custom resources that selectors do not know
-  ask: GET /apis/script.example.com/v1/things?fieldSelector=spec.x%3D1
+  call: GET /apis/script.example.com/v1/things?fieldSelector=spec.x%3D1
 - what: a custom resource with a finalizer
-  ask: POST /apis/script.example.com/v1beta1/namespaces/script/things
+  call: POST /apis/script.example.com/v1beta1/namespaces/script/things
   body: {apiVersion: script.example.com/v1beta1, kind: Thing, metadata: {name: u, finalizers: [example.com/hold]}, spec: {x: 1}}
 - what: a deletion that waits for a finalizer raises the generation
-  ask: DELETE /apis/script.example.com/v1/namespaces/script/things/u
+  call: DELETE /apis/script.example.com/v1/namespaces/script/things/u
 - what: a custom resource whose last finalizer goes
-  ask: PATCH /apis/script.example.com/v1/namespaces/script/things/u
+  call: PATCH /apis/script.example.com/v1/namespaces/script/things/u
   body: {metadata: {finalizers: []}}
 - what: a watch of custom resources
   watch: things
-  ask: GET /apis/script.example.com/v1/things?watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=60
+  call: GET /apis/script.example.com/v1/things?watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=60
 - what: what custom resources there are, and the end of that
   from: things
   events: 2
 - what: a custom resource is deleted
-  ask: DELETE /apis/script.example.com/v1/namespaces/script/things/t
+  call: DELETE /apis/script.example.com/v1/namespaces/script/things/t
 - what: the watch of custom resources hears of it
   from: things
   events: 1
 - what: the definition is deleted
-  ask: DELETE /apis/apiextensions.k8s.io/v1/customresourcedefinitions/things.script.example.com
+  call: DELETE /apis/apiextensions.k8s.io/v1/customresourcedefinitions/things.script.example.com
   brief: true
 - what: a custom resource after its definition went
-  ask: GET /apis/script.example.com/v1/namespaces/script/things
+  call: GET /apis/script.example.com/v1/namespaces/script/things
   until: 404
 
 # --- lists
 - what: a first object for lists
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: p, labels: {app: web, tier: front}}}
   keep: {p1: /metadata/resourceVersion}
 - what: a second object for lists
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: q, labels: {app: api}}}
 - what: a third object for lists
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: r}}
 - what: a fourth object for lists
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: s, labels: {app: web}}}
   keep: {s1: /metadata/resourceVersion}
 - what: the first page of a list
-  ask: GET /api/v1/namespaces/script/configmaps?limit=2
+  call: GET /api/v1/namespaces/script/configmaps?limit=2
   keep: {page: /metadata/continue, listed: /metadata/resourceVersion}
 - what: an object comes between two pages
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: qq}}
 - what: an object goes between two pages
-  ask: DELETE /api/v1/namespaces/script/configmaps/r
+  call: DELETE /api/v1/namespaces/script/configmaps/r
 - what: an object changes between two pages
-  ask: PATCH /api/v1/namespaces/script/configmaps/s
+  call: PATCH /api/v1/namespaces/script/configmaps/s
   body: {data: {x: "1"}}
 - what: the second page shows what was there at the first
-  ask: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${page}
+  call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${page}
 - what: a page with a version beside its token
-  ask: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${page}&resourceVersion=${p1}
+  call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${page}&resourceVersion=${p1}
 - what: a token that is none
-  ask: GET /api/v1/namespaces/script/configmaps?limit=2&continue=nothing
+  call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=nothing
 - what: the list as it was
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=${listed}&resourceVersionMatch=Exact
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=${listed}&resourceVersionMatch=Exact
 # It also makes sure that the real server's cache, which may lag, is as new as this.
 - what: a page with a selector counts only what it selects
-  ask: GET /api/v1/namespaces/script/configmaps?labelSelector=app%3Dweb&limit=1
+  call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%3Dweb&limit=1
 - what: a list not older than a version is as it is
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=${listed}&resourceVersionMatch=NotOlderThan
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=${listed}&resourceVersionMatch=NotOlderThan
 - what: a list of any version
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=0
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=0
 - what: a list of any version has no pages
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=0&limit=1
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=0&limit=1
 - what: a page that begins at a version
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=${listed}&limit=3
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=${listed}&limit=3
 - what: a list not older than a version of the future
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=999999999&resourceVersionMatch=NotOlderThan
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=999999999&resourceVersionMatch=NotOlderThan
 - what: a list of a version that is none
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=abc
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=abc
 - what: a match without a version
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersionMatch=Exact
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersionMatch=Exact
 - what: an exact match of any version
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=0&resourceVersionMatch=Exact
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=0&resourceVersionMatch=Exact
 - what: a match that is none
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=5&resourceVersionMatch=Sometimes
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=5&resourceVersionMatch=Sometimes
 - what: initial events of a list
-  ask: GET /api/v1/namespaces/script/configmaps?sendInitialEvents=true
+  call: GET /api/v1/namespaces/script/configmaps?sendInitialEvents=true
 - what: a limit that is none
-  ask: GET /api/v1/namespaces/script/configmaps?limit=many
+  call: GET /api/v1/namespaces/script/configmaps?limit=many
 - what: labels that are one of some
-  ask: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20in%20(web,%20api),!tier
+  call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20in%20(web,%20api),!tier
 - what: labels that are none of some
-  ask: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20notin%20(web)
+  call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20notin%20(web)
 - what: a label that is there and another that is not so
-  ask: GET /api/v1/namespaces/script/configmaps?labelSelector=app,tier!%3Dfront
+  call: GET /api/v1/namespaces/script/configmaps?labelSelector=app,tier!%3Dfront
 - what: a label selector that cannot be read
-  ask: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20in%20web
+  call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%20in%20web
 - what: an object selected by name
-  ask: GET /api/v1/configmaps?fieldSelector=metadata.name%3Dp,metadata.namespace%3Dscript
+  call: GET /api/v1/configmaps?fieldSelector=metadata.name%3Dp,metadata.namespace%3Dscript
 - what: objects selected by another name
-  ask: GET /api/v1/namespaces/script/configmaps?fieldSelector=metadata.name!%3Dp
+  call: GET /api/v1/namespaces/script/configmaps?fieldSelector=metadata.name!%3Dp
 - what: a field that selectors do not know
-  ask: GET /api/v1/namespaces/script/configmaps?fieldSelector=data.x%3D1
+  call: GET /api/v1/namespaces/script/configmaps?fieldSelector=data.x%3D1
 - what: a secret selected by its type
-  ask: GET /api/v1/secrets?fieldSelector=type%3DOpaque,metadata.namespace%3Dscript
+  call: GET /api/v1/secrets?fieldSelector=type%3DOpaque,metadata.namespace%3Dscript
 - what: only the metadata of a list
-  ask: GET /api/v1/namespaces/script/configmaps?labelSelector=app%3Dapi
+  call: GET /api/v1/namespaces/script/configmaps?labelSelector=app%3Dapi
   accept: application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1
 - what: the metadata of one object is asked for a list
-  ask: GET /api/v1/namespaces/script/configmaps
+  call: GET /api/v1/namespaces/script/configmaps
   accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1
 
 # --- watches
 - what: a watch from a version
   watch: past
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=${p1}&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=${p1}&timeoutSeconds=60
 - what: what happened since, in order
   from: past
   events: 6
 - what: a watch with a selector
   watch: chosen
-  ask: GET /api/v1/namespaces/script/configmaps?watch=true&resourceVersion=${s1}&labelSelector=app%3Dweb&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=true&resourceVersion=${s1}&labelSelector=app%3Dweb&timeoutSeconds=60
 - what: a watch of one name
   watch: named
-  ask: GET /api/v1/configmaps?watch=1&resourceVersion=${s1}&fieldSelector=metadata.name%3Dw,metadata.namespace%3Dscript&timeoutSeconds=60
+  call: GET /api/v1/configmaps?watch=1&resourceVersion=${s1}&fieldSelector=metadata.name%3Dw,metadata.namespace%3Dscript&timeoutSeconds=60
 - what: a watch of metadata
   watch: metadata
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=${s1}&fieldSelector=metadata.name%3Dw&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=${s1}&fieldSelector=metadata.name%3Dw&timeoutSeconds=60
   accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1
 - what: an object comes that is selected
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: w, labels: {app: web}}, data: {x: "1"}}
 - what: it changes
-  ask: PATCH /api/v1/namespaces/script/configmaps/w
+  call: PATCH /api/v1/namespaces/script/configmaps/w
   body: {data: {x: "2"}}
 - what: it is not selected any more
-  ask: PATCH /api/v1/namespaces/script/configmaps/w
+  call: PATCH /api/v1/namespaces/script/configmaps/w
   body: {metadata: {labels: {app: api}}}
 - what: it changes while it is not selected
-  ask: PATCH /api/v1/namespaces/script/configmaps/w
+  call: PATCH /api/v1/namespaces/script/configmaps/w
   body: {data: {x: "3"}}
 - what: it is selected again
-  ask: PATCH /api/v1/namespaces/script/configmaps/w
+  call: PATCH /api/v1/namespaces/script/configmaps/w
   body: {metadata: {labels: {app: web}}}
 - what: it goes
-  ask: DELETE /api/v1/namespaces/script/configmaps/w
+  call: DELETE /api/v1/namespaces/script/configmaps/w
 - what: the watch with a selector hears of what comes into sight and leaves it
   from: chosen
   events: 6
@@ -429,19 +429,19 @@
   events: 6
 - what: a watch that begins with what there is, with an end of that
   watch: streaming
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&labelSelector=app&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&labelSelector=app&timeoutSeconds=60
 - what: the same for metadata
   watch: streaming-metadata
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&labelSelector=app%3Dapi&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&labelSelector=app%3Dapi&timeoutSeconds=60
   accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1
 - what: a watch from nowhere begins with what there is
   watch: nowhere
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&labelSelector=app%3Dweb&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&labelSelector=app%3Dweb&timeoutSeconds=60
 - what: a watch from nowhere with bookmarks also says where that ends
   watch: anywhere
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=0&allowWatchBookmarks=true&labelSelector=app%3Dweb&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=0&allowWatchBookmarks=true&labelSelector=app%3Dweb&timeoutSeconds=60
 - what: an object comes behind the initial events
-  ask: POST /api/v1/namespaces/script/configmaps
+  call: POST /api/v1/namespaces/script/configmaps
   body: {apiVersion: v1, kind: ConfigMap, metadata: {name: z, labels: {app: web}}}
 - what: what there is, the end of that, and what came
   from: streaming
@@ -457,16 +457,16 @@
   events: 4
 - what: initial events without a match
   watch: refused
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&sendInitialEvents=true
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&sendInitialEvents=true
 - what: a match without initial events
   watch: refused
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=1&resourceVersionMatch=NotOlderThan
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=1&resourceVersionMatch=NotOlderThan
 - what: a watch with a selector that cannot be read
   watch: refused
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&labelSelector=app%20in%20web
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&labelSelector=app%20in%20web
 - what: a watch that lasts a second
   watch: short
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&labelSelector=app%3Dapi&timeoutSeconds=1
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&labelSelector=app%3Dapi&timeoutSeconds=1
 - what: it ends by itself
   from: short
 
@@ -474,17 +474,17 @@
 - what: changes are forgotten
   compact: true
 - what: a list as it was before that
-  ask: GET /api/v1/namespaces/script/configmaps?resourceVersion=2&resourceVersionMatch=Exact
+  call: GET /api/v1/namespaces/script/configmaps?resourceVersion=2&resourceVersionMatch=Exact
   until: 410
 # {"v":"meta.k8s.io/v1","rv":2,"start":"p\u0000"}
 - what: a page of a list from before that
-  ask: GET /api/v1/namespaces/script/configmaps?limit=2&continue=eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6Miwic3RhcnQiOiJwXHUwMDAwIn0
+  call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6Miwic3RhcnQiOiJwXHUwMDAwIn0
   until: 410
   keep: {anew: /metadata/continue}
 - what: the rest of that list as it is now
-  ask: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${anew}
+  call: GET /api/v1/namespaces/script/configmaps?limit=2&continue=${anew}
 - what: a watch from before that
   watch: expired
-  ask: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=2&timeoutSeconds=60
+  call: GET /api/v1/namespaces/script/configmaps?watch=1&resourceVersion=2&timeoutSeconds=60
 - what: it says so and ends
   from: expired

@@ -8,7 +8,7 @@ use crate::api::request::Response;
 use crate::kinds::{Kind, Kinds};
 
 /// The answer to a `GET`, or what the real one says to a path that leads nowhere.
-pub(crate) fn answer(path: &[String], kinds: &Kinds) -> Response {
+pub(crate) fn respond(path: &[String], kinds: &Kinds) -> Response {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
     let found = match path.as_slice() {
         ["healthz" | "livez" | "readyz", ..] => return Response::text(200, "ok"),

@@ -13,7 +13,7 @@ use crate::api::status::Failure;
 use crate::api::target::{Resource, Route, Target, route};
 use crate::counts::Counts;
 pub use crate::faults::Admission;
-use crate::faults::{Faults, Met};
+use crate::faults::{Faults, Triggered};
 use crate::kinds::Kinds;
 use crate::store::Store;
 use watch::{WatchId, Watches};
@@ -28,12 +28,12 @@ pub struct Settings {
     /// How often a watch that wants bookmarks gets one, in milliseconds.
     pub bookmarks: u64,
     /// How long a watch lasts that names no time, in milliseconds.
-    pub watch_lasts: u64,
+    pub watch_timeout: u64,
 }
 
 impl Default for Settings {
     fn default() -> Settings {
-        Settings { history: 100_000, watch_queue: 100_000, bookmarks: 60_000, watch_lasts: 30 * 60_000 }
+        Settings { history: 100_000, watch_queue: 100_000, bookmarks: 60_000, watch_timeout: 30 * 60_000 }
     }
 }
 
@@ -57,18 +57,18 @@ pub struct Server {
 pub struct Call {
     request: Request,
     route: Route,
-    met: Met,
+    triggered: Triggered,
 }
 
 /// What a request leads to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// An answer.
-    Answer(Response),
+    Response(Response),
     /// A watch: [`Server::next`] gives its frames. It ends with [`Server::close`].
     Watch(WatchId),
     /// The connection ends without an answer.
-    Lost,
+    Dropped,
 }
 
 impl Call {
@@ -110,34 +110,34 @@ impl Server {
     }
 
     /// Takes a request and counts it.
-    pub fn arrive(&mut self, request: Request) -> Call {
+    pub fn receive(&mut self, request: Request) -> Call {
         let route = route(&request, &self.kinds);
-        let call = Call { request, route, met: Met::default() };
+        let call = Call { request, route, triggered: Triggered::default() };
         self.counts.add(call.verb(), &call.resource());
         call
     }
 
     /// Whether a request may go on. Until it may, nothing of it has been done.
     pub fn admit(&mut self, call: &mut Call) -> Admission {
-        self.faults.admit(call.route.verb, &call.resource(), &mut call.met)
+        self.faults.admit(call.route.verb, &call.resource(), &mut call.triggered)
     }
 
     /// Does what a request asks for. `now` is in milliseconds since 1970.
-    pub fn answer(&mut self, now: u64, call: Call) -> Reply {
-        let Call { request, route, met } = call;
-        let reply = match met.refusal {
+    pub fn respond(&mut self, now: u64, call: Call) -> Reply {
+        let Call { request, route, triggered } = call;
+        let reply = match triggered.rejection {
             Some(failure) => Err(failure),
-            None => self.perform(now, &request, route, met.empty),
+            None => self.perform(now, &request, route, triggered.empty),
         };
-        let reply = reply.unwrap_or_else(|failure| Reply::Answer(failure.response()));
-        if met.lost { Reply::Lost } else { reply }
+        let reply = reply.unwrap_or_else(|failure| Reply::Response(failure.response()));
+        if triggered.dropped { Reply::Dropped } else { reply }
     }
 
     /// All three steps at once, without waiting for delays: for tests and simulations that set none.
     pub fn request(&mut self, now: u64, request: Request) -> Reply {
-        let mut call = self.arrive(request);
+        let mut call = self.receive(request);
         self.admit(&mut call);
-        self.answer(now, call)
+        self.respond(now, call)
     }
 
     fn perform(&mut self, now: u64, request: &Request, route: Route, empty: bool) -> Result<Reply, Failure> {
@@ -145,9 +145,9 @@ impl Server {
             Target::Resource(at) => *at,
             Target::NoResource => return Err(Failure::no_resource()),
             Target::Path(path) if request.method == Method::Get => {
-                return Ok(Reply::Answer(discovery::answer(&path, &self.kinds)));
+                return Ok(Reply::Response(discovery::respond(&path, &self.kinds)));
             }
-            Target::Path(_) => return Ok(Reply::Answer(Response::text(404, "404 page not found\n"))),
+            Target::Path(_) => return Ok(Reply::Response(Response::text(404, "404 page not found\n"))),
         };
         let form = Form::read(&request.accept)?;
         let response = match route.verb {
@@ -163,7 +163,7 @@ impl Server {
             Verb::Delete => self.delete(now, &at, &request.body)?,
             Verb::Other => return Err(Failure::no_resource()),
         };
-        Ok(Reply::Answer(response))
+        Ok(Reply::Response(response))
     }
 
     /// A name for an object that no other object has.
@@ -173,12 +173,12 @@ impl Server {
     }
 
     /// Writes or removes an object and tells the watches.
-    pub(crate) fn settle(&mut self, at: &Resource, after: Option<serde_json::Value>) {
+    pub(crate) fn commit(&mut self, at: &Resource, after: Option<serde_json::Value>) {
         let resource = at.kind.resource();
         let change = self.store.write(&resource, &at.key(), after);
-        self.watches.tell(&change, self.settings.watch_queue);
-        if resource == crate::crd::DEFINITIONS {
-            self.follow_definition(&change);
+        self.watches.notify(&change, self.settings.watch_queue);
+        if resource == crate::crd::CRD_RESOURCE {
+            self.sync_crd(&change);
         }
     }
 }

@@ -34,14 +34,14 @@ impl Token {
     }
 
     fn read(text: &str) -> Result<Token, Failure> {
-        let wrong = || Failure::bad_request("invalid continue token: continue key is not valid");
-        let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| wrong())?;
-        let token: Value = serde_json::from_slice(&bytes).map_err(|_| wrong())?;
+        let invalid = || Failure::bad_request("invalid continue token: continue key is not valid");
+        let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| invalid())?;
+        let token: Value = serde_json::from_slice(&bytes).map_err(|_| invalid())?;
         let version = match token["rv"].as_i64() {
-            None | Some(0) => return Err(wrong()),
+            None | Some(0) => return Err(invalid()),
             Some(version) => u64::try_from(version).ok(),
         };
-        let start = token["start"].as_str().filter(|start| !start.is_empty()).ok_or_else(wrong)?;
+        let start = token["start"].as_str().filter(|start| !start.is_empty()).ok_or_else(invalid)?;
         Ok(Token { version, start: start.to_owned() })
     }
 }
@@ -51,7 +51,7 @@ impl Server {
         self.not_older_than(options.version_number()?)?;
         let object = self.store.get(&at.kind.resource(), &at.key());
         let object = object.ok_or_else(|| Failure::not_found(&at.kind, &at.name))?;
-        give(at, object, form, 200)
+        object_response(at, object, form, 200)
     }
 
     pub(crate) fn list(&self, at: &Resource, options: &Options, form: Form, empty: bool) -> Result<Response, Failure> {
@@ -105,8 +105,8 @@ impl Server {
     fn snapshot(&self, resource: &str, options: &Options) -> Result<(Cow<'_, Objects>, u64, String), Failure> {
         let current = self.store.version();
         let present = || Cow::Borrowed(self.store.objects(resource).unwrap_or(&NONE));
-        if !options.continues.is_empty() {
-            let token = Token::read(&options.continues)?;
+        if !options.continue_token.is_empty() {
+            let token = Token::read(&options.continue_token)?;
             if !matches!(options.version.as_str(), "" | "0") {
                 let why = "specifying resource version is not allowed when using continue";
                 return Err(Failure::bad_request(why));
@@ -115,28 +115,27 @@ impl Server {
             self.not_older_than(version)?;
             let Some(objects) = self.store.at(resource, version) else {
                 let mut failure = Failure::expired(
-                    "the continue token is too old for a consistent list; begin again without it, or go on with the one of \
-                     this answer, where objects that changed meanwhile may be missing or newer",
+                    "the continue token has expired; restart the list, or use the returned token for an inconsistent result",
                 );
-                failure.continues = Some(Token { version: None, ..token }.write());
+                failure.continue_token = Some(Token { version: None, ..token }.write());
                 return Err(failure);
             };
             return Ok((Cow::Owned(objects), version, token.start));
         }
-        let asked = options.version_number()?;
-        self.not_older_than(asked)?;
+        let requested = options.version_number()?;
+        self.not_older_than(requested)?;
         let exact = match options.version_match.as_str() {
             "Exact" => true,
-            "" => options.limit > 0 && asked > 0,
+            "" => options.limit > 0 && requested > 0,
             _ => false,
         };
         if !exact {
             return Ok((present(), current, String::new()));
         }
-        let objects = self.store.at(resource, asked);
+        let objects = self.store.at(resource, requested);
         let objects =
             objects.ok_or_else(|| Failure::expired("The resourceVersion for the provided list is too old."))?;
-        Ok((Cow::Owned(objects), asked, String::new()))
+        Ok((Cow::Owned(objects), requested, String::new()))
     }
 
     /// The real one waits a moment for a version of the future; this one knows that it does not come.
@@ -155,7 +154,7 @@ pub(crate) fn versioned(at: &Resource, object: &Value) -> Value {
 }
 
 /// One object as the answer.
-pub(crate) fn give(at: &Resource, object: &Value, form: Form, code: u16) -> Result<Response, Failure> {
+pub(crate) fn object_response(at: &Resource, object: &Value, form: Form, code: u16) -> Result<Response, Failure> {
     match form {
         Form::Whole => Ok(Response::json(code, &versioned(at, object))),
         Form::Metadata => Ok(Response::json(code, &metadata_of(object))),

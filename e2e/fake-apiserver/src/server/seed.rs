@@ -9,7 +9,7 @@ use crate::api::status::Failure;
 use crate::api::target::Resource;
 use crate::crd;
 use crate::kinds::Kind;
-use crate::object::{born, meta, succeeds};
+use crate::object::{created, meta, updated};
 use crate::store::Change;
 
 impl Server {
@@ -40,11 +40,11 @@ impl Server {
         let status = object.get("status").cloned();
         let old = self.store.get(&at.kind.resource(), &at.key()).cloned();
         let mut new = match &old {
-            Some(old) => succeeds(&at.kind, old, object, false),
+            Some(old) => updated(&at.kind, old, object, false),
             None => {
                 let given = object["metadata"].clone();
                 let uid = self.fresh_uid();
-                let mut new = born(&at.kind, object, &uid, now);
+                let mut new = created(&at.kind, object, &uid, now);
                 for field in ["uid", "creationTimestamp"] {
                     if let Some(value) = given.get(field).filter(|value| !value.is_null()) {
                         new["metadata"][field] = value.clone();
@@ -60,7 +60,7 @@ impl Server {
             new["status"] = status;
         }
         if old.as_deref() != Some(&new) {
-            self.settle(&at, Some(new));
+            self.commit(&at, Some(new));
         }
         Ok(())
     }
@@ -72,7 +72,7 @@ impl Server {
         let at = Resource { kind, version, namespace: namespace.to_owned(), name: name.to_owned(), status: false };
         let there = self.store.get(resource, &at.key()).is_some();
         if there {
-            self.settle(&at, None);
+            self.commit(&at, None);
         }
         there
     }
@@ -94,7 +94,7 @@ impl Server {
     }
 
     /// Raises the version as writes of other kinds do, so that versions have gaps.
-    pub fn pass_versions(&mut self, versions: u64) {
+    pub fn skip_versions(&mut self, versions: u64) {
         self.store.pass(versions);
     }
 
@@ -114,7 +114,7 @@ impl Server {
     }
 
     /// A definition of custom resources came, changed or went.
-    pub(crate) fn follow_definition(&mut self, change: &Change) {
+    pub(crate) fn sync_crd(&mut self, change: &Change) {
         let kind = |object: &Option<Arc<Value>>| object.as_deref().and_then(crd::kind_of);
         match (kind(&change.before), kind(&change.after)) {
             (_, Some(kind)) => self.define(kind),
@@ -138,8 +138,8 @@ impl Server {
         let Some(kind) = self.kinds.by_resource("namespaces").cloned() else { return };
         let object = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
         let uid = self.fresh_uid();
-        let object = born(&kind, object, &uid, now);
+        let object = created(&kind, object, &uid, now);
         let (namespace, version) = (String::new(), "v1".to_owned());
-        self.settle(&Resource { kind, version, namespace, name: name.to_owned(), status: false }, Some(object));
+        self.commit(&Resource { kind, version, namespace, name: name.to_owned(), status: false }, Some(object));
     }
 }

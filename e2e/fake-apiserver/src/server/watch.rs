@@ -30,7 +30,7 @@ pub enum Next {
     /// The stream ends properly.
     End,
     /// The connection breaks.
-    Cut,
+    Aborted,
 }
 
 /// What waits in a watch.
@@ -59,7 +59,7 @@ struct Watch {
     /// It ends when the queue is empty.
     ended: bool,
     /// It breaks before anything else.
-    cut: bool,
+    aborted: bool,
     /// It breaks in the middle of the next event.
     truncated: bool,
 }
@@ -70,21 +70,21 @@ pub(crate) struct Watches {
     open: BTreeMap<WatchId, Watch>,
     next: u64,
     /// For a resource, how many of the next changes no watch hears of.
-    lost: BTreeMap<String, u64>,
+    dropped: BTreeMap<String, u64>,
 }
 
 impl Watch {
-    fn takes(&self, object: Option<&Arc<Value>>) -> bool {
+    fn matches(&self, object: Option<&Arc<Value>>) -> bool {
         let in_scope = |object: &Value| self.at.namespace.is_empty() || meta(object, "namespace") == self.at.namespace;
         object.is_some_and(|object| in_scope(object) && self.selector.matches(object))
     }
 
     /// Puts a change into the queue as what it is for this watch.
-    fn hear(&mut self, change: &Change) {
+    fn enqueue(&mut self, change: &Change) {
         if change.version <= self.from {
             return;
         }
-        let (before, after) = (self.takes(change.before.as_ref()), self.takes(change.after.as_ref()));
+        let (before, after) = (self.matches(change.before.as_ref()), self.matches(change.after.as_ref()));
         let item = match (&change.before, &change.after) {
             (_, Some(object)) if after => Item::Event(if before { "MODIFIED" } else { "ADDED" }, Arc::clone(object)),
             (Some(object), _) if before => {
@@ -126,14 +126,14 @@ fn line(event: &str, object: &Value) -> Bytes {
 
 impl Watches {
     /// Tells every watch of the resource about a change; one with a longer queue than `longest` is ended.
-    pub(crate) fn tell(&mut self, change: &Change, longest: usize) {
-        if let Some(lost) = self.lost.get_mut(&*change.resource).filter(|lost| **lost > 0) {
-            *lost -= 1;
+    pub(crate) fn notify(&mut self, change: &Change, longest: usize) {
+        if let Some(dropped) = self.dropped.get_mut(&*change.resource).filter(|dropped| **dropped > 0) {
+            *dropped -= 1;
             return;
         }
         let watches = self.open.values_mut().filter(|watch| !watch.ended);
         for watch in watches.filter(|watch| *watch.resource == *change.resource) {
-            watch.hear(change);
+            watch.enqueue(change);
             if watch.queue.len() > longest {
                 watch.queue.clear();
                 watch.ended = true;
@@ -159,9 +159,9 @@ impl Server {
         options: Options,
         form: Form,
     ) -> Result<WatchId, Failure> {
-        let (asked, current) = (options.version_number()?, self.store.version());
-        let lasts =
-            options.timeout_seconds.filter(|seconds| *seconds > 0).map_or(self.settings.watch_lasts, |s| s * 1000);
+        let (requested, current) = (options.version_number()?, self.store.version());
+        let timeout =
+            options.timeout_seconds.filter(|seconds| *seconds > 0).map_or(self.settings.watch_timeout, |s| s * 1000);
         let resource = at.kind.resource();
         let mut watch = Watch {
             at,
@@ -169,29 +169,29 @@ impl Server {
             selector: options.selector,
             form,
             queue: VecDeque::new(),
-            from: asked,
+            from: requested,
             bookmarks: options.bookmarks.then(|| now.saturating_add(self.settings.bookmarks)),
-            ends_at: now.saturating_add(lasts),
+            ends_at: now.saturating_add(timeout),
             ended: false,
-            cut: false,
+            aborted: false,
             truncated: false,
         };
         if options.initial_events == Some(true) {
-            self.not_older_than(asked)?;
+            self.not_older_than(requested)?;
             watch.from = current;
             let objects = self.store.objects(&resource).into_iter().flatten();
-            let there: Vec<_> = objects.filter(|(_, object)| watch.takes(Some(*object))).collect();
+            let there: Vec<_> = objects.filter(|(_, object)| watch.matches(Some(*object))).collect();
             watch.queue.extend(there.into_iter().map(|(_, object)| Item::Event("ADDED", Arc::clone(object))));
             if options.bookmarks {
                 watch.queue.push_back(Item::InitialEnd(current));
             }
-        } else if asked == 0 {
+        } else if requested == 0 {
             watch.from = current;
-        } else if let Some(changes) = self.store.since(asked) {
-            changes.filter(|change| *change.resource == *resource).for_each(|change| watch.hear(change));
+        } else if let Some(changes) = self.store.since(requested) {
+            changes.filter(|change| *change.resource == *resource).for_each(|change| watch.enqueue(change));
         } else {
             // As the real one does it: the watch begins, and says so in its only event.
-            let message = format!("too old resource version: {asked} ({})", self.store.oldest());
+            let message = format!("too old resource version: {requested} ({})", self.store.oldest());
             watch.queue.push_back(Item::Error(Box::new(Failure::expired(message))));
         }
         self.watches.next += 1;
@@ -205,9 +205,9 @@ impl Server {
         let paused = self.faults.is_paused();
         let (version, every) = (self.store.version(), self.settings.bookmarks);
         let Some(watch) = self.watches.open.get_mut(&id) else { return Next::End };
-        if watch.cut {
+        if watch.aborted {
             self.watches.open.remove(&id);
-            return Next::Cut;
+            return Next::Aborted;
         }
         if paused {
             return Next::Wait(u64::MAX);
@@ -216,7 +216,7 @@ impl Server {
             let frame = watch.frame(&item);
             watch.ended |= matches!(item, Item::Error(_));
             if watch.truncated {
-                watch.cut = true;
+                watch.aborted = true;
                 return Next::Bytes(frame.slice(..frame.len() / 2));
             }
             return Next::Bytes(frame);
@@ -248,8 +248,8 @@ impl Server {
     }
 
     /// Breaks the connections of all watches of a resource, or of all.
-    pub fn cut_watches(&mut self, resource: Option<&str>) {
-        self.watches.of(resource).for_each(|watch| watch.cut = true);
+    pub fn abort_watches(&mut self, resource: Option<&str>) {
+        self.watches.of(resource).for_each(|watch| watch.aborted = true);
     }
 
     /// Ends all watches of a resource, or all, as a server does that goes down in order.
@@ -263,13 +263,13 @@ impl Server {
     }
 
     /// The next changes of a resource happen, but no open watch hears of them.
-    pub fn lose_events(&mut self, resource: &str, changes: u64) {
-        *self.watches.lost.entry(resource.to_owned()).or_default() += changes;
+    pub fn drop_events(&mut self, resource: &str, changes: u64) {
+        *self.watches.dropped.entry(resource.to_owned()).or_default() += changes;
     }
 
     /// From now on open watches hear of all changes again.
-    pub fn hear_events(&mut self, resource: &str) {
-        self.watches.lost.remove(resource);
+    pub fn stop_dropping_events(&mut self, resource: &str) {
+        self.watches.dropped.remove(resource);
     }
 
     /// Gives every watch that wants bookmarks one at its next turn.
@@ -282,7 +282,7 @@ impl Server {
     /// Forgets all changes up to now: watches from before are answered 410, and so are lists of before. Watches that are open
     /// go on when they have heard everything, and end with 410 when they have not.
     pub fn compact(&mut self) {
-        self.store.forget();
+        self.store.compact();
         for watch in self.watches.of(None).filter(|watch| !watch.queue.is_empty()) {
             watch.queue.clear();
             let message = "The resourceVersion for the provided watch is too old.";

@@ -3,12 +3,12 @@
 use serde_json::{Value, json};
 
 use super::Server;
-use super::read::{give, versioned};
+use super::read::{object_response, versioned};
 use crate::api::accept::Form;
 use crate::api::request::{Request, Response};
 use crate::api::status::{Failure, deleted};
 use crate::api::target::Resource;
-use crate::object::{born, has_finalizers, is_ending, merge, meta, rfc3339, succeeds, within};
+use crate::object::{created, has_finalizers, is_terminating, merge, meta, rfc3339, updated, within};
 
 /// What the real one says when the version in a write is not the present one.
 const MODIFIED: &str = "the object has been modified; please apply your changes to the latest version and try again";
@@ -40,11 +40,11 @@ impl Server {
             return Err(Failure::already_exists(&at.kind, &at.name));
         }
         let uid = self.fresh_uid();
-        let mut object = born(&at.kind, object, &uid, now);
+        let mut object = created(&at.kind, object, &uid, now);
         if at.kind.namespaced {
             object["metadata"]["namespace"] = at.namespace.as_str().into();
         }
-        self.store_and_give(&at, object, form, 201)
+        self.store_and_respond(&at, object, form, 201)
     }
 
     pub(crate) fn replace(&mut self, now: u64, at: &Resource, body: &[u8], form: Form) -> Result<Response, Failure> {
@@ -115,16 +115,16 @@ impl Server {
             }
             _ => {}
         }
-        let new = succeeds(kind, &old, new, at.status);
-        if is_ending(&old) && !has_finalizers(&new) {
-            self.settle(at, None);
-            return give(at, &new, form, 200);
+        let new = updated(kind, &old, new, at.status);
+        if is_terminating(&old) && !has_finalizers(&new) {
+            self.commit(at, None);
+            return object_response(at, &new, form, 200);
         }
         if new == *old {
             // Nothing is written, and no watch hears of it.
-            return give(at, &old, form, 200);
+            return object_response(at, &old, form, 200);
         }
-        self.store_and_give(at, new, form, 200)
+        self.store_and_respond(at, new, form, 200)
     }
 
     pub(crate) fn delete(&mut self, now: u64, at: &Resource, body: &[u8]) -> Result<Response, Failure> {
@@ -145,37 +145,37 @@ impl Server {
                 return Err(Failure::precondition(kind, name, &why));
             }
         }
-        let mut ending = (*old).clone();
-        if !is_ending(&old) {
-            ending["metadata"]["deletionTimestamp"] = rfc3339(now).into();
-            ending["metadata"]["deletionGracePeriodSeconds"] = 0.into();
+        let mut terminating = (*old).clone();
+        if !is_terminating(&old) {
+            terminating["metadata"]["deletionTimestamp"] = rfc3339(now).into();
+            terminating["metadata"]["deletionGracePeriodSeconds"] = 0.into();
             if let Some(generation) = old["metadata"]["generation"].as_u64() {
-                ending["metadata"]["generation"] = (generation + 1).into();
+                terminating["metadata"]["generation"] = (generation + 1).into();
             }
         }
         if has_finalizers(&old) {
-            if ending == *old {
-                return give(at, &old, Form::Whole, 200);
+            if terminating == *old {
+                return object_response(at, &old, Form::Whole, 200);
             }
-            return self.store_and_give(at, ending, Form::Whole, 200);
+            return self.store_and_respond(at, terminating, Form::Whole, 200);
         }
         if kind.resource() == "namespaces" {
             self.empty_namespace(name);
-            within(&mut ending, "status")["phase"] = "Terminating".into();
+            within(&mut terminating, "status")["phase"] = "Terminating".into();
         } else {
-            ending = (*old).clone();
+            terminating = (*old).clone();
         }
-        self.settle(at, None);
+        self.commit(at, None);
         if kind.returns_deleted {
-            return give(at, &ending, Form::Whole, 200);
+            return object_response(at, &terminating, Form::Whole, 200);
         }
         Ok(Response::json(200, &deleted(kind, name, meta(&old, "uid"))))
     }
 
-    fn store_and_give(&mut self, at: &Resource, object: Value, form: Form, code: u16) -> Result<Response, Failure> {
-        self.settle(at, Some(object));
+    fn store_and_respond(&mut self, at: &Resource, object: Value, form: Form, code: u16) -> Result<Response, Failure> {
+        self.commit(at, Some(object));
         let object = self.store.get(&at.kind.resource(), &at.key());
-        give(at, object.ok_or_else(|| Failure::not_found(&at.kind, &at.name))?, form, code)
+        object_response(at, object.ok_or_else(|| Failure::not_found(&at.kind, &at.name))?, form, code)
     }
 
     /// Removes all that is in a namespace, as its controller would.

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::fixture::{MAPS, ask, config_map, get, start, watch};
+use super::fixture::{MAPS, call, config_map, get, start, watch};
 use crate::http::Running;
-use crate::{Fault, Method, Request, Server, Verb, What};
+use crate::{Effect, Fault, Method, Request, Server, Verb};
 
 /// Longer than anything here takes.
-const SOON: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Waits until the server says so.
 async fn until(running: &Running, what: &str, holds: impl Fn(&mut Server) -> bool) {
-    testkit::until_async(SOON, what, async || running.with(&holds)).await;
+    testkit::until_async(TIMEOUT, what, async || running.with(&holds)).await;
 }
 
 fn name(event: &serde_json::Value) -> String {
@@ -26,10 +26,10 @@ async fn a_refusal_meets_one_kind_and_says_when_to_come_again() {
     for (code, retry_after, reason) in
         [(403, None, "Forbidden"), (429, Some(7), "TooManyRequests"), (500, None, "InternalError")]
     {
-        let id = running.with(|server| server.faults.add(Fault::of("configmaps", What::Refuse(code, retry_after))));
-        let answer = get(&running, MAPS).await.unwrap();
-        assert_eq!((answer.code, answer.retry_after), (code, retry_after));
-        assert_eq!(answer.object()["reason"], reason);
+        let id = running.with(|server| server.faults.add(Fault::of("configmaps", Effect::Reject(code, retry_after))));
+        let reply = get(&running, MAPS).await.unwrap();
+        assert_eq!((reply.code, reply.retry_after), (code, retry_after));
+        assert_eq!(reply.object()["reason"], reason);
         assert_eq!(get(&running, "/api/v1/secrets").await.unwrap().code, 200, "other kinds are served");
         running.with(|server| server.faults.remove(id));
         assert_eq!(get(&running, MAPS).await.unwrap().code, 200, "the fault is gone");
@@ -39,7 +39,7 @@ async fn a_refusal_meets_one_kind_and_says_when_to_come_again() {
 #[tokio::test]
 async fn a_request_that_hangs_is_answered_when_the_fault_goes() {
     let running = start().await;
-    running.with(|server| server.faults.add(Fault::of("configmaps", What::Hang)));
+    running.with(|server| server.faults.add(Fault::of("configmaps", Effect::Hang)));
     let hangs = async { get(&running, MAPS).await.unwrap().code };
     let meanwhile = async {
         until(&running, "the request came", |server| server.counts.of(Verb::List, "configmaps") == 1).await;
@@ -53,13 +53,13 @@ async fn a_request_that_hangs_is_answered_when_the_fault_goes() {
 #[tokio::test]
 async fn a_delay_comes_before_the_request_does_anything() {
     let running = start().await;
-    running.with(|server| server.faults.add(Fault::of("configmaps", What::Delay(1)).once()));
+    running.with(|server| server.faults.add(Fault::of("configmaps", Effect::Delay(1)).once()));
     let request = Request::new(Method::Delete, &format!("{MAPS}/a"));
-    assert_eq!(ask(&running, request).await.unwrap().code, 200);
-    running.with(|server| server.faults.add(Fault::of("configmaps", What::Delay(3_600_000))));
+    assert_eq!(call(&running, request).await.unwrap().code, 200);
+    running.with(|server| server.faults.add(Fault::of("configmaps", Effect::Delay(3_600_000))));
     let request = Request::new(Method::Delete, &format!("{MAPS}/b"));
     tokio::select! {
-        answer = ask(&running, request) => panic!("a request that waits an hour is answered: {answer:?}"),
+        reply = call(&running, request) => panic!("a delayed request returned early: {reply:?}"),
         () = until(&running, "it came", |server| server.counts.of(Verb::Delete, "configmaps") == 2) => {}
     }
     assert!(running.with(|server| server.object("configmaps", "shop", "b").is_some()), "it has done nothing yet");
@@ -68,22 +68,22 @@ async fn a_delay_comes_before_the_request_does_anything() {
 #[tokio::test]
 async fn an_empty_list_comes_once_and_with_the_present_version() {
     let running = start().await;
-    running.with(|server| server.faults.add(Fault::of("configmaps", What::EmptyList).once()));
+    running.with(|server| server.faults.add(Fault::of("configmaps", Effect::EmptyList).once()));
     assert_eq!(get(&running, &format!("{MAPS}/a")).await.unwrap().code, 200, "only lists are empty");
-    let answer = get(&running, MAPS).await.unwrap().object();
-    assert_eq!(answer["items"], json!([]));
-    assert_eq!(answer["metadata"]["resourceVersion"], running.with(|server| server.version().to_string()));
+    let reply = get(&running, MAPS).await.unwrap().object();
+    assert_eq!(reply["items"], json!([]));
+    assert_eq!(reply["metadata"]["resourceVersion"], running.with(|server| server.version().to_string()));
     assert_eq!(get(&running, MAPS).await.unwrap().object()["items"].as_array().unwrap().len(), 2);
 }
 
 #[tokio::test]
 async fn a_lost_answer_was_done_all_the_same() {
     let running = start().await;
-    running.with(|server| server.faults.add(Fault::of("configmaps", What::LoseAnswer).verb(Verb::Create).once()));
+    running.with(|server| server.faults.add(Fault::of("configmaps", Effect::DropResponse).verb(Verb::Create).once()));
     let create = || Request::new(Method::Post, MAPS).with("application/json", &config_map("c", "0"));
-    let lost = ask(&running, create()).await;
-    assert!(lost.is_err(), "the answer came: {lost:?}");
-    assert_eq!(ask(&running, create()).await.unwrap().object()["reason"], "AlreadyExists");
+    let dropped = call(&running, create()).await;
+    assert!(dropped.is_err(), "unexpected response: {dropped:?}");
+    assert_eq!(call(&running, create()).await.unwrap().object()["reason"], "AlreadyExists");
 }
 
 #[tokio::test]
@@ -91,12 +91,12 @@ async fn a_cut_breaks_open_watches_and_no_others() {
     let running = start().await;
     let version = running.with(|server| server.version());
     let mut maps = watch(&running, version).await;
-    running.with(|server| server.cut_watches(Some("secrets")));
+    running.with(|server| server.abort_watches(Some("secrets")));
     running.with(|server| server.apply(1, config_map("a", "1"))).unwrap();
     assert_eq!(name(&maps.event().await.unwrap().unwrap()), "MODIFIED a");
-    running.with(|server| server.cut_watches(None));
-    let cut = maps.event().await;
-    assert!(cut.is_err(), "the stream ended properly or went on: {cut:?}");
+    running.with(|server| server.abort_watches(None));
+    let aborted = maps.event().await;
+    assert!(aborted.is_err(), "the stream ended properly or went on: {aborted:?}");
     assert_eq!(running.with(|server| server.open_watches(None)), 0);
     // The next watch goes on where this one was.
     running.with(|server| server.apply(1, config_map("b", "1"))).unwrap();
@@ -120,7 +120,7 @@ async fn a_lost_event_is_lost_for_open_watches_only() {
     let version = running.with(|server| server.version());
     let mut maps = watch(&running, version).await;
     running.with(|server| {
-        server.lose_events("configmaps", 1);
+        server.drop_events("configmaps", 1);
         server.apply(1, config_map("a", "1")).unwrap();
         server.apply(1, config_map("b", "1")).unwrap();
     });
@@ -172,7 +172,7 @@ async fn a_server_that_went_away_comes_back_on_its_port_with_its_objects() {
     let mut maps = watch(&running, running.with(|server| server.version())).await;
     running.stop().await;
     assert!(maps.event().await.is_err(), "its watches break");
-    assert!(get(&running, MAPS).await.is_err(), "nobody answers");
+    assert!(get(&running, MAPS).await.is_err(), "the port is closed");
     until(&running, "its watches are closed", |server| server.open_watches(None) == 0).await;
     running.start_again().await.unwrap();
     assert_eq!(get(&running, MAPS).await.unwrap().object()["items"].as_array().unwrap().len(), 2);

@@ -32,21 +32,21 @@ pub(crate) fn config_map(name: &str, x: &str) -> Value {
 pub(crate) const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 
 /// Asks a server; `Err` when no answer comes.
-pub(crate) async fn ask(running: &Running, request: Request) -> Result<Response, String> {
+pub(crate) async fn call(running: &Running, request: Request) -> Result<Response, String> {
     let address = running.address();
     whole(Client::new(|| connect(address), ()).send(&request).await?).await
 }
 
 /// Reads a path.
 pub(crate) async fn get(running: &Running, path: &str) -> Result<Response, String> {
-    ask(running, Request::new(Method::Get, path)).await
+    call(running, Request::new(Method::Get, path)).await
 }
 
 /// Opens a watch of the ConfigMaps from a version on.
 pub(crate) async fn watch(running: &Running, version: u64) -> Stream {
     let address = running.address();
     let request = Request::new(Method::Get, &format!("{MAPS}?watch=1&resourceVersion={version}"));
-    let answer = Client::new(|| connect(address), ()).send(&request).await.unwrap();
-    assert_eq!(answer.status(), 200, "the watch begins");
-    Stream::new(answer.into_body())
+    let reply = Client::new(|| connect(address), ()).send(&request).await.unwrap();
+    assert_eq!(reply.status(), 200, "the watch begins");
+    Stream::new(reply.into_body())
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use proptest::collection::vec;
+use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use crate::{Method, Next, Reply, Request, Response, Server, Settings, WatchId};
@@ -13,12 +14,12 @@ const SELECTORS: [&str; 3] = ["", "&labelSelector=on%3Dyes", "&fieldSelector=met
 
 /// What happens.
 #[derive(Clone, Debug)]
-enum Happening {
+enum Operation {
     /// An object is written: its name, whether it has the label, and a value.
     Write(usize, bool, u8),
     Delete(usize),
     Compact,
-    Cut,
+    Aborted,
     End,
     Truncate,
     /// Other kinds are written.
@@ -44,11 +45,11 @@ struct Client {
     initial: bool,
 }
 
-fn answer(server: &mut Server, target: &str) -> Result<WatchId, Response> {
+fn respond(server: &mut Server, target: &str) -> Result<WatchId, Response> {
     match server.request(0, Request::new(Method::Get, target)) {
         Reply::Watch(id) => Ok(id),
-        Reply::Answer(response) => Err(response),
-        Reply::Lost => panic!("no fault was set that loses answers"),
+        Reply::Response(response) => Err(response),
+        Reply::Dropped => panic!("unexpected dropped response"),
     }
 }
 
@@ -62,7 +63,7 @@ impl Client {
         Client { selector, streams, known, version: None, page: None, building, watch: None, initial: false }
     }
 
-    fn forget_place(&mut self) {
+    fn reset(&mut self) {
         (self.version, self.page, self.watch, self.initial) = (None, None, None, false);
         self.building.clear();
     }
@@ -76,11 +77,11 @@ impl Client {
         match &self.version {
             Some(version) => {
                 let target = format!("{MAPS}?watch=1&allowWatchBookmarks=true&resourceVersion={version}{selector}");
-                self.watch = Some(answer(server, &target).unwrap());
+                self.watch = Some(respond(server, &target).unwrap());
             }
             None if self.streams => {
                 let initial = "sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true";
-                self.watch = Some(answer(server, &format!("{MAPS}?watch=1&{initial}{selector}")).unwrap());
+                self.watch = Some(respond(server, &format!("{MAPS}?watch=1&{initial}{selector}")).unwrap());
                 self.initial = true;
             }
             None => self.list(server),
@@ -90,10 +91,10 @@ impl Client {
 
     fn list(&mut self, server: &mut Server) {
         let page = self.page.take().map_or_else(String::new, |token| format!("&continue={token}"));
-        let response = answer(server, &format!("{MAPS}?limit=1{page}{}", self.selector)).unwrap_err();
+        let response = respond(server, &format!("{MAPS}?limit=1{page}{}", self.selector)).unwrap_err();
         let list = response.object();
         if response.code == 410 {
-            self.forget_place();
+            self.reset();
             return;
         }
         assert_eq!(response.code, 200, "{list}");
@@ -113,10 +114,10 @@ impl Client {
         let line = match server.next(0, id) {
             Next::Bytes(line) => line,
             Next::Wait(_) => return false,
-            Next::End | Next::Cut => {
+            Next::End | Next::Aborted => {
                 self.watch = None;
                 if self.initial {
-                    self.forget_place();
+                    self.reset();
                 }
                 return true;
             }
@@ -138,7 +139,7 @@ impl Client {
             _ => {
                 assert_eq!(object["code"], 410, "{event}");
                 server.close(id);
-                self.forget_place();
+                self.reset();
                 return true;
             }
         }
@@ -149,60 +150,60 @@ impl Client {
     }
 }
 
-fn happen(server: &mut Server, clients: &mut [Client], happening: &Happening) {
+fn apply(server: &mut Server, clients: &mut [Client], operation: &Operation) {
     let name = |index: usize| ["a", "b", "c", "d"][index];
-    match *happening {
-        Happening::Write(index, on, x) => {
+    match *operation {
+        Operation::Write(index, on, x) => {
             let labels = if on { json!({"on": "yes"}) } else { json!({}) };
             let metadata = json!({"name": name(index), "namespace": "shop", "labels": labels});
             let object =
                 json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"x": x.to_string()}});
             server.apply(0, object).unwrap();
         }
-        Happening::Delete(index) => {
+        Operation::Delete(index) => {
             server.remove("configmaps", "shop", name(index));
         }
-        Happening::Compact => server.compact(),
-        Happening::Cut => server.cut_watches(None),
-        Happening::End => server.end_watches(None),
-        Happening::Truncate => server.truncate_watches("configmaps"),
-        Happening::Pass => server.pass_versions(3),
-        Happening::Step(client) => {
+        Operation::Compact => server.compact(),
+        Operation::Aborted => server.abort_watches(None),
+        Operation::End => server.end_watches(None),
+        Operation::Truncate => server.truncate_watches("configmaps"),
+        Operation::Pass => server.skip_versions(3),
+        Operation::Step(client) => {
             clients[client].step(server);
         }
     }
 }
 
-fn happenings() -> impl Strategy<Value = Vec<Happening>> {
-    let happening = prop_oneof![
-        6 => (0..4_usize, any::<bool>(), 0..3_u8).prop_map(|(index, on, x)| Happening::Write(index, on, x)),
-        2 => (0..4_usize).prop_map(Happening::Delete),
-        1 => Just(Happening::Compact),
-        1 => Just(Happening::Cut),
-        1 => Just(Happening::End),
-        1 => Just(Happening::Truncate),
-        1 => Just(Happening::Pass),
-        12 => (0..6_usize).prop_map(Happening::Step),
+fn operations() -> impl Strategy<Value = Vec<Operation>> {
+    let operation = prop_oneof![
+        6 => (0..4_usize, any::<bool>(), 0..3_u8).prop_map(|(index, on, x)| Operation::Write(index, on, x)),
+        2 => (0..4_usize).prop_map(Operation::Delete),
+        1 => Just(Operation::Compact),
+        1 => Just(Operation::Aborted),
+        1 => Just(Operation::End),
+        1 => Just(Operation::Truncate),
+        1 => Just(Operation::Pass),
+        12 => (0..6_usize).prop_map(Operation::Step),
     ];
-    vec(happening, 0..120)
+    vec(operation, 0..120)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn every_client_comes_to_know_what_the_server_holds(happenings in happenings(), history in 1..12_usize) {
+    fn every_client_comes_to_know_what_the_server_holds(operations in operations(), history in 1..12_usize) {
         let mut server = Server::new(Settings { history, ..Settings::default() });
         let mut clients: Vec<_> =
             SELECTORS.iter().flat_map(|selector| [true, false].map(|streams| Client::new(selector, streams))).collect();
-        for happening in &happenings {
-            happen(&mut server, &mut clients, happening);
+        for operation in &operations {
+            apply(&mut server, &mut clients, operation);
         }
         for client in &mut clients {
             // A few steps for each object and watch; many times more than it takes.
             let settled = (0..1000).any(|_| !client.step(&mut server));
             prop_assert!(settled, "a client has always something to do");
-            let list = answer(&mut server, &format!("{MAPS}?x{}", client.selector)).unwrap_err().object();
+            let list = respond(&mut server, &format!("{MAPS}?x{}", client.selector)).unwrap_err().object();
             let strip = |object: &Value| (object["metadata"].clone(), object["data"].clone());
             let held: Vec<_> = list["items"].as_array().unwrap().iter().map(strip).collect();
             let known: Vec<_> = client.known.values().map(strip).collect();

@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 
 use crate::http::Running;
 use crate::script::client::Client;
-use crate::script::{Api, answers, differences, run};
+use crate::script::{Api, differences, responses, run};
 use crate::{Next, Reply, Request, Response, Server, WatchId};
 
 /// The server without sockets; time is what the watches need to come to their end.
@@ -19,10 +19,10 @@ struct Core {
 }
 
 impl Api for Core {
-    async fn ask(&mut self, request: &Request) -> Result<Response, String> {
+    async fn call(&mut self, request: &Request) -> Result<Response, String> {
         match self.server.request(self.now, request.clone()) {
-            Reply::Answer(response) => Ok(response),
-            other => Err(format!("{other:?} is no answer")),
+            Reply::Response(response) => Ok(response),
+            other => Err(format!("expected a response, got {other:?}")),
         }
     }
 
@@ -32,8 +32,8 @@ impl Api for Core {
                 self.watches.insert(name.to_owned(), id);
                 Ok(None)
             }
-            Reply::Answer(response) => Ok(Some(response)),
-            Reply::Lost => Err("the answer is lost".to_owned()),
+            Reply::Response(response) => Ok(Some(response)),
+            Reply::Dropped => Err("the response was dropped".to_owned()),
         }
     }
 
@@ -43,7 +43,7 @@ impl Api for Core {
                 Next::Bytes(line) => return serde_json::from_slice(&line).map(Some).map_err(|error| error.to_string()),
                 Next::Wait(until) => self.now = until,
                 Next::End => return Ok(None),
-                Next::Cut => return Err("the stream broke".to_owned()),
+                Next::Aborted => return Err("the stream broke".to_owned()),
             }
         }
     }
@@ -63,8 +63,8 @@ impl Api for Core {
 }
 
 fn assert_as_recorded(found: &[Value]) {
-    let differences = differences(&answers().unwrap(), found);
-    assert!(differences.is_empty(), "this server answers differently from the real one:\n{differences}");
+    let differences = differences(&responses().unwrap(), found);
+    assert!(differences.is_empty(), "the responses differ from kube-apiserver's:\n{differences}");
 }
 
 #[tokio::test]
@@ -77,13 +77,13 @@ async fn the_core_answers_what_the_real_server_answered() {
 async fn over_http_it_answers_what_the_real_server_answered() {
     let running = Running::start(Server::default()).await.unwrap();
     let address = running.address();
-    let forget = || {
+    let compact = || {
         running.with(Server::compact);
         Ok(())
     };
     let found = run(&mut Client::new(
         || async move { TcpStream::connect(address).await.map_err(|error| error.to_string()) },
-        forget,
+        compact,
     ))
     .await
     .unwrap();

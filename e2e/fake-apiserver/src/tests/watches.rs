@@ -5,21 +5,21 @@ use serde_json::{Value, json};
 use crate::{Generation, Kind, Method, Next, Reply, Request, Response, Server, Settings, WatchId};
 
 fn settings() -> Settings {
-    Settings { bookmarks: 1000, watch_lasts: 10_000, watch_queue: 2, ..Settings::default() }
+    Settings { bookmarks: 1000, watch_timeout: 10_000, watch_queue: 2, ..Settings::default() }
 }
 
 fn open(server: &mut Server, now: u64, query: &str) -> WatchId {
     match server.request(now, Request::new(Method::Get, &format!("/api/v1/secrets?watch=1&resourceVersion=100{query}")))
     {
         Reply::Watch(id) => id,
-        other => panic!("no watch but {other:?}"),
+        other => panic!("expected a watch, got {other:?}"),
     }
 }
 
 fn get(server: &mut Server, path: &str) -> Response {
     match server.request(0, Request::new(Method::Get, path)) {
-        Reply::Answer(response) => response,
-        other => panic!("no answer but {other:?}"),
+        Reply::Response(response) => response,
+        other => panic!("expected a response, got {other:?}"),
     }
 }
 
@@ -30,7 +30,7 @@ fn secret(name: &str) -> Value {
 fn event(next: &Next) -> Value {
     match next {
         Next::Bytes(line) => serde_json::from_slice(line).unwrap(),
-        other => panic!("no event but {other:?}"),
+        other => panic!("expected an event, got {other:?}"),
     }
 }
 
@@ -39,7 +39,7 @@ fn bookmarks_come_in_time_to_those_who_want_them_and_carry_the_version() {
     let mut server = Server::new(settings());
     let [with, without] = ["&allowWatchBookmarks=true", ""].map(|query| open(&mut server, 0, query));
     assert_eq!(server.next(999, with), Next::Wait(1000));
-    server.pass_versions(50);
+    server.skip_versions(50);
     let bookmark = event(&server.next(1000, with));
     assert_eq!(bookmark["type"], "BOOKMARK");
     assert_eq!(bookmark["object"]["kind"], "Secret");
@@ -134,10 +134,10 @@ fn a_namespace_goes_with_all_that_is_in_it() {
     let mut server = Server::default();
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "shop"}});
     server.apply(0, map).unwrap();
-    let Reply::Answer(answer) = server.request(0, Request::new(Method::Delete, "/api/v1/namespaces/shop")) else {
-        panic!("no answer")
+    let Reply::Response(reply) = server.request(0, Request::new(Method::Delete, "/api/v1/namespaces/shop")) else {
+        panic!("expected a response")
     };
-    assert_eq!(answer.object()["status"]["phase"], "Terminating");
+    assert_eq!(reply.object()["status"]["phase"], "Terminating");
     assert_eq!(server.objects("configmaps").count(), 0);
     assert_eq!(get(&mut server, "/api/v1/namespaces/shop").code, 404);
 }

@@ -53,7 +53,7 @@ impl Hash {
     }
 
     /// Whether it is the hash of this password. Slow by design; digests are compared in constant time.
-    pub(super) fn is_of(&self, password: &[u8]) -> bool {
+    pub(super) fn verify(&self, password: &[u8]) -> bool {
         match self {
             Hash::Bcrypt(text) => bcrypt::verify(password, text).unwrap_or(false),
             Hash::ShaCrypt(text) => ShaCrypt::default().verify_password(password, &**text).is_ok(),

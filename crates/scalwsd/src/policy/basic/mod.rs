@@ -13,7 +13,7 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use proxy_api::admin::codes;
 use zeroize::Zeroizing;
 
-use self::verifier::{Verdict, Verifier};
+use self::verifier::{Outcome, Verifier};
 use super::{Denial, Reason};
 use crate::resource::{Fault, Keys};
 
@@ -39,10 +39,10 @@ impl Basic {
         // A quoted string (RFC 9110 section 5.6.4).
         let realm = basic.realm.replace('\\', "\\\\").replace('"', "\\\"");
         let challenge = HeaderValue::try_from(format!("Basic realm=\"{realm}\""))
-            .map_err(|_| Fault::invalid("basic.realm: it cannot be sent"))?;
+            .map_err(|_| Fault::invalid("basic.realm: invalid header value"))?;
         let verifier = verifiers.of(namespace, &basic.users, keys).map_err(|why| Fault {
             code: codes::KEY_MISSING,
-            message: format!("the users file {} cannot be used: {why}", basic.users),
+            message: format!("failed to load htpasswd file {}: {why}", basic.users),
         })?;
         Ok(Basic { challenge, verifier })
     }
@@ -50,15 +50,15 @@ impl Basic {
     /// Whether a request with these headers is of a user.
     pub(super) async fn check(&self, headers: &HeaderMap) -> Result<(), Denial> {
         let credentials =
-            Credentials::of(headers).ok_or_else(|| self.challenge("no credentials of the Basic scheme"))?;
+            Credentials::of(headers).ok_or_else(|| self.challenge("missing or malformed Basic credentials"))?;
         match self.verifier.check(credentials).await {
-            Verdict::Right => Ok(()),
-            Verdict::Wrong(why) => Err(self.challenge(why)),
+            Outcome::Valid => Ok(()),
+            Outcome::Invalid(why) => Err(self.challenge(why)),
             // Not 401: a browser would forget a password that may be right.
-            Verdict::Busy => Err(Denial::new(
+            Outcome::Busy => Err(Denial::new(
                 Reason::BasicBusy,
                 StatusCode::SERVICE_UNAVAILABLE,
-                "too many passwords wait to be checked",
+                "the password verification queue is full",
             )),
         }
     }

@@ -11,7 +11,7 @@ use super::Credentials;
 use super::hash::Hash;
 
 /// How long a login is remembered after its last use, in milliseconds.
-const REMEMBERED_MS: u64 = 5 * 60 * 1000;
+const CACHE_TTL_MS: u64 = 5 * 60 * 1000;
 
 /// One version of a file. Another version knows nothing of the logins to this one.
 pub(super) struct Users {
@@ -51,12 +51,12 @@ impl Users {
     }
 
     /// Whether these credentials were right lately. Quick.
-    pub(super) fn remembers(&self, credentials: &Credentials, now_ms: u64) -> bool {
-        let shown = hmac::sign(&self.key, &credentials.text);
+    pub(super) fn is_cached(&self, credentials: &Credentials, now_ms: u64) -> bool {
+        let presented = hmac::sign(&self.key, &credentials.text);
         let Ok(user) = self.find(credentials.name()) else { return false };
         match &mut *user.login.lock() {
-            Some((right, used_ms))
-                if bool::from(right.as_ref().ct_eq(shown.as_ref())) && now_ms < *used_ms + REMEMBERED_MS =>
+            Some((valid, used_ms))
+                if bool::from(valid.as_ref().ct_eq(presented.as_ref())) && now_ms < *used_ms + CACHE_TTL_MS =>
             {
                 *used_ms = now_ms;
                 true
@@ -68,10 +68,10 @@ impl Users {
     /// Checks credentials by their hash and remembers them, or says for the access log what is wrong. Slow, for unknown names too.
     pub(super) fn verify(&self, credentials: &Credentials, now_ms: u64) -> Result<(), &'static str> {
         let user = self.find(credentials.name());
-        let hashed = user.ok().or(self.stand_in(credentials.name()));
-        let right = std::hint::black_box(hashed.is_some_and(|user| user.hash.is_of(credentials.password())));
+        let hashed = user.ok().or(self.decoy(credentials.name()));
+        let valid = std::hint::black_box(hashed.is_some_and(|user| user.hash.verify(credentials.password())));
         let user = user?;
-        if !right {
+        if !valid {
             return Err("the password is wrong");
         }
         *user.login.lock() = Some((hmac::sign(&self.key, &credentials.text), now_ms));
@@ -80,11 +80,11 @@ impl Users {
 
     fn find(&self, name: &[u8]) -> Result<&User, &'static str> {
         let place = self.names.get(name).ok_or("no such user")?;
-        place.and_then(|place| self.users.get(place)).ok_or("the user's hash is of an unknown kind, or too costly")
+        place.and_then(|place| self.users.get(place)).ok_or("the user's password hash is unsupported or too expensive")
     }
 
     /// Whose hash an unknown name is tried against. Always the same user, and any: where kinds are mixed, no cost gives a name away.
-    fn stand_in(&self, name: &[u8]) -> Option<&User> {
+    fn decoy(&self, name: &[u8]) -> Option<&User> {
         let drawn = u32::from_le_bytes(*hmac::sign(&self.key, name).as_ref().first_chunk()?);
         self.users.get((drawn as usize).checked_rem(self.users.len())?)
     }
@@ -99,18 +99,18 @@ mod tests {
     #[test]
     fn only_a_success_is_remembered_and_only_while_it_is_used() {
         let users = Users::read(FILE);
-        let [right, wrong] = ["ali:open sesame", "ali:open barley"].map(|text| Credentials::new(text.into()).unwrap());
-        assert!(!users.remembers(&right, 0));
-        assert_eq!((users.verify(&right, 0), users.verify(&wrong, 0)), (Ok(()), Err("the password is wrong")));
-        assert!(!users.remembers(&wrong, 0));
-        let times = [REMEMBERED_MS - 1, 2 * REMEMBERED_MS - 2, 3 * REMEMBERED_MS];
-        assert_eq!(times.map(|ms| users.remembers(&right, ms)), [true, true, false]);
+        let [valid, wrong] = ["ali:open sesame", "ali:open barley"].map(|text| Credentials::new(text.into()).unwrap());
+        assert!(!users.is_cached(&valid, 0));
+        assert_eq!((users.verify(&valid, 0), users.verify(&wrong, 0)), (Ok(()), Err("the password is wrong")));
+        assert!(!users.is_cached(&wrong, 0));
+        let times = [CACHE_TTL_MS - 1, 2 * CACHE_TTL_MS - 2, 3 * CACHE_TTL_MS];
+        assert_eq!(times.map(|ms| users.is_cached(&valid, ms)), [true, true, false]);
     }
 
     #[test]
     fn unknown_names_cost_what_known_ones_do_and_the_same_at_every_proxy() {
         let cheap = |users: Users| -> Vec<bool> {
-            (0..32).map(|name| matches!(users.stand_in(&[name]).unwrap().hash, Hash::Sha1 { .. })).collect()
+            (0..32).map(|name| matches!(users.decoy(&[name]).unwrap().hash, Hash::Sha1 { .. })).collect()
         };
         let (here, there) = (cheap(Users::read(FILE)), cheap(Users::read(FILE)));
         assert!(here.contains(&true) && here.contains(&false), "one of the costs is that of known names alone");

@@ -17,7 +17,7 @@ use crate::resource::Keys;
 /// How many logins to one file may wait. A browser opens a page with a hundred at once.
 const WAITING_MAX: usize = 256;
 /// How long one may wait for its result.
-const WAIT_LIMIT: Duration = Duration::from_secs(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The verifiers in use. Policies of a namespace that name the same file share one, and so does a policy that is built anew.
 #[derive(Debug)]
@@ -32,17 +32,17 @@ pub(in crate::policy) struct Verifiers {
 pub(super) struct Verifier {
     users: Users,
     waiting: Semaphore,
-    file_turn: Arc<Semaphore>,
-    namespace_turn: Arc<Semaphore>,
+    file_queue: Arc<Semaphore>,
+    namespace_queue: Arc<Semaphore>,
     threads: Arc<Semaphore>,
 }
 
 /// What came of a login.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    Right,
+pub(super) enum Outcome {
+    Valid,
     /// With a sentence for the access log.
-    Wrong(&'static str),
+    Invalid(&'static str),
     /// It was not checked.
     Busy,
 }
@@ -58,14 +58,14 @@ impl Default for Verifiers {
 impl Verifiers {
     /// The verifier of a file, or why that cannot be read.
     pub(super) fn of(&mut self, namespace: &str, file: &SecretDigest, keys: &Keys) -> Result<Arc<Verifier>, String> {
-        let Ok(namespace_turn) =
+        let Ok(namespace_queue) =
             shared(&mut self.namespaces, namespace.to_owned(), || Ok::<_, Infallible>(Semaphore::new(1)));
         shared(&mut self.files, (namespace.to_owned(), file.clone()), || {
             Ok(Verifier {
                 users: Users::read(&keys.read(file)?),
                 waiting: Semaphore::new(WAITING_MAX),
-                file_turn: Arc::new(Semaphore::new(1)),
-                namespace_turn,
+                file_queue: Arc::new(Semaphore::new(1)),
+                namespace_queue,
                 threads: Arc::clone(&self.threads),
             })
         })
@@ -91,29 +91,29 @@ fn shared<K: Eq + Hash, V, E>(
 
 impl Verifier {
     /// Checks a login. One that is remembered waits for nothing.
-    pub(super) async fn check(self: &Arc<Self>, credentials: Credentials) -> Verdict {
-        if self.users.remembers(&credentials, clock::now_ms()) {
-            return Verdict::Right;
+    pub(super) async fn check(self: &Arc<Self>, credentials: Credentials) -> Outcome {
+        if self.users.is_cached(&credentials, clock::now_ms()) {
+            return Outcome::Valid;
         }
-        let Ok(_place) = self.waiting.try_acquire() else { return Verdict::Busy };
-        let hashing = Box::pin(tokio::time::timeout(WAIT_LIMIT, Arc::clone(self).hash_in_turn(credentials)));
-        hashing.await.ok().flatten().unwrap_or(Verdict::Busy)
+        let Ok(_place) = self.waiting.try_acquire() else { return Outcome::Busy };
+        let hashing = Box::pin(tokio::time::timeout(WAIT_TIMEOUT, Arc::clone(self).hash_when_scheduled(credentials)));
+        hashing.await.ok().flatten().unwrap_or(Outcome::Busy)
     }
 
-    async fn hash_in_turn(self: Arc<Self>, credentials: Credentials) -> Option<Verdict> {
-        let file = Arc::clone(&self.file_turn).acquire_owned().await.ok()?;
+    async fn hash_when_scheduled(self: Arc<Self>, credentials: Credentials) -> Option<Outcome> {
+        let file = Arc::clone(&self.file_queue).acquire_owned().await.ok()?;
         // Of equal logins that came together, only the first is hashed.
-        if self.users.remembers(&credentials, clock::now_ms()) {
-            return Some(Verdict::Right);
+        if self.users.is_cached(&credentials, clock::now_ms()) {
+            return Some(Outcome::Valid);
         }
-        let namespace = Arc::clone(&self.namespace_turn).acquire_owned().await.ok()?;
+        let namespace = Arc::clone(&self.namespace_queue).acquire_owned().await.ok()?;
         let thread = Arc::clone(&self.threads).acquire_owned().await.ok()?;
         let hashed = tokio::task::spawn_blocking(move || {
             // Held by the work, not by the request: a client that leaves frees no thread.
-            let _turns = (thread, namespace, file);
+            let _permits = (thread, namespace, file);
             self.users.verify(&credentials, clock::now_ms())
         });
-        Some(hashed.await.ok()?.map_or_else(Verdict::Wrong, |()| Verdict::Right))
+        Some(hashed.await.ok()?.map_or_else(Outcome::Invalid, |()| Outcome::Valid))
     }
 }
 
@@ -141,7 +141,7 @@ mod tests {
     }
 
     /// A login that has taken its place in line, and goes on only when it is awaited.
-    fn waiting<'a>(verifier: &'a Arc<Verifier>, password: &str) -> Pin<Box<dyn Future<Output = Verdict> + 'a>> {
+    fn waiting<'a>(verifier: &'a Arc<Verifier>, password: &str) -> Pin<Box<dyn Future<Output = Outcome> + 'a>> {
         let mut check = Box::pin(tokio::task::unconstrained(verifier.check(login(password))));
         assert_eq!(check.as_mut().now_or_never(), None, "it does not wait");
         check
@@ -154,14 +154,14 @@ mod tests {
             [("a", "1"), ("a", "2"), ("b", "1")].map(|(ns, file)| verifier(&mut all, ns, file));
         flooded.users.verify(&login("open sesame"), clock::now_ms()).unwrap();
         let mut flood: Vec<_> = (0..WAITING_MAX).map(|_| waiting(&flooded, "guess")).collect();
-        assert_eq!(flooded.check(login("guess")).now_or_never(), Some(Verdict::Busy));
+        assert_eq!(flooded.check(login("guess")).now_or_never(), Some(Outcome::Busy));
         let rebuilt = verifier(&mut all, "a", "1");
-        assert_eq!(rebuilt.check(login("open sesame")).now_or_never(), Some(Verdict::Right));
+        assert_eq!(rebuilt.check(login("open sesame")).now_or_never(), Some(Outcome::Valid));
         let (sibling, other) = (waiting(&sibling, "open sesame"), waiting(&other, "open sesame"));
         all.threads.add_permits(1);
-        assert_eq!(flood.remove(0).await, Verdict::Wrong("the password is wrong"));
-        assert_eq!(other.await, Verdict::Right, "another namespace is not next");
-        assert_eq!(sibling.await, Verdict::Right, "another file waits for the whole flood");
+        assert_eq!(flood.remove(0).await, Outcome::Invalid("the password is wrong"));
+        assert_eq!(other.await, Outcome::Valid, "another namespace is not next");
+        assert_eq!(sibling.await, Outcome::Valid, "another file waits for the whole flood");
     }
 
     #[tokio::test]
@@ -170,8 +170,8 @@ mod tests {
         let verifier = verifier(&mut all, "a", "");
         let (first, second) = (waiting(&verifier, "open sesame"), waiting(&verifier, "open sesame"));
         all.threads.add_permits(1);
-        assert_eq!(first.await, Verdict::Right);
+        assert_eq!(first.await, Outcome::Valid);
         assert_eq!(all.threads.forget_permits(1), 1);
-        assert_eq!(second.await, Verdict::Right, "it waited for a thread");
+        assert_eq!(second.await, Outcome::Valid, "it waited for a thread");
     }
 }

@@ -7,9 +7,9 @@ use bytes::Bytes;
 /// For bodies of requests that are read before a member is chosen.
 pub(super) static REQUESTS: Budget = Budget::of(32 << 20);
 /// For answers that are read ahead of their clients.
-pub(super) static ANSWERS: Budget = Budget::of(32 << 20);
+pub(super) static RESPONSES: Budget = Budget::of(32 << 20);
 /// For bodies on their way to mirrors.
-pub(super) static COPIES: Budget = Budget::of(16 << 20);
+pub(super) static MIRRORS: Budget = Budget::of(16 << 20);
 
 /// Bytes that are left.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(super) struct Budget(AtomicUsize);
 
 /// A part of a budget, given back when it is dropped.
 #[derive(Debug)]
-pub(super) struct Grant {
+pub(super) struct Reservation {
     budget: &'static Budget,
     bytes: usize,
 }
@@ -26,8 +26,8 @@ pub(super) struct Grant {
 #[derive(Debug)]
 pub(super) struct Buffer {
     bytes: Vec<u8>,
-    grant: Grant,
-    most: usize,
+    reservation: Reservation,
+    max_bytes: usize,
 }
 
 impl Budget {
@@ -36,13 +36,13 @@ impl Budget {
     }
 
     /// So many bytes, if they are left.
-    pub(super) fn grant(&'static self, bytes: usize) -> Option<Grant> {
-        self.take(bytes).then(|| Grant { budget: self, bytes })
+    pub(super) fn reserve(&'static self, bytes: usize) -> Option<Reservation> {
+        self.take(bytes).then(|| Reservation { budget: self, bytes })
     }
 
     /// An empty buffer that grows to at most so many bytes.
-    pub(super) fn buffer(&'static self, most: usize) -> Buffer {
-        Buffer { bytes: Vec::new(), grant: Grant { budget: self, bytes: 0 }, most }
+    pub(super) fn buffer(&'static self, max_bytes: usize) -> Buffer {
+        Buffer { bytes: Vec::new(), reservation: Reservation { budget: self, bytes: 0 }, max_bytes }
     }
 
     fn take(&self, bytes: usize) -> bool {
@@ -50,7 +50,7 @@ impl Budget {
     }
 }
 
-impl Drop for Grant {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.budget.0.fetch_add(self.bytes, Ordering::Relaxed);
     }
@@ -60,12 +60,12 @@ impl Buffer {
     /// Adds all of these bytes, or says that there is no room. It grows by what has come, not by what a client announces.
     pub(super) fn push(&mut self, more: &[u8]) -> bool {
         let needed = self.bytes.len() + more.len();
-        if needed > self.grant.bytes {
-            let capacity = needed.max(2 * self.grant.bytes).min(self.most);
-            if capacity < needed || !self.grant.budget.take(capacity - self.grant.bytes) {
+        if needed > self.reservation.bytes {
+            let capacity = needed.max(2 * self.reservation.bytes).min(self.max_bytes);
+            if capacity < needed || !self.reservation.budget.take(capacity - self.reservation.bytes) {
                 return false;
             }
-            self.grant.bytes = capacity;
+            self.reservation.bytes = capacity;
             self.bytes.reserve_exact(capacity - self.bytes.len());
         }
         self.bytes.extend_from_slice(more);
@@ -94,10 +94,10 @@ mod tests {
         let (mut first, mut second) = (BUDGET.buffer(8), BUDGET.buffer(8));
         assert!(first.push(b"12345") && first.push(b"678"));
         assert!(!first.push(b"9"), "a buffer grew beyond its own limit");
-        let held = first.freeze().slice(6..);
-        assert!(!second.push(b"abc") && BUDGET.grant(3).is_none(), "more is held than the budget has");
-        assert_eq!(held, "78");
-        drop(held);
-        assert!(BUDGET.grant(10).is_some() && BUDGET.grant(11).is_none(), "the budget is not what it was");
+        let buffered = first.freeze().slice(6..);
+        assert!(!second.push(b"abc") && BUDGET.reserve(3).is_none(), "more is held than the budget has");
+        assert_eq!(buffered, "78");
+        drop(buffered);
+        assert!(BUDGET.reserve(10).is_some() && BUDGET.reserve(11).is_none(), "the budget is not what it was");
     }
 }

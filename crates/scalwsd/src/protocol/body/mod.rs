@@ -4,8 +4,8 @@ mod budget;
 mod request;
 mod response;
 
-pub use request::{Progress, RequestBody, Stage, Unread};
-pub use response::{ResponseBody, Watch};
+pub use request::{Progress, RequestBody, Stage, UnreadBody};
+pub use response::{BodyObserver, ResponseBody};
 
 /// What a body can fail with.
 #[derive(Debug, thiserror::Error)]
@@ -14,10 +14,10 @@ pub enum BodyError {
     #[error(transparent)]
     Http(#[from] hyper::Error),
     /// Nothing came for too long, or the whole took too long.
-    #[error("the time for this request is over")]
-    Late,
+    #[error("the request timed out")]
+    TimedOut,
     /// It has more bytes than its route takes.
-    #[error("the body is larger than the route takes")]
+    #[error("the body exceeds the route's size limit")]
     TooLarge,
     /// It ended before its length.
     #[error("the body is shorter than its Content-Length")]

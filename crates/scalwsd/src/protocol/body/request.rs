@@ -19,7 +19,7 @@ use crate::clock;
 use crate::protocol::headers;
 
 /// The most bytes of one body that are held.
-const HELD_MAX: usize = 1 << 20;
+const BUFFER_MAX: usize = 1 << 20;
 /// The most bytes of a body that is copied.
 const COPY_MAX: usize = 4 << 20;
 /// How long the rest of an unwanted body is read: between two parts, and in all.
@@ -76,12 +76,12 @@ impl Progress {
 /// The body of a request to an upstream: what is held, then what the client has still to send.
 #[derive(Debug, Default)]
 pub struct RequestBody {
-    held: Bytes,
-    rest: Option<Box<Rest>>,
+    buffered: Bytes,
+    rest: Option<Box<Remaining>>,
 }
 
 #[derive(Debug)]
-struct Rest {
+struct Remaining {
     /// Read already, but not held: trailers, or data that there was no room for.
     next: Option<Frame<Bytes>>,
     /// None after its end.
@@ -90,7 +90,7 @@ struct Rest {
     limit: u64,
     awaits_continue: bool,
     tap: Option<Tap>,
-    disabled: Box<[http::HeaderName]>,
+    stripped_trailers: Box<[http::HeaderName]>,
 }
 
 /// Collects a copy of a body that passes.
@@ -106,45 +106,45 @@ impl std::fmt::Debug for Tap {
 }
 
 impl From<Bytes> for RequestBody {
-    fn from(held: Bytes) -> RequestBody {
-        RequestBody { held, rest: None }
+    fn from(buffered: Bytes) -> RequestBody {
+        RequestBody { buffered, rest: None }
     }
 }
 
 impl RequestBody {
     /// The client's body, which fails beyond `limit` bytes. Its progress is there unless there is no body.
-    pub fn new(mut unread: Unread, limit: u64) -> (RequestBody, Option<Arc<Progress>>) {
+    pub fn new(mut unread: UnreadBody, limit: u64) -> (RequestBody, Option<Arc<Progress>>) {
         let Some(incoming) = unread.incoming.take() else { return (RequestBody::default(), None) };
         let progress = Arc::new(Progress::default());
-        let rest = Rest {
+        let rest = Remaining {
             next: None,
             incoming: Some(incoming),
             progress: Arc::clone(&progress),
             limit,
             awaits_continue: unread.awaits_continue,
             tap: None,
-            disabled: Box::default(),
+            stripped_trailers: Box::default(),
         };
-        (RequestBody { held: Bytes::new(), rest: Some(Box::new(rest)) }, Some(progress))
+        (RequestBody { buffered: Bytes::new(), rest: Some(Box::new(rest)) }, Some(progress))
     }
 
     /// Lets no trailer of these names pass: some upstreams take trailers for headers.
-    pub fn withhold_trailers<'n>(&mut self, names: impl Iterator<Item = &'n http::HeaderName>) {
+    pub fn strip_trailers<'n>(&mut self, names: impl Iterator<Item = &'n http::HeaderName>) {
         if let Some(rest) = &mut self.rest {
-            rest.disabled = names.cloned().collect();
+            rest.stripped_trailers = names.cloned().collect();
         }
     }
 
     /// All of it, if all of it is held.
-    pub fn whole(&self) -> Option<&Bytes> {
-        self.rest.is_none().then_some(&self.held)
+    pub fn fully_buffered(&self) -> Option<&Bytes> {
+        self.rest.is_none().then_some(&self.buffered)
     }
 
     /// Hands over a copy of a body that is yet unread, once it has passed; never if it fails or there is no room for it.
     pub fn copy_to(&mut self, then: impl FnOnce(Bytes) + Send + Sync + 'static) {
         match &mut self.rest {
-            Some(rest) => rest.tap = Some(Tap { buffer: budget::COPIES.buffer(COPY_MAX), then: Box::new(then) }),
-            None => then(self.held.clone()),
+            Some(rest) => rest.tap = Some(Tap { buffer: budget::MIRRORS.buffer(COPY_MAX), then: Box::new(then) }),
+            None => then(self.buffered.clone()),
         }
     }
 
@@ -152,13 +152,13 @@ impl RequestBody {
     ///
     /// # Errors
     /// When it is too large or breaks.
-    pub async fn hold(&mut self) -> Result<(), BodyError> {
+    pub async fn buffer(&mut self) -> Result<(), BodyError> {
         let Some(rest) = &mut self.rest else { return Ok(()) };
-        let mut buffer = budget::REQUESTS.buffer(HELD_MAX);
+        let mut buffer = budget::REQUESTS.buffer(BUFFER_MAX);
         while let Some(frame) = std::future::poll_fn(|cx| rest.poll_next(cx)).await.transpose()? {
             match frame.data_ref() {
                 // Most bodies come in one piece, which is in memory anyway.
-                Some(only) if rest.is_over() && buffer.as_ref().is_empty() => {
+                Some(only) if rest.is_finished() && buffer.as_ref().is_empty() => {
                     *self = RequestBody::from(only.clone());
                     return Ok(());
                 }
@@ -169,14 +169,14 @@ impl RequestBody {
                 }
             }
         }
-        self.held = buffer.freeze();
-        self.rest.take_if(|rest| rest.is_over());
+        self.buffered = buffer.freeze();
+        self.rest.take_if(|rest| rest.is_finished());
         Ok(())
     }
 }
 
-impl Rest {
-    fn is_over(&self) -> bool {
+impl Remaining {
+    fn is_finished(&self) -> bool {
         self.next.is_none() && self.incoming.is_none()
     }
 
@@ -189,7 +189,7 @@ impl Rest {
             Poll::Pending => Stage::Receiving,
             Poll::Ready(Some(Err(BodyError::TooLarge))) => Stage::TooLarge,
             Poll::Ready(Some(Err(_))) => Stage::Broken,
-            Poll::Ready(_) if self.is_over() => Stage::Done,
+            Poll::Ready(_) if self.is_finished() => Stage::Done,
             Poll::Ready(_) => Stage::Sending,
         });
         polled
@@ -201,7 +201,7 @@ impl Rest {
         let mut frame = ready!(Pin::new(&mut *incoming).poll_frame(cx)).transpose()?;
         if let Some(trailers) = frame.as_mut().and_then(Frame::trailers_mut) {
             headers::clean_trailers(trailers);
-            self.disabled.iter().for_each(|name| headers::remove_every_spelling(trailers, name));
+            self.stripped_trailers.iter().for_each(|name| headers::remove_all_spellings(trailers, name));
         }
         let data = frame.as_ref().and_then(Frame::data_ref);
         if let Some(data) = data {
@@ -225,7 +225,7 @@ impl Rest {
     }
 }
 
-impl Drop for Rest {
+impl Drop for Remaining {
     fn drop(&mut self) {
         linger(self.incoming.take(), self.awaits_continue);
     }
@@ -233,21 +233,21 @@ impl Drop for Rest {
 
 /// A client's body that nobody has asked for yet.
 #[derive(Debug)]
-pub struct Unread {
+pub struct UnreadBody {
     /// None: there is no body.
     incoming: Option<Incoming>,
     awaits_continue: bool,
 }
 
-impl Unread {
+impl UnreadBody {
     /// That of the request with these headers.
-    pub fn new(incoming: Incoming, headers: &http::HeaderMap) -> Unread {
+    pub fn new(incoming: Incoming, headers: &http::HeaderMap) -> UnreadBody {
         let incoming = Some(incoming).filter(|incoming| !incoming.is_end_stream());
-        Unread { awaits_continue: incoming.is_some() && headers.contains_key(http::header::EXPECT), incoming }
+        UnreadBody { awaits_continue: incoming.is_some() && headers.contains_key(http::header::EXPECT), incoming }
     }
 }
 
-impl Drop for Unread {
+impl Drop for UnreadBody {
     fn drop(&mut self) {
         linger(self.incoming.take(), self.awaits_continue);
     }
@@ -268,14 +268,14 @@ impl Body for RequestBody {
     type Error = BodyError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
-        if !self.held.is_empty() {
-            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut self.held)))));
+        if !self.buffered.is_empty() {
+            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut self.buffered)))));
         }
         self.rest.as_mut().map_or(Poll::Ready(None), |rest| rest.poll_next(cx))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.held.is_empty() && self.rest.as_ref().is_none_or(|rest| rest.is_over())
+        self.buffered.is_empty() && self.rest.as_ref().is_none_or(|rest| rest.is_finished())
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -285,6 +285,6 @@ impl Body for RequestBody {
             let unread = rest.incoming.as_ref().map_or(Some(0), |incoming| incoming.size_hint().exact())?;
             Some(unread.saturating_add(next as u64))
         });
-        rest.map_or_else(SizeHint::new, |rest| SizeHint::with_exact(rest.saturating_add(self.held.len() as u64)))
+        rest.map_or_else(SizeHint::new, |rest| SizeHint::with_exact(rest.saturating_add(self.buffered.len() as u64)))
     }
 }

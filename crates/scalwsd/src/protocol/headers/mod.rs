@@ -73,32 +73,32 @@ fn is_forwarding(name: &str) -> bool {
 }
 
 /// Whether a header comes from this proxy or not at all, however much the peer is trusted.
-fn is_own(name: &str) -> bool {
+fn is_proxy_only(name: &str) -> bool {
     name.starts_with("ssl-client-")
         || name.starts_with("x-original-forwarded-")
         || ["x-real-ip", "x-scheme"].contains(&name)
 }
 
 /// A byte of a name as programs read it that make variables of headers (RFC 3875 section 4.1.18).
-fn plain(byte: u8) -> u8 {
+fn cgi_byte(byte: u8) -> u8 {
     if byte.is_ascii_alphanumeric() { byte } else { b'-' }
 }
 
 fn is_plain(name: &str) -> bool {
-    name.bytes().all(|byte| plain(byte) == byte)
+    name.bytes().all(|byte| cgi_byte(byte) == byte)
 }
 
-fn read_alike(one: &str, other: &HeaderName) -> bool {
-    one.bytes().map(plain).eq(other.as_str().bytes().map(plain))
+fn same_cgi_name(one: &str, other: &HeaderName) -> bool {
+    one.bytes().map(cgi_byte).eq(other.as_str().bytes().map(cgi_byte))
 }
 
 /// Whether a name has nothing odd but `_`, and cannot be taken for a header that the proxy decides.
 fn has_harmless_underscores(name: &str, changes: &Changes) -> bool {
     let read = name.replace('_', "-");
-    let decided = [CONTENT_LENGTH, X_REQUEST_ID].iter().chain(&HOP_BY_HOP).any(|decided| decided == read.as_str());
+    let reserved = [CONTENT_LENGTH, X_REQUEST_ID].iter().chain(&HOP_BY_HOP).any(|reserved| reserved == read.as_str());
     let changed =
-        changes.set.iter().map(|(set, _)| set).chain(&changes.remove).any(|changed| read_alike(name, changed));
-    is_plain(&read) && !(is_own(&read) || is_forwarding(&read) || decided || changed)
+        changes.set.iter().map(|(set, _)| set).chain(&changes.remove).any(|changed| same_cgi_name(name, changed));
+    is_plain(&read) && !(is_proxy_only(&read) || is_forwarding(&read) || reserved || changed)
 }
 
 pub(crate) fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
@@ -109,14 +109,17 @@ pub(crate) fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> b
 }
 
 /// Removes a header and all that a program could take for it, such as `x_user` for `x-user`.
-pub fn remove_every_spelling(headers: &mut HeaderMap, name: &HeaderName) {
-    remove_where(headers, |other| read_alike(other, name));
+pub fn remove_all_spellings(headers: &mut HeaderMap, name: &HeaderName) {
+    remove_where(headers, |other| same_cgi_name(other, name));
 }
 
 /// Removes from the trailers of a request what only its head may say: some upstreams merge the two (RFC 9110 section 6.5.1).
 pub fn clean_trailers(trailers: &mut HeaderMap) {
     remove_where(trailers, |name| {
-        !is_plain(name) || is_own(name) || is_forwarding(name) || ["host", "proxy", "x-request-id"].contains(&name)
+        !is_plain(name)
+            || is_proxy_only(name)
+            || is_forwarding(name)
+            || ["host", "proxy", "x-request-id"].contains(&name)
     });
 }
 
@@ -126,13 +129,13 @@ pub fn clean_trailers(trailers: &mut HeaderMap) {
 /// because many programs cannot tell other characters from `-`.
 pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bool) -> HeaderValue {
     let options = origin.options;
-    let (hearsay, trusted) = (origin.hearsay(headers), options.trust.trusts_all_headers(origin.peer));
+    let (forwarded, trusted) = (origin.forwarded(headers), options.trust.trusts_all_headers(origin.peer));
     // Before ours are set, so that no client can name ours in Connection.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
     remove_hop_by_hop(headers);
     remove_where(headers, |name| {
         if is_plain(name) {
-            is_own(name) || (is_forwarding(name) && !trusted)
+            is_proxy_only(name) || (is_forwarding(name) && !trusted)
         } else {
             !(options.underscores && has_harmless_underscores(name, &options.request_headers))
         }
@@ -145,7 +148,7 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
         headers.insert(TE, HeaderValue::from_static("trailers"));
     }
     join_cookies(headers);
-    origin.tell(headers, hearsay);
+    origin.set_headers(headers, forwarded);
     let id = match headers.get(X_REQUEST_ID) {
         Some(id) if !id.is_empty() && id.len() <= 128 && id.as_bytes().iter().all(u8::is_ascii_graphic) => id.clone(),
         _ => new_request_id(),
@@ -189,10 +192,11 @@ impl Changes {
     /// # Errors
     /// Names what is no header name or value.
     pub fn compile(changes: &config::HeaderChanges) -> Result<Changes, String> {
-        let name =
-            |text: &String| HeaderName::from_bytes(text.as_bytes()).map_err(|_| format!("{text:?} is no header name"));
+        let name = |text: &String| {
+            HeaderName::from_bytes(text.as_bytes()).map_err(|_| format!("{text:?} is not a valid header name"))
+        };
         let pair = |(n, v): &(String, String)| {
-            let value = HeaderValue::from_str(v).map_err(|_| format!("the value of header {n:?} cannot be sent"))?;
+            let value = HeaderValue::from_str(v).map_err(|_| format!("header {n:?} has an invalid value"))?;
             Ok::<_, String>((name(n)?, value))
         };
         Ok(Changes {

@@ -70,7 +70,7 @@ pub struct CertificateHeaders {
 
 /// What a trusted peer said of the request's way.
 #[derive(Default)]
-pub(super) struct Hearsay {
+pub(super) struct Forwarded {
     addresses: Option<HeaderValue>,
     hosts: Option<HeaderValue>,
     authority: Option<String>,
@@ -84,7 +84,12 @@ impl<'a> Origin<'a> {
     }
 
     /// The request as templates and policies see it; `path` is its normal form.
-    pub fn facts<'f>(&'f self, head: &'f Parts, path: &'f str, captures: Option<&'f Captures>) -> RequestInfo<'f> {
+    pub fn request_info<'f>(
+        &'f self,
+        head: &'f Parts,
+        path: &'f str,
+        captures: Option<&'f Captures>,
+    ) -> RequestInfo<'f> {
         RequestInfo {
             client: self.client,
             https: self.https,
@@ -103,30 +108,30 @@ impl<'a> Origin<'a> {
         set(headers, SSL_CLIENT_CERT, self.certificate.and_then(|certificate| certificate.pem.clone()));
     }
 
-    pub(super) fn hearsay(&self, headers: &HeaderMap) -> Hearsay {
+    pub(super) fn forwarded(&self, headers: &HeaderMap) -> Forwarded {
         let trust = &self.options.trust;
-        let Some(header) = trust.address_header(self.peer) else { return Hearsay::default() };
-        Hearsay {
+        let Some(header) = trust.address_header(self.peer) else { return Forwarded::default() };
+        Forwarded {
             addresses: joined(headers.get_all(header)),
             hosts: joined(headers.get_all(X_FORWARDED_HOST)).filter(|_| trust.trusts_all_headers(self.peer)),
             authority: trust.authority(self.peer, headers).map(str::to_owned),
         }
     }
 
-    pub(super) fn tell(&self, headers: &mut HeaderMap, hearsay: Hearsay) {
+    pub(super) fn set_headers(&self, headers: &mut HeaderMap, forwarded: Forwarded) {
         let client = text(self.client.to_string());
-        let list = hearsay.addresses.as_ref().filter(|_| self.options.append_forwarded);
+        let list = forwarded.addresses.as_ref().filter(|_| self.options.append_forwarded);
         let list = list.and_then(|list| joined([list, &text(self.peer.to_string())]));
         let scheme = HeaderValue::from_static(if self.https { "https" } else { "http" });
         headers.insert(X_FORWARDED_FOR, list.unwrap_or_else(|| client.clone()));
         headers.insert(X_REAL_IP, client);
-        headers.insert(X_FORWARDED_HOST, text(hearsay.authority.unwrap_or_else(|| self.authority.written.clone())));
+        headers.insert(X_FORWARDED_HOST, text(forwarded.authority.unwrap_or_else(|| self.authority.written.clone())));
         headers.insert(X_FORWARDED_PORT, HeaderValue::from(self.port));
         headers.insert(X_FORWARDED_PROTO, scheme.clone());
         headers.insert(X_FORWARDED_SCHEME, scheme.clone());
         headers.insert(X_SCHEME, scheme);
-        set(headers, X_ORIGINAL_FORWARDED_FOR, hearsay.addresses);
-        set(headers, X_ORIGINAL_FORWARDED_HOST, hearsay.hosts);
+        set(headers, X_ORIGINAL_FORWARDED_FOR, forwarded.addresses);
+        set(headers, X_ORIGINAL_FORWARDED_HOST, forwarded.hosts);
         if let Some(certificate) = self.certificate {
             headers.insert(SSL_CLIENT_VERIFY, certificate.verify.clone());
             set(headers, SSL_CLIENT_SUBJECT_DN, certificate.subject.clone());

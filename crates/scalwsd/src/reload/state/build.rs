@@ -12,9 +12,9 @@ use router::Fragment;
 
 use super::{Batch, State};
 use crate::resource::{Fault, Keys};
-use crate::snapshot::{Handshake, Host, Listener, Listening, Passthrough, Speaks, route};
+use crate::snapshot::{Handshake, Host, Listener, ListenerOptions, Passthrough, Protocol, route};
 use crate::tls::Tls;
-use crate::tls::ca_bundle::Authorities;
+use crate::tls::ca_bundle::CaBundle;
 use crate::tls::certificate::{self, Candidates};
 use crate::tls::client_auth::ClientAuth;
 use crate::upstream::dns::Resolver;
@@ -84,9 +84,9 @@ impl Builder {
             (TypedName::Host(name), body) => {
                 let built = match body {
                     Some(Body::Host(body)) => self.host(&body, state, batch).map(Host::Live),
-                    _ => Ok(Host::Dead),
+                    _ => Ok(Host::NotLive),
                 };
-                let host = built.as_ref().map_or(Host::Dead, Host::clone);
+                let host = built.as_ref().map_or(Host::NotLive, Host::clone);
                 batch.router.push(router::Change::Host(name, host));
                 built.map(drop)
             }
@@ -104,14 +104,14 @@ impl Builder {
 
     fn listener(&self, name: ListenerName, body: &ListenerBody, state: &State) -> Result<Listener, Fault> {
         if name.transport == Transport::Udp {
-            return Err(Fault::unsupported("UDP listeners are not built yet"));
+            return Err(Fault::unsupported("UDP listeners are not implemented"));
         }
-        let speaks = match body.protocol {
-            ListenerProtocol::Http => Speaks::Http,
-            ListenerProtocol::Raw => return Err(Fault::unsupported("raw listeners are not built yet")),
+        let protocol = match body.protocol {
+            ListenerProtocol::Http => Protocol::Http,
+            ListenerProtocol::Raw => return Err(Fault::unsupported("raw listeners are not implemented")),
             ListenerProtocol::Tls => {
                 let default = match &body.default_certificate {
-                    None => Some(self.tls.self_made().map_err(Fault::invalid)?),
+                    None => Some(self.tls.self_signed().map_err(Fault::invalid)?),
                     // A default certificate that is not live is not replaced by another one.
                     Some(name) => candidates(std::slice::from_ref(name), state),
                 };
@@ -120,10 +120,10 @@ impl Builder {
                     UnknownName::Default => Handshake::Terminate { certificates: None, client_auth: None },
                     UnknownName::Refuse => Handshake::Refuse,
                 };
-                Speaks::Tls(Box::new(termination), unknown)
+                Protocol::Tls(Box::new(termination), unknown)
             }
         };
-        Ok(Listener { speaks, options: Listening::build(&body.options, &state.pools).map_err(Fault::invalid)? })
+        Ok(Listener { protocol, options: ListenerOptions::build(&body.options, &state.pools).map_err(Fault::invalid)? })
     }
 
     fn host(&self, body: &HostBody, state: &State, batch: &mut Batch) -> Result<Option<Handshake>, Fault> {
@@ -138,7 +138,9 @@ impl Builder {
                     certificates => Handshake::Terminate { certificates, client_auth },
                 }
             }
-            Some(HostTls::Stream { .. }) => return Err(Fault::unsupported("TLS to a stream is not built yet")),
+            Some(HostTls::Stream { .. }) => {
+                return Err(Fault::unsupported("TLS termination for streams is not implemented"));
+            }
             Some(HostTls::Passthrough { pool, policies }) => {
                 match state.pools.get(&pool.to_name()).cloned().zip(state.policies.all(policies)) {
                     Some((pool, policies)) => Handshake::Passthrough(Arc::new(Passthrough { pool, policies })),
@@ -150,24 +152,21 @@ impl Builder {
 
     fn client_auth(&self, auth: &config::ClientAuth, batch: &mut Batch) -> Result<Arc<ClientAuth>, Fault> {
         let digest = &auth.ca_bundle;
-        let fault = |code, why: &str| Fault {
-            code,
-            message: format!("the file of authorities {digest} cannot be used: {why}"),
-        };
-        let authorities = match batch.authorities.entry(digest.clone()) {
+        let fault = |code, why: &str| Fault { code, message: format!("failed to load CA bundle {digest}: {why}") };
+        let ca_bundle = match batch.ca_bundle.entry(digest.clone()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => {
                 let pem = self.keys.read(digest).map_err(|why| fault(codes::KEY_MISSING, &why))?;
-                let read = Authorities::read(&pem, self.tls.provider()).map_err(|why| fault(codes::INVALID, &why))?;
+                let read = CaBundle::read(&pem, self.tls.provider()).map_err(|why| fault(codes::INVALID, &why))?;
                 place.insert(Arc::new(read))
             }
         };
-        ClientAuth::build(auth, Arc::clone(authorities)).map(Arc::new).map_err(Fault::invalid)
+        ClientAuth::build(auth, Arc::clone(ca_bundle)).map(Arc::new).map_err(Fault::invalid)
     }
 
     fn pool(&self, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
         let live = |name: &config::CertificateName| {
-            let missing = || Fault::missing(format!("its client certificate {} is not live", name.to_name()));
+            let missing = || Fault::missing(format!("client certificate {} is not live", name.to_name()));
             state.certificates.get(name).map(Arc::clone).ok_or_else(missing)
         };
         let tls = body.tls.as_ref().map(|tls| {
@@ -198,7 +197,7 @@ fn fragment(
 ) -> Result<(), Fault> {
     let built = body.map(|body| {
         #[cfg(all(feature = "poison", debug_assertions))]
-        crate::reload::poison::look_at(body)?;
+        crate::reload::poison::trigger(body)?;
         route::build(&claims, body, &state.pools, &state.policies)
     });
     let (routes, fault) = match built {

@@ -13,7 +13,7 @@ use crate::policy::Policies;
 use crate::resource::{Fault, Faults};
 use crate::snapshot::route::Routes;
 use crate::snapshot::{Host, Listener, Snapshot};
-use crate::tls::ca_bundle::Authorities;
+use crate::tls::ca_bundle::CaBundle;
 use crate::upstream::Pools;
 pub use build::Builder;
 
@@ -39,7 +39,7 @@ pub trait Bodies {
 #[derive(Debug, Default)]
 pub struct State {
     /// With what each names.
-    resources: HashMap<ResourceId, Names>,
+    resources: HashMap<ResourceId, References>,
     /// By what is named: those that name it.
     referrers: HashMap<ResourceId, Referrers>,
     faults: Faults,
@@ -50,7 +50,7 @@ pub struct State {
 }
 
 /// What a resource names, sorted, each once.
-type Names = Box<[ResourceId]>;
+type References = Box<[ResourceId]>;
 
 /// Those that name a resource. Mostly it is one.
 #[derive(Debug)]
@@ -94,7 +94,7 @@ impl Referrers {
 pub(crate) struct Batch {
     pub(crate) router: Vec<router::Change<Routes, Host>>,
     /// Hosts with the same authorities share what is read of them.
-    pub(crate) authorities: BTreeMap<SecretDigest, Arc<Authorities>>,
+    pub(crate) ca_bundle: BTreeMap<SecretDigest, Arc<CaBundle>>,
 }
 
 impl State {
@@ -139,7 +139,7 @@ impl State {
         let mut touched: BTreeSet<ResourceId> = BTreeSet::new();
         let mut loaded = BTreeMap::new();
         for (id, new) in decoded {
-            self.hold(&id, new.as_ref());
+            self.index_references(&id, new.as_ref());
             self.touch_referrers(&id, &mut touched);
             touched.insert(id.clone());
             if let Some(new) = new {
@@ -163,7 +163,7 @@ impl State {
     ) -> Result<(), Vec<String>> {
         let ids: BTreeSet<ResourceId> = ids.into_iter().collect();
         // What is named is there for those that name it.
-        self.resources = ids.iter().map(|id| (id.clone(), Names::default())).collect();
+        self.resources = ids.iter().map(|id| (id.clone(), References::default())).collect();
         let mut errors = Vec::new();
         self.rebuild(&ids, BTreeMap::new(), builder, bodies, &mut errors);
         if errors.is_empty() {
@@ -200,12 +200,12 @@ impl State {
     }
 
     /// Says again what was said before something went wrong.
-    pub(crate) fn put_faults_back(&mut self, faults: Faults) {
+    pub(crate) fn restore_faults(&mut self, faults: Faults) {
         self.faults = faults;
     }
 
-    fn hold(&mut self, id: &ResourceId, new: Option<&Loaded>) {
-        let mut names = new.map(names_in).unwrap_or_default();
+    fn index_references(&mut self, id: &ResourceId, new: Option<&Loaded>) {
+        let mut names = new.map(references_of).unwrap_or_default();
         for named in &mut names {
             // One copy of a name, whoever says it.
             if let Some((known, _)) = self.resources.get_key_value(named) {
@@ -245,7 +245,7 @@ impl State {
             for id in touched.iter().filter(|id| id.kind == kind) {
                 self.faults.remove(&id.to_string());
                 if !self.resources.contains_key(id) {
-                    self.unbuild(id, &mut batch);
+                    self.unload(id, &mut batch);
                     continue;
                 }
                 let new = match loaded.remove(id) {
@@ -254,7 +254,8 @@ impl State {
                 };
                 let dangling =
                     self.resources.get(id).and_then(|names| names.iter().find(|n| !self.resources.contains_key(n)));
-                let dangling = dangling.map(|named| Fault::missing(format!("it names {named}, which is not there")));
+                let dangling =
+                    dangling.map(|named| Fault::missing(format!("referenced resource {named} does not exist")));
                 let result = new.and_then(|new| builder.build(new, self, &mut batch));
                 if let Some(fault) = result.err().or(dangling) {
                     self.faults.insert(id.to_string(), fault);
@@ -268,17 +269,17 @@ impl State {
 
     fn read_again(&mut self, id: &ResourceId, bodies: &dyn Bodies, errors: &mut Vec<String>) -> Result<Loaded, Fault> {
         let unread = |why: String| Fault { code: proxy_api::admin::codes::VOLUME, message: why };
-        let bytes = bodies.body(id).map_err(|e| unread(format!("its bytes cannot be read again: {e}")))?;
-        let bytes = bytes.ok_or_else(|| unread("its bytes are not there any more".to_owned()))?;
+        let bytes = bodies.body(id).map_err(|e| unread(format!("failed to reread the resource: {e}")))?;
+        let bytes = bytes.ok_or_else(|| unread("the resource is missing from the configuration source".to_owned()))?;
         let loaded = config::load(id.clone(), &bytes).map_err(|error| {
             errors.push(error.to_string());
             Fault::invalid(error.to_string())
         })?;
-        self.hold(id, Some(&loaded));
+        self.index_references(id, Some(&loaded));
         Ok(loaded)
     }
 
-    fn unbuild(&mut self, id: &ResourceId, batch: &mut Batch) {
+    fn unload(&mut self, id: &ResourceId, batch: &mut Batch) {
         // A name that does not read was never held.
         let Ok(name) = TypedName::of(id) else { return };
         match name {
@@ -306,7 +307,7 @@ impl State {
 }
 
 /// What a resource names, sorted, each once. Listeners are left out: nothing is rebuilt when one comes or goes.
-fn names_in(loaded: &Loaded) -> Names {
-    let config::State::Live(body) = &loaded.state else { return Names::default() };
+fn references_of(loaded: &Loaded) -> References {
+    let config::State::Live(body) = &loaded.state else { return References::default() };
     body.references().into_iter().collect()
 }

@@ -19,7 +19,7 @@ use crate::clock::rfc3339;
 use nginx_format::NginxLine;
 
 /// How many lines may wait for the writer.
-const QUEUE: usize = 8192;
+const QUEUE_CAPACITY: usize = 8192;
 /// The longest text of a client's that goes into a line, in characters.
 const TEXT_MAX: usize = 1024;
 
@@ -150,18 +150,18 @@ pub fn milliseconds(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e6).round() / 1e3
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands references")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
 fn is_once(n: &u32) -> bool {
     *n <= 1
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands references")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
 fn is_true(b: &bool) -> bool {
     *b
 }
 
 /// The beginning of a text, short enough for the log.
-pub fn cut(text: &str) -> &str {
+pub fn truncate(text: &str) -> &str {
     match text.char_indices().nth(TEXT_MAX) {
         Some((at, _)) => text.get(..at).unwrap_or_default(),
         None => text,
@@ -186,7 +186,7 @@ impl AccessLog {
             Destination::Stdout => Box::new(io::stdout()),
             Destination::File(path) => Box::new(OpenOptions::new().create(true).append(true).open(path)?),
         };
-        let (queue, lines) = sync_channel(QUEUE);
+        let (queue, lines) = sync_channel(QUEUE_CAPACITY);
         std::thread::Builder::new().name("access-log".to_owned()).spawn(move || write_lines(&lines, out))?;
         Ok(AccessLog { queue: Some(queue), metrics })
     }
@@ -224,7 +224,7 @@ fn write_lines(lines: &Receiver<Vec<u8>>, out: Box<dyn Write + Send>) {
             result = result.and_then(|()| out.write_all(&line));
         }
         if let Err(error) = result.and_then(|()| out.flush()) {
-            tracing::error!(%error, "the access log cannot be written; it is off from now on");
+            tracing::error!(%error, "failed to write the access log; disabling it");
             return;
         }
     }
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn long_texts_are_cut_between_characters() {
         let long = "ü".repeat(TEXT_MAX + 1);
-        assert_eq!(cut(&long).chars().count(), TEXT_MAX);
-        assert_eq!(cut("short"), "short");
+        assert_eq!(truncate(&long).chars().count(), TEXT_MAX);
+        assert_eq!(truncate("short"), "short");
     }
 }

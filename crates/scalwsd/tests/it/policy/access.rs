@@ -6,21 +6,21 @@ use serde_json::json;
 
 use super::{ALI, Guarded, guarded_route, lines, login, request};
 use crate::client::{Tls, send, until};
-use crate::fixture::{Site, fragment, host, policy, policy_name, pool_name, terminate};
+use crate::fixture::{Fixture, fragment, host, policy, policy_name, pool_name, terminate};
 
 #[tokio::test]
 async fn deny_beats_allow_an_empty_list_allows_nobody_and_no_client_names_its_own_address() {
     let mut guarded = Guarded::new().await;
-    for (body, wanted) in [
+    for (body, expected) in [
         (json!({"allow": ["127.0.0.2/31"]}), [403, 200, 200]),
         (json!({"allow": ["127.0.0.2/31"], "deny": ["127.0.0.3/32"], "satisfy": "any"}), [403, 200, 403]),
         (json!({"deny": ["127.0.0.3/32"], "satisfy": "any"}), [200, 200, 403]),
         (json!({"allow": []}), [403, 403, 403]),
     ] {
-        guarded.by(body.clone()).await;
-        for (client, wanted) in (1..).zip(wanted) {
-            let reply = guarded.ask(client, "GET /", &["X-Forwarded-For: 127.0.0.2"]).await;
-            assert_eq!(reply.status, wanted, "client {client} of {body}");
+        guarded.set_policy(body.clone()).await;
+        for (client, expected) in (1..).zip(expected) {
+            let reply = guarded.fetch(client, "GET /", &["X-Forwarded-For: 127.0.0.2"]).await;
+            assert_eq!(reply.status, expected, "client {client} of {body}");
         }
     }
     assert_eq!((guarded.backend.requests(), guarded.denied("address")), (5, 7));
@@ -29,10 +29,10 @@ async fn deny_beats_allow_an_empty_list_allows_nobody_and_no_client_names_its_ow
 #[tokio::test]
 async fn satisfy_has_its_truth_table_and_no_way_in_brings_a_password_or_a_forged_identity_along() {
     let mut guarded = Guarded::new().await;
-    let basic = json!({"users": guarded.site.write_key(ALI)});
+    let basic = json!({"users": guarded.fixture.write_key(ALI)});
     let external = json!({"pool": pool_name("auth"), "target": [], "responseHeaders": ["x-role"]});
     // By what the service answers: 200, 401, 403, 502.
-    for (satisfy, listed, password, wanted) in [
+    for (satisfy, listed, password, expected) in [
         ("all", true, true, [200, 401, 403, 500]),
         ("all", true, false, [401; 4]),
         ("all", false, true, [403; 4]),
@@ -42,29 +42,31 @@ async fn satisfy_has_its_truth_table_and_no_way_in_brings_a_password_or_a_forged
         ("any", false, true, [200; 4]),
         ("any", false, false, [200, 401, 401, 500]),
     ] {
-        guarded.by(json!({"allow": ["127.0.0.2/32"], "basic": basic, "external": external, "satisfy": satisfy})).await;
+        guarded
+            .set_policy(json!({"allow": ["127.0.0.2/32"], "basic": basic, "external": external, "satisfy": satisfy}))
+            .await;
         let login = login(if password { "ali:open sesame" } else { "ali:open barley" });
-        for (answer, wanted) in [200, 401, 403, 502].into_iter().zip(wanted) {
-            let headers = [&login, &format!("X-Answer: {answer}"), "X-Role: forged"];
-            let reply = guarded.ask(1 + u8::from(listed), "GET /", &headers).await;
-            assert_eq!(reply.status, wanted, "{satisfy}: listed {listed}, password {password}, service {answer}");
+        for (response, expected) in [200, 401, 403, 502].into_iter().zip(expected) {
+            let headers = [&login, &format!("X-Status: {response}"), "X-Role: forged"];
+            let reply = guarded.fetch(1 + u8::from(listed), "GET /", &headers).await;
+            assert_eq!(reply.status, expected, "{satisfy}: listed {listed}, password {password}, service {response}");
             assert!(!reply.body.contains("forged") && !reply.body.contains("authorization"), "{reply:?}");
         }
     }
-    assert_eq!(lines(&guarded.get(&["X-Answer: 401"]).await, "www-authenticate"), ["Basic realm=\"\"", "Bearer"]);
+    assert_eq!(lines(&guarded.get(&["X-Status: 401"]).await, "www-authenticate"), ["Basic realm=\"\"", "Bearer"]);
 }
 
 #[tokio::test]
 async fn every_policy_must_agree_before_a_redirect_but_not_before_the_one_to_https() {
     let mut guarded = Guarded::new().await;
-    guarded.by(json!({"allow": ["127.0.0.0/8"], "satisfy": "any"})).await;
-    guarded.site.commit([policy("second", &json!({"allow": ["127.0.0.2/32"]}))]).await;
+    guarded.set_policy(json!({"allow": ["127.0.0.0/8"], "satisfy": "any"})).await;
+    guarded.fixture.commit([policy("second", &json!({"allow": ["127.0.0.2/32"]}))]).await;
     let action: Action = serde_json::from_value(json!({"redirect": {"status": 301, "host": "b.example"}})).unwrap();
     let moved = RouteAction { action, policies: ["p", "second"].map(policy_name).into(), ..guarded_route() };
     let to_https = Some(ToHttps { status: 308, port: 443, trim_slash: false });
     guarded.routes(vec![("/", moved.clone()), ("/tls", RouteAction { to_https, tls_only: true, ..moved })]).await;
-    for (client, line, wanted) in [(1, "GET /", 403), (2, "GET /", 301), (1, "GET /tls", 308)] {
-        assert_eq!(guarded.ask(client, line, &[]).await.status, wanted, "{line} of client {client}");
+    for (client, line, expected) in [(1, "GET /", 403), (2, "GET /", 301), (1, "GET /tls", 308)] {
+        assert_eq!(guarded.fetch(client, line, &[]).await.status, expected, "{line} of client {client}");
     }
 }
 
@@ -72,15 +74,15 @@ async fn every_policy_must_agree_before_a_redirect_but_not_before_the_one_to_htt
 async fn a_route_for_tls_alone_believes_only_the_connection() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"forwarded": {"trusted": ["127.0.0.0/8"]}})).await;
-    let (http, https) = (guarded.site.http, guarded.site.https);
+    let (http, https) = (guarded.fixture.http, guarded.fixture.https);
     let routes = vec![("/", RouteAction { tls_only: true, ..guarded_route() }), ("/plain", guarded_route())];
     guarded
-        .site
+        .fixture
         .commit([host(https, "a.example", terminate(&[])), fragment(&[http, https], "a.example", routes)])
         .await;
     let claim = ["X-Forwarded-Proto: https"];
     assert_eq!(
-        guarded.ask(1, "GET /plain", &claim).await.saw("x-forwarded-proto"),
+        guarded.fetch(1, "GET /plain", &claim).await.upstream_header("x-forwarded-proto"),
         ["https"],
         "the peer is not trusted"
     );
@@ -92,8 +94,8 @@ async fn a_route_for_tls_alone_believes_only_the_connection() {
 #[tokio::test]
 async fn the_log_says_why_a_request_was_denied_and_the_client_is_not_told() {
     let log = tempfile::NamedTempFile::new().unwrap();
-    let mut guarded = Guarded::on(Site::with_log(Destination::File(log.path().into())).await).await;
-    guarded.by(json!({"basic": {"users": guarded.site.write_key(ALI)}})).await;
+    let mut guarded = Guarded::on(Fixture::with_log(Destination::File(log.path().into())).await).await;
+    guarded.set_policy(json!({"basic": {"users": guarded.fixture.write_key(ALI)}})).await;
     assert_eq!(guarded.get(&[&login("cassim:open barley")]).await.body, "401 Unauthorized\n");
     let read = || std::fs::read_to_string(log.path()).unwrap();
     until(|| read().ends_with('\n')).await;

@@ -26,13 +26,13 @@ async fn every_kind_of_hash_passes_with_its_password_and_with_no_other() {
             "open sesame",
         ),
     ] {
-        let users = guarded.site.write_key(&format!("# users\r\n\r\nali:{hash}\r\nbob:{hash}:a comment\nno colon"));
-        guarded.by(json!({"basic": {"users": users}})).await;
-        for (name, more, wanted) in
+        let users = guarded.fixture.write_key(&format!("# users\r\n\r\nali:{hash}\r\nbob:{hash}:a comment\nno colon"));
+        guarded.set_policy(json!({"basic": {"users": users}})).await;
+        for (name, more, expected) in
             [("ali", "", 200), ("ali", "", 200), ("ali", "x", 401), ("bob", "", 200), ("Ali", "", 401)]
         {
             let reply = guarded.get(&[&login(&format!("{name}:{password}{more}"))]).await;
-            assert_eq!(reply.status, wanted, "{name} with {password}{more} against {hash}");
+            assert_eq!(reply.status, expected, "{name} with {password}{more} against {hash}");
         }
     }
 }
@@ -42,8 +42,8 @@ async fn a_hash_that_is_unknown_cut_or_commented_out_never_passes() {
     let mut guarded = Guarded::new().await;
     let unknown = ["", "open sesame", "{PLAIN}open sesame", "ab/G8gtZdMwak"];
     for hash in unknown.into_iter().chain(["{SHA}", "$apr1$saltsalt$", "$5$saltsalt$", "$5$saltsalt$yrhP", "$2y$05$"]) {
-        let users = guarded.site.write_key(&format!("#{ALI}\nali:{hash}\n{ALI}"));
-        guarded.by(json!({"basic": {"users": users}})).await;
+        let users = guarded.fixture.write_key(&format!("#{ALI}\nali:{hash}\n{ALI}"));
+        guarded.set_policy(json!({"basic": {"users": users}})).await;
         for shown in ["ali:open sesame", "#ali:open sesame", &format!("ali:{hash}")] {
             assert_eq!(guarded.get(&[&login(shown)]).await.status, 401, "{shown} against {hash}");
         }
@@ -54,8 +54,8 @@ async fn a_hash_that_is_unknown_cut_or_commented_out_never_passes() {
 async fn whatever_is_not_one_login_of_bearable_length_gets_the_challenge() {
     let mut guarded = Guarded::new().await;
     // bcrypt reads 72 bytes, so each longer run of this letter is right.
-    let users = guarded.site.write_key(&format!("{ALI}\nlong:{}", bcrypt::hash("a".repeat(72), 4).unwrap()));
-    guarded.by(json!({"basic": {"users": users, "realm": r#"a "cave" \"#}})).await;
+    let users = guarded.fixture.write_key(&format!("{ALI}\nlong:{}", bcrypt::hash("a".repeat(72), 4).unwrap()));
+    guarded.set_policy(json!({"basic": {"users": users, "realm": r#"a "cave" \"#}})).await;
     let (right, long) = (login("ali:open sesame"), |bytes| login(&format!("long:{}", "a".repeat(bytes))));
     for header in [right.replace("Basic", "bASIC "), long(256)] {
         assert_eq!(guarded.get(&[&header]).await.status, 200, "{header}");
@@ -78,11 +78,11 @@ async fn whatever_is_not_one_login_of_bearable_length_gets_the_challenge() {
 async fn a_login_ends_with_its_file_and_a_missing_file_closes_the_route() {
     let mut guarded = Guarded::new().await;
     let right = login("ali:open sesame");
-    for (file, wanted) in [(ALI, 200), ("ali:$apr1$a$lsAcX0kKaMIVmrCtUuk5b0", 401), ("", 401), (ALI, 200)] {
-        guarded.by(json!({"basic": {"users": guarded.site.write_key(file)}})).await;
-        assert_eq!(guarded.get(&[&right]).await.status, wanted, "{file}");
+    for (file, expected) in [(ALI, 200), ("ali:$apr1$a$lsAcX0kKaMIVmrCtUuk5b0", 401), ("", 401), (ALI, 200)] {
+        guarded.set_policy(json!({"basic": {"users": guarded.fixture.write_key(file)}})).await;
+        assert_eq!(guarded.get(&[&right]).await.status, expected, "{file}");
     }
     let missing = json!({"basic": {"users": proxy_api::Digest::of(b"never written").to_string()}});
-    assert_eq!(guarded.site.commit([policy("p", &missing)]).await.not_live[0].code, codes::KEY_MISSING);
+    assert_eq!(guarded.fixture.commit([policy("p", &missing)]).await.not_live[0].code, codes::KEY_MISSING);
     assert_eq!(guarded.get(&[&right]).await.status, 503);
 }

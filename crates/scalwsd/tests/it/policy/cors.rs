@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use super::{ALI, Guarded, UPGRADE, UPGRADED, guarded_route, lines};
 use crate::backend::refusing;
 
-const FRIEND: &str = "Origin: https://x.b.example";
-const STRANGER: &str = "Origin: https://evil.example";
-const ASKS: &str = "Access-Control-Request-Method: PUT";
+const ALLOWED_ORIGIN: &str = "Origin: https://x.b.example";
+const OTHER_ORIGIN: &str = "Origin: https://evil.example";
+const PREFLIGHT: &str = "Access-Control-Request-Method: PUT";
 const ALLOWED: &str = "access-control-allow-origin";
 
 fn cors(origin: &str) -> Value {
@@ -17,30 +17,30 @@ fn cors(origin: &str) -> Value {
 #[tokio::test]
 async fn only_the_preflight_of_an_allowed_origin_needs_no_password() {
     let mut guarded = Guarded::new().await;
-    let basic = json!({"users": guarded.site.write_key(ALI)});
+    let basic = json!({"users": guarded.fixture.write_key(ALI)});
     let (listed, friend) = ("https://*.b.example", Some("https://x.b.example"));
-    for (origins, client, line, headers, wanted) in [
-        (listed, 1, "OPTIONS /", &[FRIEND, ASKS][..], (204, friend)),
-        (listed, 2, "OPTIONS /", &[FRIEND, ASKS], (403, friend)),
-        (listed, 1, "OPTIONS /", &[FRIEND], (401, friend)),
-        (listed, 1, "GET /", &[FRIEND, ASKS], (401, friend)),
-        (listed, 1, "OPTIONS /", &[STRANGER, ASKS], (401, None)),
-        ("*", 1, "OPTIONS /", &[STRANGER, ASKS], (204, Some("*"))),
-        ("*", 1, "OPTIONS /", &[ASKS], (401, Some("*"))),
+    for (origins, client, line, headers, expected) in [
+        (listed, 1, "OPTIONS /", &[ALLOWED_ORIGIN, PREFLIGHT][..], (204, friend)),
+        (listed, 2, "OPTIONS /", &[ALLOWED_ORIGIN, PREFLIGHT], (403, friend)),
+        (listed, 1, "OPTIONS /", &[ALLOWED_ORIGIN], (401, friend)),
+        (listed, 1, "GET /", &[ALLOWED_ORIGIN, PREFLIGHT], (401, friend)),
+        (listed, 1, "OPTIONS /", &[OTHER_ORIGIN, PREFLIGHT], (401, None)),
+        ("*", 1, "OPTIONS /", &[OTHER_ORIGIN, PREFLIGHT], (204, Some("*"))),
+        ("*", 1, "OPTIONS /", &[PREFLIGHT], (401, Some("*"))),
     ] {
-        guarded.by(json!({"cors": cors(origins), "basic": basic, "deny": ["127.0.0.2/32"]})).await;
-        let reply = guarded.ask(client, line, headers).await;
+        guarded.set_policy(json!({"cors": cors(origins), "basic": basic, "deny": ["127.0.0.2/32"]})).await;
+        let reply = guarded.fetch(client, line, headers).await;
         assert_eq!(
             (reply.status, reply.header(ALLOWED)),
-            wanted,
+            expected,
             "{line} {headers:?} of client {client} for {origins}"
         );
         assert_eq!(reply.header("vary"), (origins != "*").then_some("Origin"));
     }
-    let reply = guarded.ask(1, "OPTIONS /", &[FRIEND, ASKS]).await;
-    let told = ["allow-methods", "allow-headers", "expose-headers", "allow-credentials", "max-age"];
+    let reply = guarded.fetch(1, "OPTIONS /", &[ALLOWED_ORIGIN, PREFLIGHT]).await;
+    let reported = ["allow-methods", "allow-headers", "expose-headers", "allow-credentials", "max-age"];
     assert_eq!(
-        told.map(|name| reply.header(&format!("access-control-{name}"))),
+        reported.map(|name| reply.header(&format!("access-control-{name}"))),
         ["PUT", "X-A", "X-B", "true", "7"].map(Some)
     );
     assert_eq!(guarded.backend.requests(), 0);
@@ -49,25 +49,26 @@ async fn only_the_preflight_of_an_allowed_origin_needs_no_password() {
 #[tokio::test]
 async fn a_backend_grants_no_origin_of_its_own_and_keeps_its_vary() {
     let mut guarded = Guarded::new().await;
-    guarded.by(json!({"cors": cors("https://x.b.example")})).await;
-    guarded.app_answers("404 X\r\nContent-Length: 0\r\nVary: Accept\r\nAccess-Control-Allow-Origin: *").await;
-    for (origin, wanted) in [(FRIEND, vec!["https://x.b.example"]), (STRANGER, vec![])] {
+    guarded.set_policy(json!({"cors": cors("https://x.b.example")})).await;
+    guarded.app_responds("404 X\r\nContent-Length: 0\r\nVary: Accept\r\nAccess-Control-Allow-Origin: *").await;
+    for (origin, expected) in [(ALLOWED_ORIGIN, vec!["https://x.b.example"]), (OTHER_ORIGIN, vec![])] {
         let reply = guarded.get(&[origin]).await;
-        assert_eq!((lines(&reply, ALLOWED), lines(&reply, "vary")), (wanted, vec!["Accept", "Origin"]), "{origin}");
+        assert_eq!((lines(&reply, ALLOWED), lines(&reply, "vary")), (expected, vec!["Accept", "Origin"]), "{origin}");
     }
 }
 
 #[tokio::test]
 async fn a_switch_of_protocols_a_denial_and_an_error_of_the_proxy_are_decorated_once() {
     let mut guarded = Guarded::new().await;
-    guarded.by(json!({"cors": cors("*"), "deny": ["127.0.0.2/32"]})).await;
+    guarded.set_policy(json!({"cors": cors("*"), "deny": ["127.0.0.2/32"]})).await;
     let mut route = guarded_route();
     route.response_headers.add.push(("x-route".into(), "1".into()));
     guarded.routes(vec![("/", route)]).await;
-    guarded.app_answers(UPGRADED).await;
+    guarded.app_responds(UPGRADED).await;
     let switched = guarded.get(&[UPGRADE]).await;
-    guarded.site.members("app", &[&refusing()]);
-    for (reply, status) in [(switched, 101), (guarded.ask(2, "GET /", &[]).await, 403), (guarded.get(&[]).await, 502)] {
+    guarded.fixture.members("app", &[&refusing()]);
+    for (reply, status) in [(switched, 101), (guarded.fetch(2, "GET /", &[]).await, 403), (guarded.get(&[]).await, 502)]
+    {
         assert_eq!((reply.status, lines(&reply, ALLOWED), lines(&reply, "x-route")), (status, vec!["*"], vec!["1"]));
     }
 }

@@ -10,7 +10,7 @@ use crate::client::{H2, send};
 use crate::fixture::{Edit, act, forward_to, pool_id, pool_name};
 
 /// A policy that asks `auth` for `/check`, but for these fields.
-fn asking(fields: Value) -> Value {
+fn external_auth(fields: Value) -> Value {
     let mut external = json!({"pool": pool_name("auth"), "target": [{"text": "/check"}]});
     external.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     json!({"external": external})
@@ -21,16 +21,16 @@ async fn the_service_is_told_the_facts_and_nothing_that_the_client_made_up() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"underscoresInHeaders": true})).await;
     let more = json!([["x-from", [{"header": "x-real-ip"}]], ["x-empty", []]]);
-    guarded.by(asking(json!({"host": "auth.example", "requestHeaders": more}))).await;
+    guarded.set_policy(external_auth(json!({"host": "auth.example", "requestHeaders": more}))).await;
     let forged = "X-Original-URL X_Original_Method X-Original-Host X-Forwarded-Uri X-Forwarded-Proto X-Real-IP \
                   X-Auth-Request-Redirect X_From X-Empty Ssl-Client-Verify";
     let forged = forged.replace(' ', ": forged\r\n") + ": forged";
     let headers = [&forged, "Cookie: s=1", "Connection: x-original-url", "Content-Length: 4"];
     let reply = send(&mut guarded.connect(2).await, &(request("PUT /public/../admin?q=1", &headers) + "body")).await;
     assert_eq!(reply.echo()["body"], "body");
-    let head = guarded.asked.try_recv().unwrap();
+    let head = guarded.requested.try_recv().unwrap();
     assert!(head.starts_with("GET /check ") && !head.contains("forged") && !head.contains("content-length"), "{head}");
-    for (name, wanted) in [
+    for (name, expected) in [
         ("host", "auth.example"),
         ("x-original-url", "http://a.example/admin?q=1"),
         ("x-original-method", "PUT"),
@@ -38,23 +38,23 @@ async fn the_service_is_told_the_facts_and_nothing_that_the_client_made_up() {
         ("x-forwarded-for", "127.0.0.2"),
         ("x-from", "127.0.0.2"),
         ("cookie", "s=1"),
-        ("x-request-id", &reply.saw("x-request-id")[0]),
+        ("x-request-id", &reply.upstream_header("x-request-id")[0]),
     ] {
-        assert_eq!(values(&head, name), [wanted], "{name}");
+        assert_eq!(values(&head, name), [expected], "{name}");
     }
-    guarded.by(asking(json!({"method": "POST"}))).await;
+    guarded.set_policy(external_auth(json!({"method": "POST"}))).await;
     guarded.get(&[UPGRADE]).await;
-    let head = guarded.asked.try_recv().unwrap();
+    let head = guarded.requested.try_recv().unwrap();
     assert!(head.starts_with("POST /check ") && !head.contains("upgrade"), "{head}");
 }
 
 #[tokio::test]
 async fn the_cookies_of_an_http_2_client_reach_the_service_in_one_line() {
     let mut guarded = Guarded::new().await;
-    guarded.by(asking(json!({}))).await;
+    guarded.set_policy(external_auth(json!({}))).await;
     let request = Request::get("http://a.example/").header("cookie", "a=1").header("cookie", "b=2");
     H2::over(guarded.connect(1).await).await.send(request.body(Default::default()).unwrap()).await;
-    let head = guarded.asked.try_recv().unwrap();
+    let head = guarded.requested.try_recv().unwrap();
     assert_eq!((values(&head, "cookie"), values(&head, "host")), (vec!["a=1; b=2"], vec!["a.example"]));
 }
 
@@ -62,7 +62,11 @@ async fn the_cookies_of_an_http_2_client_reach_the_service_in_one_line() {
 async fn the_backend_hears_listed_headers_from_the_service_alone() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"underscoresInHeaders": true})).await;
-    guarded.by(asking(json!({"responseHeaders": ["x-user", "x-forwarded-groups", "x-role", "authorization"]}))).await;
+    guarded
+        .set_policy(external_auth(
+            json!({"responseHeaders": ["x-user", "x-forwarded-groups", "x-role", "authorization"]}),
+        ))
+        .await;
     let forged = [
         "X-User: forged",
         "X_User: forged",
@@ -74,10 +78,14 @@ async fn the_backend_hears_listed_headers_from_the_service_alone() {
     let reply = guarded.get(&forged).await;
     assert!(!reply.body.contains("forged") && !reply.body.contains("x-unlisted"), "{reply:?}");
     assert_eq!(
-        ["x-user", "x-forwarded-groups", "x_kept"].map(|name| reply.saw(name).join("|")),
+        ["x-user", "x-forwarded-groups", "x_kept"].map(|name| reply.upstream_header(name).join("|")),
         ["ali", "one|two", "1"]
     );
-    assert_eq!(values(&guarded.asked.try_recv().unwrap(), "authorization"), ["forged"], "the service judges the token");
+    assert_eq!(
+        values(&guarded.requested.try_recv().unwrap(), "authorization"),
+        ["forged"],
+        "the service judges the token"
+    );
     let chunked = request("POST /", &["Transfer-Encoding: chunked", "Trailer: x-role, x-sum"]);
     let reply =
         send(&mut guarded.connect(1).await, &(chunked + "1\r\na\r\n0\r\nX-Role: forged\r\nX-Sum: 1\r\n\r\n")).await;
@@ -87,26 +95,26 @@ async fn the_backend_hears_listed_headers_from_the_service_alone() {
 #[tokio::test]
 async fn nothing_but_2xx_lets_in_and_no_error_page_changes_that() {
     let mut guarded = Guarded::new().await;
-    guarded.by(asking(json!({}))).await;
+    guarded.set_policy(external_auth(json!({}))).await;
     let mut forward = forward_to("app");
     let pages = json!({"pool": pool_name("app"), "statuses": [401, 403, 404, 500, 502, 503]});
     forward.options.error_pages = serde_json::from_value(pages).unwrap();
     guarded.routes(vec![("/", RouteAction { action: Action::Forward(forward), ..guarded_route() })]).await;
-    let odd = ["101", "302", "304", "404", "503", "no status"].map(|answer| (answer, 500));
-    for (answer, wanted) in [("202", 200), ("401", 401), ("403", 403)].into_iter().chain(odd) {
-        let reply = guarded.get(&[&format!("X-Answer: {answer}")]).await;
+    let odd = ["101", "302", "304", "404", "503", "no status"].map(|response| (response, 500));
+    for (response, expected) in [("202", 200), ("401", 401), ("403", 403)].into_iter().chain(odd) {
+        let reply = guarded.get(&[&format!("X-Status: {response}")]).await;
         assert_eq!(
             (reply.status, reply.header("www-authenticate")),
-            (wanted, (wanted == 401).then_some("Bearer")),
-            "{answer}"
+            (expected, (expected == 401).then_some("Bearer")),
+            "{response}"
         );
         assert!(!reply.body.contains("secret"), "the service's body reached the client");
     }
     for members in [&[refusing().as_str()][..], &[]] {
-        guarded.site.members("auth", members);
+        guarded.fixture.members("auth", members);
         assert_eq!(guarded.get(&[]).await.status, 500, "with the members {members:?}");
     }
-    guarded.site.commit([Edit::Remove(pool_id("auth"))]).await;
+    guarded.fixture.commit([Edit::Remove(pool_id("auth"))]).await;
     assert_eq!(guarded.get(&[]).await.status, 500, "without the pool");
     assert_eq!((guarded.backend.requests(), guarded.denied("external"), guarded.denied("external_error")), (1, 2, 9));
 }
@@ -116,15 +124,15 @@ async fn only_401_leads_to_the_sign_in_and_cookies_come_below_400_or_always() {
     let mut guarded = Guarded::new().await;
     let signin =
         json!({"origin": [{"text": "https://id.example"}], "target": [{"text": "/?rd="}, {"escaped": ["target"]}]});
-    for (always, answer, status, cookies) in
+    for (always, response, status, cookies) in
         [(false, 200, 200, "a=1 b=2"), (false, 401, 302, "a=1 b=2"), (false, 403, 403, ""), (true, 403, 403, "a=1 b=2")]
     {
-        guarded.by(asking(json!({"signin": signin, "alwaysSetCookie": always}))).await;
-        let reply = guarded.ask(1, "GET /a?b&c", &[&format!("X-Answer: {answer}")]).await;
+        guarded.set_policy(external_auth(json!({"signin": signin, "alwaysSetCookie": always}))).await;
+        let reply = guarded.fetch(1, "GET /a?b&c", &[&format!("X-Status: {response}")]).await;
         assert_eq!(
             (reply.status, &*lines(&reply, "set-cookie").join(" ")),
             (status, cookies),
-            "{answer}, always: {always}"
+            "{response}, always: {always}"
         );
         assert_eq!(reply.header("location"), (status == 302).then_some("https://id.example/?rd=%2Fa%3Fb%26c"));
     }
@@ -133,21 +141,21 @@ async fn only_401_leads_to_the_sign_in_and_cookies_come_below_400_or_always() {
 #[tokio::test]
 async fn no_request_leads_the_question_to_another_path_of_the_service() {
     let mut guarded = Guarded::new().await;
-    guarded.by(asking(json!({"target": [{"text": "/check/"}, {"header": "x-team"}, "target"]}))).await;
-    assert_eq!(guarded.ask(1, "GET /health", &["X-Team: .."]).await.status, 500);
-    assert_eq!(guarded.ask(1, "GET /a/%2e%2e/health", &["X-Team: red"]).await.status, 200);
-    assert_eq!(guarded.asked.try_recv().unwrap().lines().next(), Some("GET /check/red/health HTTP/1.1"));
+    guarded.set_policy(external_auth(json!({"target": [{"text": "/check/"}, {"header": "x-team"}, "target"]}))).await;
+    assert_eq!(guarded.fetch(1, "GET /health", &["X-Team: .."]).await.status, 500);
+    assert_eq!(guarded.fetch(1, "GET /a/%2e%2e/health", &["X-Team: red"]).await.status, 200);
+    assert_eq!(guarded.requested.try_recv().unwrap().lines().next(), Some("GET /check/red/health HTTP/1.1"));
 }
 
 #[tokio::test]
 async fn without_a_pool_the_own_host_is_asked_if_its_route_forwards_without_credentials() {
     let mut guarded = Guarded::new().await;
-    guarded.by(asking(json!({"pool": null, "target": [{"text": "/oauth2/auth?a=1"}]}))).await;
+    guarded.set_policy(external_auth(json!({"pool": null, "target": [{"text": "/oauth2/auth?a=1"}]}))).await;
     let (path, host) = (Some(PathRewrite::Prefix("/v2".into())), Some("inner.example".into()));
     let service = act(Action::Forward(ForwardAction { path, host, ..forward_to("auth") }));
     guarded.routes(vec![("/", guarded_route()), ("/oauth2", service)]).await;
-    assert_eq!((guarded.get(&[]).await.status, guarded.get(&["X-Answer: 401"]).await.status), (200, 401));
-    let head = guarded.asked.try_recv().unwrap();
+    assert_eq!((guarded.get(&[]).await.status, guarded.get(&["X-Status: 401"]).await.status), (200, 401));
+    let head = guarded.requested.try_recv().unwrap();
     assert_eq!(
         (head.lines().next(), values(&head, "host")),
         (Some("GET /v2/auth?a=1 HTTP/1.1"), vec!["inner.example"])
@@ -158,7 +166,7 @@ async fn without_a_pool_the_own_host_is_asked_if_its_route_forwards_without_cred
         ("no route", vec![("/app", guarded_route())]),
     ] {
         guarded.routes(routes).await;
-        assert_eq!(guarded.ask(1, "GET /app", &[]).await.status, 500, "the question meets {what}");
+        assert_eq!(guarded.fetch(1, "GET /app", &[]).await.status, 500, "the subrequest matches {what}");
     }
     assert_eq!(guarded.backend.requests(), 1);
 }

@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 
 use crate::backend::{Backend, read_head, scripted};
 use crate::client::{Reply, send, within};
-use crate::fixture::{Site, act, forward_to, fragment, host, policy, policy_name, pool, raw};
+use crate::fixture::{Fixture, act, forward_to, fragment, host, policy, policy_name, pool, raw};
 
 /// A users file; the password is `open sesame`.
 const ALI: &str = "ali:{SHA}W8r/fyL/UzygmbNAjq2HbA67qac=";
@@ -25,74 +25,74 @@ const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocke
 const UPGRADED: &str =
     "101 Switching\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
 
-/// `a.example`, whose paths lead through the policy `p` to the pool `app`. The pool `auth` answers with the status in `X-Answer`.
+/// `a.example`, whose paths lead through the policy `p` to the pool `app`. The pool `auth` answers with the status in `X-Status`.
 struct Guarded {
-    site: Site,
+    fixture: Fixture,
     backend: Backend,
     /// The heads of the requests to `auth`.
-    asked: mpsc::Receiver<String>,
+    requested: mpsc::Receiver<String>,
 }
 
 impl Guarded {
     async fn new() -> Guarded {
-        Guarded::on(Site::new().await).await
+        Guarded::on(Fixture::new().await).await
     }
 
-    async fn on(mut site: Site) -> Guarded {
+    async fn on(mut fixture: Fixture) -> Guarded {
         let backend = Backend::start("app").await;
-        let (heads, asked) = mpsc::channel(256);
-        site.members("app", &[&backend.address]);
-        site.members("auth", &[&scripted(move |_, stream| authenticate(stream, heads.clone())).await.0]);
+        let (heads, requested) = mpsc::channel(256);
+        fixture.members("app", &[&backend.address]);
+        fixture.members("auth", &[&scripted(move |_, stream| authenticate(stream, heads.clone())).await.0]);
         let pools = ["app", "auth"].map(|name| pool(name, UpstreamProtocol::Http1));
-        site.commit(pools.into_iter().chain([host(site.http, "a.example", None)])).await;
-        let mut guarded = Guarded { site, backend, asked };
-        guarded.by(json!({})).await;
+        fixture.commit(pools.into_iter().chain([host(fixture.http, "a.example", None)])).await;
+        let mut guarded = Guarded { fixture, backend, requested };
+        guarded.set_policy(json!({})).await;
         guarded.routes(vec![("/", guarded_route())]).await;
         guarded
     }
 
     async fn routes(&mut self, routes: Vec<(&str, RouteAction)>) {
-        self.site.commit([fragment(&[self.site.http], "a.example", routes)]).await;
+        self.fixture.commit([fragment(&[self.fixture.http], "a.example", routes)]).await;
     }
 
-    async fn by(&mut self, body: Value) {
-        assert_eq!(self.site.commit([policy("p", &body)]).await.not_live, []);
+    async fn set_policy(&mut self, body: Value) {
+        assert_eq!(self.fixture.commit([policy("p", &body)]).await.not_live, []);
     }
 
     async fn listen(&mut self, options: Value) {
-        let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(self.site.http).to_name() };
+        let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(self.fixture.http).to_name() };
         let body = json!({"protocol": "http", "options": options});
-        assert_eq!(self.site.commit([raw(id, None, &body.to_string())]).await.not_live, []);
+        assert_eq!(self.fixture.commit([raw(id, None, &body.to_string())]).await.not_live, []);
     }
 
     /// From now on `app` gives this status and these headers, and keeps the connection until the proxy ends it.
-    async fn app_answers(&self, answer: &'static str) {
+    async fn app_responds(&self, response: &'static str) {
         let script = move |_, mut stream: TcpStream| async move {
             while !read_head(&mut stream).await.is_empty() {
-                stream.write_all(format!("HTTP/1.1 {answer}\r\n\r\n").as_bytes()).await.unwrap();
+                stream.write_all(format!("HTTP/1.1 {response}\r\n\r\n").as_bytes()).await.unwrap();
             }
         };
-        self.site.members("app", &[&scripted(script).await.0]);
+        self.fixture.members("app", &[&scripted(script).await.0]);
     }
 
     /// A connection from `127.0.0.{client}`.
     async fn connect(&self, client: u8) -> TcpStream {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, client], 0).into()).unwrap();
-        within(socket.connect(([127, 0, 0, 1], self.site.http).into())).await.unwrap()
+        within(socket.connect(([127, 0, 0, 1], self.fixture.http).into())).await.unwrap()
     }
 
-    async fn ask(&self, client: u8, line: &str, headers: &[&str]) -> Reply {
+    async fn fetch(&self, client: u8, line: &str, headers: &[&str]) -> Reply {
         send(&mut self.connect(client).await, &request(line, headers)).await
     }
 
     async fn get(&self, headers: &[&str]) -> Reply {
-        self.ask(1, "GET /", headers).await
+        self.fetch(1, "GET /", headers).await
     }
 
     fn denied(&self, reason: &str) -> u64 {
         let series = format!("scalwsd_requests_denied_total{{reason=\"{reason}\"}} ");
-        self.site
+        self.fixture
             .worker
             .proxy
             .metrics()
@@ -105,13 +105,13 @@ impl Guarded {
 
 async fn authenticate(mut stream: TcpStream, heads: mpsc::Sender<String>) {
     let head = read_head(&mut stream).await;
-    let status = values(&head, "x-answer").pop().unwrap_or("200");
-    let answer = format!(
+    let status = values(&head, "x-status").pop().unwrap_or("200");
+    let response = format!(
         "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 6\r\nWWW-Authenticate: Bearer\r\nSet-Cookie: a=1\r\n\
          Set-Cookie: b=2\r\nX-User: ali\r\nX-Forwarded-Groups: one\r\nX-Forwarded-Groups: two\r\nX-Unlisted: 1\r\n\r\nsecret"
     );
     heads.try_send(head).unwrap();
-    stream.write_all(answer.as_bytes()).await.unwrap();
+    stream.write_all(response.as_bytes()).await.unwrap();
 }
 
 fn guarded_route() -> RouteAction {

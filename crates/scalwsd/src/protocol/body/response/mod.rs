@@ -15,12 +15,12 @@ use crate::clock;
 use read_ahead::ReadAhead;
 
 /// The most bytes of an unwanted body that are read to keep its connection.
-const UNWANTED_MAX: usize = 64 * 1024;
+const DISCARD_MAX: usize = 64 * 1024;
 
 /// What wants to know how the body of an answer ended.
-pub trait Watch: Send {
+pub trait BodyObserver: Send {
     /// Called once. `complete` says whether the upstream's whole body went through.
-    fn ended(self: Box<Self>, bytes: u64, complete: bool);
+    fn on_end(self: Box<Self>, bytes: u64, complete: bool);
 }
 
 /// The body of an answer to a client.
@@ -43,7 +43,7 @@ pub struct UpstreamBody {
     deadline: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
     last_ms: u64,
-    watch: Option<Box<dyn Watch>>,
+    observer: Option<Box<dyn BodyObserver>>,
 }
 
 impl ResponseBody {
@@ -55,7 +55,7 @@ impl ResponseBody {
 
     /// Reads a short body that nobody wants to its end, so that its connection is kept.
     pub async fn skip(self) {
-        let mut body = Limited::new(self, UNWANTED_MAX);
+        let mut body = Limited::new(self, DISCARD_MAX);
         while let Some(Ok(_)) = body.frame().await {}
     }
 
@@ -71,10 +71,10 @@ impl ResponseBody {
         incoming: Incoming,
         idle_ms: u64,
         deadline: Option<Instant>,
-        watch: Box<dyn Watch>,
+        observer: Box<dyn BodyObserver>,
     ) -> ResponseBody {
         if incoming.is_end_stream() {
-            watch.ended(0, true);
+            observer.on_end(0, true);
             return ResponseBody::Fixed(None);
         }
         ResponseBody::Upstream(Box::new(UpstreamBody {
@@ -84,7 +84,7 @@ impl ResponseBody {
             deadline,
             timer: None,
             last_ms: clock::now_ms(),
-            watch: Some(watch),
+            observer: Some(observer),
         }))
     }
 }
@@ -113,16 +113,16 @@ impl UpstreamBody {
                 Poll::Ready(None)
             }
             Poll::Pending => {
-                if self.is_late(cx) {
+                if self.is_timed_out(cx) {
                     self.end(false);
-                    return Poll::Ready(Some(Err(BodyError::Late)));
+                    return Poll::Ready(Some(Err(BodyError::TimedOut)));
                 }
                 Poll::Pending
             }
         }
     }
 
-    fn is_late(&mut self, cx: &mut Context<'_>) -> bool {
+    fn is_timed_out(&mut self, cx: &mut Context<'_>) -> bool {
         loop {
             let idle = (self.idle_ms > 0).then(|| clock::instant_of(self.last_ms.saturating_add(self.idle_ms)));
             let Some(end) = [idle, self.deadline].into_iter().flatten().min() else { return false };
@@ -140,8 +140,8 @@ impl UpstreamBody {
     }
 
     fn end(&mut self, complete: bool) {
-        if let Some(watch) = self.watch.take() {
-            watch.ended(self.bytes, complete);
+        if let Some(observer) = self.observer.take() {
+            observer.on_end(self.bytes, complete);
         }
     }
 }
@@ -169,7 +169,7 @@ impl Body for ResponseBody {
         match self {
             ResponseBody::Fixed(text) => text.is_none(),
             ResponseBody::Upstream(body) => body.incoming.is_end_stream(),
-            ResponseBody::ReadAhead(body) => body.is_over(),
+            ResponseBody::ReadAhead(body) => body.is_finished(),
         }
     }
 

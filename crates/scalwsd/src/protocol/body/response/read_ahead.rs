@@ -9,8 +9,8 @@ use hyper::body::{Body, Frame};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
-use super::{ResponseBody, Watch};
-use crate::protocol::body::budget::{self, Grant};
+use super::{BodyObserver, ResponseBody};
+use crate::protocol::body::budget::{self, Reservation};
 use crate::protocol::body::{BodyError, Polled};
 
 /// The most bytes of one answer that wait for the client.
@@ -21,48 +21,57 @@ const FRAMES_MAX: usize = 1024;
 /// The client's end of such an answer.
 pub struct ReadAhead {
     frames: mpsc::Receiver<Result<Frame<Bytes>, BodyError>>,
-    room: Room,
+    window: Window,
     reader: AbortHandle,
     length: Option<u64>,
     bytes: u64,
     complete: bool,
-    watch: Option<Box<dyn Watch>>,
-    _grant: Option<Grant>,
+    observer: Option<Box<dyn BodyObserver>>,
+    _reservation: Option<Reservation>,
 }
 
 /// Bytes that may yet be read ahead.
 #[derive(Clone)]
-struct Room {
+struct Window {
     left: Arc<Semaphore>,
     size: u32,
 }
 
-impl Room {
+impl Window {
     /// A frame that is larger than all of it passes alone.
-    fn taken_by(&self, frame: &Frame<Bytes>) -> u32 {
+    fn cost(&self, frame: &Frame<Bytes>) -> u32 {
         u32::try_from(frame.data_ref().map_or(0, Bytes::len)).unwrap_or(u32::MAX).min(self.size)
     }
 }
 
 impl ResponseBody {
     /// Reads up to a MiB ahead, if the budget has it. `watch` learns what the client took.
-    pub fn read_ahead(self, watch: Box<dyn Watch>) -> ResponseBody {
+    pub fn read_ahead(self, observer: Box<dyn BodyObserver>) -> ResponseBody {
         let (length, complete) = (self.size_hint().exact(), self.is_end_stream());
         let wanted = length.and_then(|length| u32::try_from(length).ok()).unwrap_or(AHEAD_MAX).min(AHEAD_MAX);
-        let grant = budget::ANSWERS.grant(wanted as usize);
-        let size = if grant.is_some() { wanted } else { 1 };
-        let room = Room { left: Arc::new(Semaphore::new(size as usize)), size };
+        let reservation = budget::RESPONSES.reserve(wanted as usize);
+        let size = if reservation.is_some() { wanted } else { 1 };
+        let window = Window { left: Arc::new(Semaphore::new(size as usize)), size };
         let (sender, frames) = mpsc::channel(FRAMES_MAX);
-        let reader = tokio::spawn(read(self, room.clone(), sender)).abort_handle();
-        let ahead = ReadAhead { frames, room, reader, length, bytes: 0, complete, watch: Some(watch), _grant: grant };
+        let reader = tokio::spawn(read(self, window.clone(), sender)).abort_handle();
+        let ahead = ReadAhead {
+            frames,
+            window,
+            reader,
+            length,
+            bytes: 0,
+            complete,
+            observer: Some(observer),
+            _reservation: reservation,
+        };
         ResponseBody::ReadAhead(Box::new(ahead))
     }
 }
 
-async fn read(mut body: ResponseBody, room: Room, frames: mpsc::Sender<Result<Frame<Bytes>, BodyError>>) {
+async fn read(mut body: ResponseBody, window: Window, frames: mpsc::Sender<Result<Frame<Bytes>, BodyError>>) {
     while let Some(frame) = body.frame().await {
         let failed = frame.is_err();
-        if let Ok(taken) = room.left.acquire_many(frame.as_ref().map_or(0, |frame| room.taken_by(frame))).await {
+        if let Ok(taken) = window.left.acquire_many(frame.as_ref().map_or(0, |frame| window.cost(frame))).await {
             taken.forget();
         }
         if frames.send(frame).await.is_err() || failed {
@@ -75,7 +84,7 @@ impl ReadAhead {
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Polled {
         let frame = ready!(self.frames.poll_recv(cx)).transpose()?;
         if let Some(frame) = &frame {
-            self.room.left.add_permits(self.room.taken_by(frame) as usize);
+            self.window.left.add_permits(self.window.cost(frame) as usize);
         }
         match frame.as_ref().and_then(Frame::data_ref) {
             Some(data) => self.bytes += data.len() as u64,
@@ -84,7 +93,7 @@ impl ReadAhead {
         Poll::Ready(frame.map(Ok))
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_finished(&self) -> bool {
         self.complete
     }
 
@@ -97,8 +106,8 @@ impl ReadAhead {
 impl Drop for ReadAhead {
     fn drop(&mut self) {
         self.reader.abort();
-        if let Some(watch) = self.watch.take() {
-            watch.ended(self.bytes, self.complete || self.left() == Some(0));
+        if let Some(observer) = self.observer.take() {
+            observer.on_end(self.bytes, self.complete || self.left() == Some(0));
         }
     }
 }
