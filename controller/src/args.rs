@@ -1,4 +1,4 @@
-//! The command line of `scalws-controller`.
+//! Defines the command line of `scalws-controller`.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use crate::source::api_server::{ApiServer, Named};
 use crate::source::cluster::ClusterArgs;
 use crate::telemetry::timeline::export::TraceArgs;
 
-/// The central controller: reads manifests, works out what every proxy must do, and pushes what changed.
+/// Watches Kubernetes objects, translates them to proxy configuration and pushes the changes to agents.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "scalws-controller", version, after_help = EXAMPLES)]
 pub struct Args {
@@ -21,26 +21,26 @@ pub struct Args {
     /// or standard input closes.
     #[arg(long)]
     pub supervised: bool,
-    /// Where objects come from.
+    /// The source of objects.
     #[arg(long, value_enum, default_value_t = SourceKind::Directory)]
     pub source: SourceKind,
-    /// The folder of manifests. Not with --source cluster.
+    /// The manifest directory, for --source directory.
     #[arg(long, value_name = "DIR", required_unless_present = "source", required_if_eq("source", "directory"))]
     pub manifests: Option<PathBuf>,
-    /// The state directory: epoch and readable statuses; never a key.
+    /// The directory for persistent state. It never contains keys.
     #[arg(long, value_name = "DIR")]
     pub state: PathBuf,
-    /// The unix socket of the local API.
+    /// The Unix socket of the admin API.
     #[arg(long, value_name = "PATH")]
     pub socket: PathBuf,
-    /// Serve /healthz, /readyz and /metrics on this address too, for probes and Prometheus. Nobody is asked who they are.
+    /// Also serve /healthz, /readyz and /metrics on this address. This endpoint is unauthenticated.
     #[arg(long, value_name = "IP:PORT")]
     pub metrics_listen: Option<SocketAddr>,
-    /// Serve the status API on this address too. Nobody is asked who they are: on loopback it is for whoever may forward a port to the
-    /// pod, as scalwsctl does; on any other address everybody who reaches it can read the names and findings of all objects.
+    /// Also serve the status API on this address. This endpoint is unauthenticated and exposes the names and findings
+    /// of all objects. Use a loopback address to limit it to port forwarding, which scalwsctl uses.
     #[arg(long, value_name = "IP:PORT")]
     pub status_listen: Option<SocketAddr>,
-    /// Serve a read-only web page of the status at --status-listen.
+    /// Serve a read-only status page at --status-listen.
     #[arg(long, requires = "status_listen")]
     pub status_page: bool,
     /// The port that proxies serve HTTP on.
@@ -49,32 +49,32 @@ pub struct Args {
     /// The port that proxies serve HTTPS on.
     #[arg(long, value_name = "PORT", default_value_t = 443, value_parser = clap::value_parser!(u16).range(1..))]
     pub https: u16,
-    /// Let endpoints on loopback addresses have traffic.
+    /// Allow backend endpoints on loopback addresses.
     #[arg(long)]
     pub allow_loopback_endpoints: bool,
-    /// In the default fleet, let other namespaces add paths to a host. A ProxyFleet says so in spec.ingress.tenancy.
+    /// In the default fleet, let other namespaces add paths to a host. For a ProxyFleet, use spec.ingress.tenancy.
     #[arg(long)]
     pub cross_namespace_paths: bool,
-    /// An agent that the default fleet has to have, so that it is missed even if it never comes; may be given several times. For agents
-    /// that are no pods.
+    /// Report this agent of the default fleet as absent until it connects; repeatable. For agents that do not run in
+    /// pods.
     #[arg(long, value_name = "NAME")]
     pub expect_agent: Vec<String>,
-    /// An empty folder is meant, even while proxies serve something.
+    /// Apply an empty source instead of pausing updates.
     #[arg(long)]
     pub allow_empty: bool,
-    /// How log lines are written to standard error.
+    /// The format of the log on standard error.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log: LogFormat,
-    /// The API server: of the objects, and of the Lease.
+    /// The API server connection.
     #[command(flatten)]
     pub api_server: ApiServer,
-    /// What is read of the cluster.
+    /// The watch scope.
     #[command(flatten)]
     pub cluster: ClusterArgs,
-    /// How replicas share the work.
+    /// Agent authentication and leader election.
     #[command(flatten)]
     pub replica: ReplicaArgs,
-    /// Where traces go.
+    /// Trace export.
     #[command(flatten)]
     pub traces: TraceArgs,
 }
@@ -89,33 +89,31 @@ Examples:
     scalws-controller --source cluster --kubeconfig ~/.kube/config --ca-dir ./ca --listen 192.0.2.1 \\
       --lease-duration 6s --renew-deadline 4s --retry-period 1s --state ./state --socket ./controller.sock";
 
-/// How replicas share the work: who proves agents, where they listen, and which of them leads.
+/// The flags for agent authentication, listeners and leader election.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Agent authentication and leader election")]
 pub struct ReplicaArgs {
-    /// The folder with the authority that all replicas share: ca.crt and ca.key (`scalwsctl ca init DIR` makes one). Agents
-    /// enroll with join tokens that it signs (`scalwsctl join-token`).
+    /// The directory with ca.crt and ca.key, as created by `scalwsctl ca init`. All replicas need the same CA.
     #[arg(long, value_name = "DIR")]
     pub ca_dir: Option<PathBuf>,
-    /// The Secret with the authority, instead of a folder. It is made when it is not there, and the leader replaces the authority in
-    /// time, with both trusted meanwhile.
+    /// The Secret that stores the CA, instead of --ca-dir. It is created if missing, and the leader rotates the CA
+    /// before it expires.
     #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "ca_dir")]
     pub ca_secret: Option<Named>,
-    /// The ConfigMap in which the leader keeps the certificates of the authority (ca.crt) for agents to trust. It keeps
-    /// one of the same name in every other namespace with a ProxyFleet.
+    /// The ConfigMap in which the leader publishes the CA bundle (ca.crt) for agents. It is copied to every namespace
+    /// with a ProxyFleet.
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "ca_secret")]
     pub ca_configmap: Option<Named>,
-    /// How long an authority is valid that the controller makes.
+    /// The validity of a generated CA.
     #[arg(long, value_name = "TIME", default_value = "8760h", requires = "ca_secret", value_parser = lifetime)]
     pub ca_lifetime: Duration,
-    /// How long the certificate of an agent is valid. Agents renew it at half of that.
+    /// The validity of agent certificates. Agents renew after half of it.
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = lifetime)]
     pub certificate_lifetime: Duration,
-    /// How an agent proves who it is when it enrolls.
+    /// How agents authenticate when they enroll.
     #[arg(long, value_enum, default_value_t = AgentAuth::JoinToken)]
     pub agent_auth: AgentAuth,
-    /// The fleet that serves classes without parameters. It is there without a ProxyFleet too, with the ports of --http and
-    /// --https.
+    /// The fleet for classes without parameters. If it has no ProxyFleet, it uses --http and --https.
     #[arg(long, value_name = "NAMESPACE/NAME", default_value = "scalws/default")]
     pub fleet: Named,
     /// The address to listen on for agents.
@@ -124,32 +122,32 @@ pub struct ReplicaArgs {
     /// The port for enrollment.
     #[arg(long, value_name = "PORT", default_value_t = 9443)]
     pub enroll_port: u16,
-    /// The port for the push.
+    /// The port for push streams.
     #[arg(long, value_name = "PORT", default_value_t = 9444)]
     pub push_port: u16,
-    /// The address that agents know this replica by; followers send them to the leader's [default: --listen].
+    /// The address to which followers redirect agents while this replica is the leader [default: --listen].
     #[arg(long, value_name = "HOST")]
     pub advertise: Option<String>,
     /// Elect a leader through a Lease. With `false` this must be the only controller, and it keeps the epoch in --state.
     #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set, default_value_t = true)]
     pub leader_elect: bool,
-    /// The Lease of which the leader is the holder.
+    /// The Lease for leader election.
     #[arg(long, value_name = "NAMESPACE/NAME", default_value = "scalws/scalws-controller")]
     pub lease: Named,
-    /// How long the others wait for a leader that does not renew, in whole seconds. Agents notice a silent controller in the
-    /// same time.
+    /// How long other replicas wait for a leader that stops renewing, in whole seconds. Agents detect an unresponsive
+    /// controller in the same time.
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = parse_duration)]
     pub lease_duration: Duration,
-    /// How long a leader goes on without renewing.
+    /// How long the leader continues without a successful renewal.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     pub renew_deadline: Duration,
-    /// How often a leader renews.
+    /// The interval between Lease renewals.
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
     pub retry_period: Duration,
 }
 
 impl ReplicaArgs {
-    /// What the election needs to know of us.
+    /// Returns the election settings.
     pub fn election(&self, identity: String, address: String) -> election::Settings {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         election::Settings {
@@ -162,8 +160,7 @@ impl ReplicaArgs {
     }
 }
 
-/// How long a certificate is valid: an agent can enroll and renew within it, and its end is a date (RFC 5280 has none after the year
-/// 9999).
+/// Parses a validity that is long enough to enroll and renew, and ends before the year 9999 (RFC 5280).
 fn lifetime(text: &str) -> Result<Duration, String> {
     let range = Duration::from_secs(10)..=Duration::from_secs(876_000 * 3_600);
     let duration = parse_duration(text).map_err(|error| error.to_string())?;
@@ -171,7 +168,7 @@ fn lifetime(text: &str) -> Result<Duration, String> {
 }
 
 impl Args {
-    /// What translation is told that no object says.
+    /// Returns the translation settings.
     pub fn settings(&self) -> Settings {
         let mut settings = Settings::local(self.http, self.https);
         settings.allow_loopback_endpoints = self.allow_loopback_endpoints;
@@ -188,31 +185,31 @@ impl Args {
     }
 }
 
-/// How an agent proves who it is.
+/// A method of agent authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum AgentAuth {
-    /// A token that `scalwsctl join-token` made with the authority: it names the agent and its fleet.
+    /// A token from `scalwsctl join-token`, which names the agent and its fleet.
     JoinToken,
-    /// The token of the service account of its pod, for the audience scalws.io/agent. The API server says which pod it is, and a
-    /// ProxyFleet which fleet the pod's workload is.
+    /// The pod's ServiceAccount token for the audience scalws.io/agent. The pod must belong to the workload of a
+    /// ProxyFleet.
     PodToken,
 }
 
-/// Where objects come from.
+/// A source of objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum SourceKind {
-    /// A folder of manifests.
+    /// A directory of manifests.
     Directory,
     /// A Kubernetes API server.
     Cluster,
 }
 
-/// The form of log lines.
+/// A log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 

@@ -13,16 +13,15 @@ use crate::auth::metrics::Enrollments;
 use crate::auth::pod_authenticator::PodAuthenticator;
 use crate::ca::LastSync;
 
-/// How agents prove who they are.
 pub(super) enum Method {
     Join(JoinTokenAuthenticator),
     Pod(Box<PodAuthenticator>),
 }
 
-/// Asks for the proof, unless what we would sign may be worth nothing to the other replicas.
+/// Rejects all enrollments while the CA may be stale, because other replicas might not accept the certificates.
 pub(super) struct Authenticator {
     pub(super) method: Method,
-    /// Of an authority in a Secret.
+    /// Set if the CA is stored in a Secret.
     pub(super) last_sync: Option<Arc<LastSync>>,
     pub(super) enrollments: Enrollments,
 }
@@ -30,7 +29,7 @@ pub(super) struct Authenticator {
 impl enroll::Authenticator for Authenticator {
     async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         if self.last_sync.as_ref().is_some_and(|last_sync| !last_sync.may_sign()) {
-            // What is wrong with the Secret is said by who looks at it.
+            // `CaSync` logs the cause.
             tracing::debug!("rejected an enrollment because the cached CA may be stale");
             self.enrollments.count("ca_stale");
             return None;
@@ -42,7 +41,6 @@ impl enroll::Authenticator for Authenticator {
     }
 }
 
-/// Checks join tokens.
 pub(super) struct JoinTokenAuthenticator {
     pub(super) ca: Arc<ArcSwap<Ca>>,
     pub(super) enrollments: Enrollments,

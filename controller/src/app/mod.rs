@@ -1,4 +1,4 @@
-//! Starts the process: its log, then the way it was told to run.
+//! Sets up the process and connects the controller's components.
 
 mod authenticator;
 pub(crate) mod metrics;
@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 
 use crate::args::{Args, LogFormat, SourceKind};
 
-/// Runs the controller until a signal, the end of its supervisor, or a fault.
+/// Runs the controller until it receives a signal, its supervisor exits or a task fails.
 pub fn run(args: &Args) -> ExitCode {
     let format = match args.log {
         LogFormat::Text => process::logging::Format::Text,
@@ -27,8 +27,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// What is logged when nobody asks for something else. The client of the API server would call each request without an answer an
-/// error, several a second while there is no API server; whoever sends a request says it once.
+/// kube would log every failed request during an outage. Its callers log each failure once instead.
 const DEFAULT_LOG_FILTER: &str = "info,kube_client::client::builder=off";
 
 fn start(args: &Args) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! The parts that every controller has, put together and run until one of them ends.
+//! Runs the pipeline and the servers until one of them exits.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -27,12 +27,11 @@ use crate::source::cluster::{Cluster, WatchStates};
 use crate::telemetry::metrics::Registry;
 use crate::{admin, status_writer};
 
-/// The parts, with the pipeline running already.
+/// A controller whose pipeline is running but whose servers have not started.
 pub(crate) struct Service {
     pub(crate) publisher: Publisher,
     pub(crate) metrics: TaskMetrics,
     registry: Registry,
-    /// The pipeline.
     pub(crate) worker: WorkerHandle,
     worker_end: oneshot::Receiver<std::io::Result<()>>,
     saved_counts: SavedCounts,
@@ -43,10 +42,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Opens the source and begins to read it, into fleets of this epoch.
-    ///
-    /// # Errors
-    /// When there is no source, or no socket.
+    /// Starts the pipeline in `epoch` and binds the admin listeners.
     pub(crate) async fn start(args: &Args, epoch: u64) -> anyhow::Result<Service> {
         let settings = args.settings();
         let mut registry = Registry::default();
@@ -66,7 +62,7 @@ impl Service {
             .context("failed to start the pipeline")?;
         let (worker_ended, worker_end) = oneshot::channel();
         std::thread::Builder::new().name("pipeline".to_owned()).spawn(move || {
-            // Nobody listens when the process is ending already.
+            // The receiver is gone during shutdown.
             let _ = worker_ended.send(worker.run());
         })?;
         let socket =
@@ -93,10 +89,7 @@ impl Service {
         })
     }
 
-    /// Serves on these listeners (enrollment, push) until `ended` gives the reason to stop, or a part ends, which is a fault.
-    ///
-    /// # Errors
-    /// Why it could not go on.
+    /// Serves until `shutdown` completes. Returns an error if a task exits first.
     pub(crate) async fn run<R: enroll::Authenticator>(
         self,
         ca: Arc<ArcSwap<Ca>>,
@@ -161,14 +154,13 @@ impl Service {
             error = server_certificate::renew(&ca, &enroll_tls, &push_tls, &metrics.server_expiry) => Err(error),
         };
         stop.cancel();
-        // A file that is left behind is replaced at the next start.
+        // A leftover socket is replaced at the next start.
         let _ = std::fs::remove_file(&args.socket);
         tracing::info!(reason = why?, "controller stopping");
         Ok(())
     }
 }
 
-/// Listens where a flag says, if it is given.
 async fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {
     let Some(address) = address else { return Ok(None) };
     TcpListener::bind(address).await.map(Some).with_context(|| format!("{flag} {address}: failed to listen"))

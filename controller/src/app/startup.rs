@@ -1,4 +1,4 @@
-//! The controller as one of several replicas: an authority that all of them hold, join tokens, and a Lease that one holds.
+//! Loads the CA, joins the leader election and starts the background tasks.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -29,12 +29,11 @@ use crate::pipeline::Publisher;
 use crate::report::SharedReport;
 use crate::status_writer::Writer;
 
-/// How long giving the Lease back may take when we are asked to stop.
+/// The time allowed for releasing the Lease at shutdown.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long agents may take to go elsewhere then.
+/// The time that agents then have to disconnect.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Runs until a signal or a fault.
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -46,7 +45,6 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     result
 }
 
-/// The address that agents reach us by.
 fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
     match &replica.advertise {
         Some(address) => Ok(address.clone()),
@@ -57,7 +55,7 @@ fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
     }
 }
 
-/// The authority, and who takes care of it when it is in a Secret.
+/// Returns the CA and, if it is stored in a Secret, the task that syncs it.
 async fn load_ca(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcSwap<Ca>>, Option<CaSync>)> {
     let ReplicaArgs { ca_secret, ca_dir: directory, ca_configmap, .. } = replica;
     let lifetimes = Lifetimes { ca: replica.ca_lifetime, certificate: replica.certificate_lifetime };
@@ -109,7 +107,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     let Publisher { fleets, report, .. } = &service.publisher;
     let enrollments = service.metrics.enrollments.clone();
     let (role, term, instance) = (lead.role.clone(), Arc::clone(&lead.term), identity.as_str().into());
-    // Connections of its own, and nothing waits for it.
+    // A separate connection pool keeps status writes from delaying other requests.
     let statuses = match args.source {
         SourceKind::Cluster => {
             let writer = Writer {
@@ -133,7 +131,7 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
         }
         AgentAuth::PodToken => {
             let (pod_index, declared) = (Arc::new(PodIndex::default()), fleets.declared());
-            // Connections of its own: of those that others left idle each may be dead.
+            // A separate pool, because the idle connections of other clients may be dead.
             let own = args.api_server.connections().await?;
             let pods = pod_watch::run(own, declared.clone(), Arc::clone(&pod_index));
             let authenticator = PodAuthenticator::new(
@@ -219,14 +217,14 @@ async fn bind(address: IpAddr, port: u16) -> anyhow::Result<TcpListener> {
     TcpListener::bind(address).await.with_context(|| format!("failed to listen on {address}"))
 }
 
-/// Stops to act, gives the Lease back, and sends agents to the others.
+/// Stops pushing, releases the Lease and redirects agents to other replicas.
 async fn hand_over(
     release: &CancellationToken,
     election: tokio::task::JoinHandle<()>,
     role: &watch::Sender<Role>,
     report: &SharedReport,
 ) {
-    // Nothing more is pushed from here on. Parked streams cost nothing until the Lease is free.
+    // Streams stay open but idle until the Lease is free.
     role.send_replace(Role::Standby);
     report.set_role(Role::Standby);
     release.cancel();
@@ -237,11 +235,11 @@ async fn hand_over(
     let mut changes = report.subscribe();
     let gone =
         async { while report.read(crate::report::Report::has_connected_agents) && changes.changed().await.is_ok() {} };
-    // Who does not go by itself loses its connection with this process.
+    // The remaining agents are disconnected when the process exits.
     let _ = tokio::time::timeout(DISCONNECT_TIMEOUT, gone).await;
 }
 
-/// Another one for each start, and readable in the Lease.
+/// Returns a `holderIdentity` that is unique to this process.
 fn identity() -> String {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     format!("{host}_{:016x}", rand::random::<u64>())

@@ -1,6 +1,6 @@
-//! Whom a bound ServiceAccount token proves: what the API server said of it, its pod and its owners in, a fleet or a refusal out.
+//! Maps a bound ServiceAccount token to a fleet, given its TokenReview, its pod and the pod's owners.
 //!
-//! The checks are those of the protocol, in its order, and each doubt is a refusal (KEP-1205, KEP-4193; TokenReview v1).
+//! The checks do no I/O and reject incomplete or ambiguous input (KEP-1205, KEP-4193; TokenReview v1).
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -12,15 +12,15 @@ use translate::FleetName;
 
 use crate::fleets::declared::{Declared, WorkloadKind};
 
-/// The audience that an agent's token must be for. A token for the API server, or for somebody else, proves nobody here.
+/// The audience that an agent's token must have.
 pub const AUDIENCE: &str = "scalws.io/agent";
 
-/// What the API server puts into the extra values of a token's user.
+/// Keys in `status.user.extra` of a TokenReview.
 const POD_NAME: &str = "authentication.kubernetes.io/pod-name";
 const POD_UID: &str = "authentication.kubernetes.io/pod-uid";
 const NODE_NAME: &str = "authentication.kubernetes.io/node-name";
 
-/// Why a token proves nobody. The words are fixed, and the caller hears none of them.
+/// The reason for rejecting a token. It is logged but never sent to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the error messages document the variants")]
 pub enum Rejection {
@@ -55,7 +55,7 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    /// The value of the label `result` in the metrics.
+    /// Returns the value of the `result` metric label.
     pub fn label(self) -> &'static str {
         match self {
             Rejection::NotAuthenticated => "not_authenticated",
@@ -75,29 +75,29 @@ impl Rejection {
         }
     }
 
-    /// Whether the same token will be refused again, whatever happens in the cluster.
+    /// Returns whether the rejection depends only on the token, not on the cluster state.
     pub fn is_permanent(self) -> bool {
         use Rejection::{Audience, NotAuthenticated, NotPodBound, NotServiceAccount};
         matches!(self, NotAuthenticated | Audience | NotServiceAccount | NotPodBound)
     }
 }
 
-/// What a token says that the API server vouches for.
+/// The claims of a token that the API server has verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundToken {
-    /// The namespace of the service account, and so of the pod.
+    /// The namespace of the ServiceAccount and the pod.
     pub namespace: String,
-    /// The service account.
+    /// The ServiceAccount name.
     pub service_account: String,
-    /// The pod.
+    /// The pod name.
     pub pod: String,
-    /// Its UID.
+    /// The pod UID.
     pub uid: String,
-    /// Its node; API servers before 1.30 do not say it.
+    /// The node name, reported since Kubernetes 1.30.
     pub node: Option<String>,
 }
 
-/// Of which pod a token says that it is: namespace and UID. Nobody has vouched for that.
+/// Returns the namespace and pod UID that a token claims, without verifying them.
 pub fn claimed(token: &str) -> Option<(String, String)> {
     let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     let claims: Value = serde_json::from_slice(&claims).ok()?;
@@ -105,15 +105,15 @@ pub fn claimed(token: &str) -> Option<(String, String)> {
     Some((of.get("namespace")?.as_str()?.to_owned(), of.get("pod")?.get("uid")?.as_str()?.to_owned()))
 }
 
-/// Reads the answer to a TokenReview with our audience.
+/// Extracts the verified claims from a TokenReview.
 ///
 /// # Errors
-/// When it does not vouch for a token of ours that is bound to a pod.
+/// Fails unless the token is authenticated, has [`AUDIENCE`] and is bound to a pod.
 pub fn bound(status: &TokenReviewStatus) -> Result<BoundToken, Rejection> {
     if status.authenticated != Some(true) || status.error.as_ref().is_some_and(|error| !error.is_empty()) {
         return Err(Rejection::NotAuthenticated);
     }
-    // An authenticator that knows nothing of audiences leaves this empty: the token is then for the API server.
+    // An authenticator without audience support leaves this empty. Such a token is meant for the API server.
     if !status.audiences.iter().flatten().any(|audience| audience == AUDIENCE) {
         return Err(Rejection::Audience);
     }
@@ -133,10 +133,10 @@ pub fn bound(status: &TokenReviewStatus) -> Result<BoundToken, Rejection> {
     Ok(BoundToken { namespace, service_account, pod, uid, node: extra(NODE_NAME) })
 }
 
-/// Whether the pod, as the API server has it now, is the one that the token is bound to, and alive. Gives its controller.
+/// Checks the pod against the token and returns its controlling owner.
 ///
 /// # Errors
-/// When it is another one, none, or on its way out.
+/// Fails if the pod is missing, terminating, unowned or does not match the token.
 pub fn controller_of(bound: &BoundToken, pod: Option<&Pod>) -> Result<OwnerReference, Rejection> {
     let pod = pod.filter(|pod| pod.metadata.uid.as_deref() == Some(&*bound.uid)).ok_or(Rejection::NoPod)?;
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
@@ -155,21 +155,21 @@ pub fn controller_of(bound: &BoundToken, pod: Option<&Pod>) -> Result<OwnerRefer
     controller(&pod.metadata)
 }
 
-/// The owner that controls an object, if it is one of apps/v1.
+/// Returns the controlling owner of an object.
 ///
 /// # Errors
-/// When nobody controls it, or somebody else.
+/// Fails unless there is exactly one and it is in `apps/v1`.
 pub fn controller(metadata: &ObjectMeta) -> Result<OwnerReference, Rejection> {
     let mut owners = metadata.owner_references.iter().flatten().filter(|owner| owner.controller == Some(true));
     let owner = owners.next().filter(|owner| owner.api_version == "apps/v1").ok_or(Rejection::NoWorkload)?;
-    // The API server lets no object have two.
+    // The API server allows only one controller.
     if owners.next().is_some() || !is_name(&owner.name) {
         return Err(Rejection::NoWorkload);
     }
     Ok(owner.clone())
 }
 
-/// The kind of a workload that a fleet may declare.
+/// Returns the owner's kind if a fleet can declare it as its workload.
 pub fn workload_kind(owner: &OwnerReference) -> Option<WorkloadKind> {
     match owner.kind.as_str() {
         "Deployment" => Some(WorkloadKind::Deployment),
@@ -179,10 +179,10 @@ pub fn workload_kind(owner: &OwnerReference) -> Option<WorkloadKind> {
     }
 }
 
-/// The fleet whose workload this is.
+/// Returns the fleet that declares a workload.
 ///
 /// # Errors
-/// When it is none's, several fleets', or one that no class names.
+/// Fails unless exactly one fleet declares it and a class references that fleet.
 pub fn fleet(declared: &Declared, namespace: &str, kind: WorkloadKind, name: &str) -> Result<FleetName, Rejection> {
     let mut fleets = declared.fleets.iter().filter(|(fleet, declaration)| {
         let workload = declaration.workload.as_ref();
@@ -199,7 +199,7 @@ pub fn fleet(declared: &Declared, namespace: &str, kind: WorkloadKind, name: &st
     Ok(fleet.clone())
 }
 
-/// What may stand in a path of a request: the characters that names of Kubernetes objects and UIDs have.
+/// Returns whether a name or UID is safe to use in a request path.
 fn is_name(text: &str) -> bool {
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || matches!(b, b'-' | b'.');
     (1..=253).contains(&text.len()) && text.bytes().all(inner) && !text.starts_with('.')

@@ -1,4 +1,4 @@
-//! What is read of a pod beyond that it is there, and the rosters that follow: for people, never for a decision on identity.
+//! Derives the pods that each fleet should have, for status and alerts but never for authorization.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::fleets::Fleets;
 use crate::fleets::declared::{Workload, WorkloadKind};
 use crate::report::{ProxyPod, SharedReport};
 
-/// The shortest time between two rosters: while a thousand pods roll, each of them changes several times.
+/// Batches updates, because every pod changes several times during a rollout.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A pod of a workload that runs and is not ending.
+/// A running pod that belongs to a workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunningPod {
     pub(super) name: String,
@@ -24,7 +24,7 @@ pub struct RunningPod {
 }
 
 impl RunningPod {
-    /// None for a pod that has not begun, is ending, or is of no workload.
+    /// Returns `None` if the pod is not running, is terminating or has no workload.
     pub(super) fn of(pod: &Pod) -> Option<RunningPod> {
         let status = pod.status.as_ref()?;
         if status.phase.as_deref() != Some("Running") || pod.metadata.deletion_timestamp.is_some() {
@@ -33,7 +33,7 @@ impl RunningPod {
         let owner = bound_token::controller(&pod.metadata).ok()?;
         let workload = match bound_token::workload_kind(&owner) {
             Some(kind) => Workload { kind, name: owner.name },
-            // A Deployment names its ReplicaSets by itself and a hash (Kubernetes concepts, "Deployments").
+            // A Deployment's ReplicaSets are named `<deployment>-<hash>`.
             None => Workload { kind: WorkloadKind::Deployment, name: owner.name.rsplit_once('-')?.0.to_owned() },
         };
         let ready = status
@@ -46,13 +46,13 @@ impl RunningPod {
     }
 }
 
-/// Tells the hub which pods each fleet has, for ever.
+/// Keeps each fleet's expected pods in the report up to date. Never returns.
 pub(crate) async fn publish(pod_index: Arc<PodIndex>, fleets: Arc<Fleets>, report: Arc<SharedReport>) {
     let (mut declared, mut published) = (fleets.declared(), BTreeMap::new());
     loop {
         let now = Arc::clone(&declared.borrow());
         for (fleet, declaration) in &now.fleets {
-            // Whoever may make a ProxyFleet must not be able to raise an alert by naming some workload in it.
+            // Creating a ProxyFleet for an arbitrary workload must not be enough to raise an alert.
             let workload = declaration.workload.as_ref().filter(|_| declaration.consented);
             let expected_pods =
                 workload.map(|workload| pod_index.expected_pods(&fleet.namespace, workload)).unwrap_or_default();
@@ -64,7 +64,7 @@ pub(crate) async fn publish(pod_index: Arc<PodIndex>, fleets: Arc<Fleets>, repor
         tokio::time::sleep(MIN_INTERVAL).await;
         tokio::select! {
             () = pod_index.changed() => {}
-            // A fleet may have ended and begun again.
+            // A fleet may have been deleted and recreated.
             _ = declared.changed() => published.clear(),
         }
     }

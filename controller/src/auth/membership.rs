@@ -1,4 +1,4 @@
-//! Whether an agent that proved who it is is still a proxy of its fleet.
+//! Checks that an authenticated agent still belongs to its fleet.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use super::pod_index::PodIndex;
 use crate::fleets::convert;
 use crate::fleets::declared::{Declared, Workload};
 
-/// A certificate says what was true when it was signed. This says what is true now.
+/// Authorizes agents against the current cluster state, which may have changed since their certificates were issued.
 #[derive(Clone, Debug)]
 pub struct Membership {
     declared: watch::Receiver<Arc<Declared>>,
@@ -18,12 +18,13 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// As these have it.
+    /// Creates a check over the declared fleets and their pods.
     pub fn new(declared: watch::Receiver<Arc<Declared>>, pod_index: Arc<PodIndex>) -> Membership {
         Membership { declared, pod_index }
     }
 
-    /// Whether its fleet is declared with the workload that it was proven to be of, a class names the fleet, and its pod is there.
+    /// Returns whether the agent's pod exists, its fleet still declares its workload, and a class references that
+    /// fleet.
     pub fn is_member(&self, agent: &AgentIdentity, now: Instant) -> bool {
         let declared = self.declared.borrow();
         let declaration = declared.get(&convert::fleet_name(&agent.fleet));

@@ -1,5 +1,4 @@
-//! Who the controller is, which fleets are declared, and how it learns who an agent is: from the supervisor, over pipes, or by the
-//! token of its pod, from the API server.
+//! Authenticates agents by their pods' ServiceAccount tokens and revokes access when a pod or fleet is deleted.
 
 pub mod bound_token;
 pub mod expected_pods;

@@ -21,19 +21,17 @@ use super::metrics::Enrollments;
 use super::pod_index::PodIndex;
 use crate::fleets::declared::{Declared, Workload, WorkloadKind};
 
-/// How long the API server may take for all that one token needs.
+/// The timeout for all API requests of one enrollment.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// How many tokens are reviewed of the pods of one namespace, of all sources together: the API server is not ours alone, and who may read the
-/// pods of one can say that it is each of them.
+/// The TokenReview rate limit per namespace. Anyone who can read a namespace's pods can claim to be any of them.
 const REVIEWS: Rate = Rate { burst: 200, per_second: 100 };
-/// How many are reviewed of all that do not even say that they are of a pod that is there.
+/// The shared rate limit for tokens that do not claim an existing pod.
 const UNKNOWN_POD_REVIEWS: Rate = Rate { burst: 40, per_second: 20 };
-/// A token that was refused for what it is is not reviewed again for so long.
+/// How long a permanent rejection is cached.
 const REJECTION_TTL: Duration = Duration::from_secs(60);
-/// The most refused tokens that are remembered.
 const MAX_CACHED_REJECTIONS: usize = 4_096;
 
-/// Turns bound tokens into identities.
+/// Resolves bound tokens to agent identities.
 pub(crate) struct PodAuthenticator {
     client: Client,
     declared: watch::Receiver<Arc<Declared>>,
@@ -43,7 +41,7 @@ pub(crate) struct PodAuthenticator {
 }
 
 impl PodAuthenticator {
-    /// With a client whose service account may create TokenReviews, and get pods and the workloads of apps/v1.
+    /// `client` needs permission to create TokenReviews and to get pods and `apps/v1` workloads.
     pub(crate) fn new(
         client: Client,
         pod_index: Arc<PodIndex>,
@@ -96,7 +94,7 @@ impl PodAuthenticator {
             owner = bound_token::controller(&replica_set)?;
         }
         let kind = bound_token::workload_kind(&owner).ok_or(Rejection::NoWorkload)?;
-        // Before the last request: most strangers end here.
+        // Checked first, to save a request for unrelated pods.
         let fleet = bound_token::fleet(&self.declared.borrow(), namespace, kind, &owner.name)?;
         match kind {
             WorkloadKind::Deployment => self.owner::<Deployment>(namespace, &owner).await?,
@@ -108,7 +106,7 @@ impl PodAuthenticator {
         Ok(agent.of_workload(Workload { kind, name: owner.name }))
     }
 
-    /// The metadata of an owner, which has to be the very object that the reference means.
+    /// Returns the metadata of an owner, which must have the referenced UID and not be terminating.
     async fn owner<K>(&self, namespace: &str, owner: &OwnerReference) -> Result<ObjectMeta, Rejection>
     where
         K: kube::Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>,
@@ -124,7 +122,7 @@ impl PodAuthenticator {
 }
 
 fn unavailable(error: kube::Error) -> Rejection {
-    // It names requests and statuses; tokens are only in bodies of requests.
+    // Safe to log: the token is only in the request body.
     tracing::warn!(%error, repeats = true, "failed to verify a token");
     Rejection::Unavailable
 }
@@ -147,9 +145,9 @@ impl enroll::Authenticator for PodAuthenticator {
     }
 }
 
-/// What comes before any TokenReview.
+/// Protects the API server with rate limits and a cache of rejections.
 struct ReviewLimiter {
-    /// Of each namespace that has had a fleet's pods.
+    /// Keyed by fleet namespace.
     reviews: HashMap<String, Bucket>,
     unknown_pods: Bucket,
     rejected: HashMap<blake3::Hash, (Rejection, Instant)>,
@@ -164,7 +162,7 @@ impl ReviewLimiter {
         }
     }
 
-    /// Whether this token is reviewed now. `known` is the namespace of the pod that it says it is of, if there is such a pod.
+    /// Decides whether to review a token. `known` is the namespace of the claimed pod, if that pod exists.
     fn admit(&mut self, token: &blake3::Hash, known: Option<String>, now: Instant) -> Result<(), Rejection> {
         if let Some((rejection, until)) = self.rejected.get(token)
             && now < *until

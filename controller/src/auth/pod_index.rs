@@ -1,4 +1,4 @@
-//! Which pods there are in the namespaces of the fleets: who is gone loses its stream, and gets none.
+//! Tracks which pods exist in the namespaces of fleets.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -10,11 +10,11 @@ use super::expected_pods::RunningPod;
 use crate::fleets::declared::Workload;
 use crate::report::ExpectedPods;
 
-/// A pod that the API server showed us at enrollment counts as there for so long, even if the watch has not shown it yet: longer than a
-/// watch on a dead connection is waited for, and with the time between two questions who may stay less than 10 s.
+/// How long a pod verified at enrollment counts as existing before the watch reports it. This exceeds the watch timeout
+/// and, with the authorization interval, stays below the 10 s revocation bound (decision 0043).
 const VERIFIED_TTL: Duration = Duration::from_secs(7);
 
-/// The pods that have not ended, by namespace and UID.
+/// The pods that have not terminated, by namespace and UID.
 #[derive(Debug, Default)]
 pub struct PodIndex {
     known: Mutex<Known>,
@@ -24,12 +24,12 @@ pub struct PodIndex {
 #[derive(Debug, Default)]
 struct Known {
     pods: BTreeMap<String, HashMap<String, Option<RunningPod>>>,
-    /// By UID: the namespace, and when.
+    /// The namespace and enrollment time, by pod UID.
     verified: HashMap<String, (String, Instant)>,
 }
 
 impl PodIndex {
-    /// These are the pods of a namespace, and no others, by a list that was asked for at this time: it overrules who vouched before.
+    /// Replaces the pods of a namespace with a list, which overrides enrollments made before `requested`.
     pub fn listed(
         &self,
         namespace: &str,
@@ -42,13 +42,13 @@ impl PodIndex {
         self.changed.notify_one();
     }
 
-    /// A pod came, or goes on.
+    /// Adds or updates a pod.
     pub fn insert(&self, namespace: &str, uid: String, running: Option<RunningPod>) {
         self.known.lock().pods.entry(namespace.to_owned()).or_default().insert(uid, running);
         self.changed.notify_one();
     }
 
-    /// A pod is gone, or has ended.
+    /// Removes a deleted or terminated pod.
     pub fn remove(&self, namespace: &str, uid: &str) {
         let mut known = self.known.lock();
         if let Some(pods) = known.pods.get_mut(namespace) {
@@ -58,26 +58,26 @@ impl PodIndex {
         self.changed.notify_one();
     }
 
-    /// A namespace is not followed any more.
+    /// Removes a namespace that is no longer watched.
     pub fn forget(&self, namespace: &str) {
         self.known.lock().pods.remove(namespace);
     }
 
-    /// The API server has just shown this pod alive.
+    /// Records that an enrollment has just verified this pod at the API server.
     pub fn mark_verified(&self, namespace: &str, uid: &str, now: Instant) {
         let mut known = self.known.lock();
         known.verified.retain(|_, (_, at)| now.saturating_duration_since(*at) < VERIFIED_TTL);
         known.verified.insert(uid.to_owned(), (namespace.to_owned(), now));
     }
 
-    /// Whether a pod is there. One of a namespace that was not listed yet is not, unless somebody has just vouched for it.
+    /// Returns whether the watch reports the pod or it was recently verified.
     pub fn contains(&self, namespace: &str, uid: &str, now: Instant) -> bool {
         let known = self.known.lock();
         known.pods.get(namespace).is_some_and(|pods| pods.contains_key(uid))
             || known.verified.get(uid).is_some_and(|(_, at)| now.saturating_duration_since(*at) < VERIFIED_TTL)
     }
 
-    /// The running pods of a workload.
+    /// Returns the running pods of a workload.
     pub(super) fn expected_pods(&self, namespace: &str, workload: &Workload) -> ExpectedPods {
         let known = self.known.lock();
         let running = known.pods.get(namespace).into_iter().flat_map(HashMap::values).flatten();
@@ -87,7 +87,7 @@ impl PodIndex {
             .collect()
     }
 
-    /// Returns when a pod has changed since it last did. For one caller.
+    /// Waits for a change since the last call. Supports only one waiter.
     pub(super) async fn changed(&self) {
         self.changed.notified().await;
     }

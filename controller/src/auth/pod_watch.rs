@@ -20,7 +20,7 @@ const MAX_BACKOFF_MS: u64 = 1_000;
 /// With this selector the API server reports a pod that terminates as deleted.
 const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
-/// Keeps presence right for every namespace with a fleet whose workload is declared, for ever.
+/// Keeps `pod_index` current for every namespace in which a fleet declares a workload.
 pub(crate) async fn run(
     connections: Connections,
     mut declared: watch::Receiver<Arc<Declared>>,
@@ -134,7 +134,7 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
-    /// An API server that says these things one after the other, each with its status; gives what it was asked.
+    /// Serves the scripted responses in order. The task returns the request targets.
     async fn server(script: Vec<(u16, String)>) -> (Connections, tokio::task::JoinHandle<Vec<String>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

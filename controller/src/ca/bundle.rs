@@ -1,5 +1,5 @@
-//! The certificates of the authority in ConfigMaps, for proxies to trust: the one of the flag, and one of its name in every other namespace
-//! with a ProxyFleet.
+//! Publishes the CA bundle to `--ca-configmap` and to a ConfigMap of the same name in every namespace with a
+//! ProxyFleet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,14 +16,13 @@ use crate::leader::election::Term;
 use crate::report::CaBundleStatus;
 use crate::source::api_server::Named;
 
-/// Whose the certificates in a ConfigMap are (server-side apply).
+/// The field manager for server-side apply.
 const MANAGER: &str = "scalws-controller";
-/// Says in a ConfigMap that it is ours.
+/// Marks the ConfigMaps that the controller owns.
 const LABEL: &str = "app.kubernetes.io/managed-by";
-/// In so many namespaces at a time: one in which writes hang holds up no other.
+/// Namespaces are written concurrently so that a slow one does not block the others.
 const CONCURRENCY: usize = 16;
 
-/// Who keeps them.
 pub(super) struct BundlePublisher {
     client: Client,
     named: Named,
@@ -35,7 +34,7 @@ impl BundlePublisher {
         BundlePublisher { client, named, published: CaBundleStatus::new() }
     }
 
-    /// Looks at each of them, and writes those that hold something else. What is wrong is said once.
+    /// Updates the outdated ConfigMaps and logs each new error once.
     pub(super) async fn publish(&mut self, declared: &Declared, certificates: &str, term: &Term) -> CaBundleStatus {
         let fleets = declared.fleets.iter().filter(|(_, declaration)| declaration.workload.is_some());
         let mut namespaces: BTreeSet<String> = fleets.map(|(name, _)| name.namespace.to_string()).collect();
@@ -64,7 +63,7 @@ impl BundlePublisher {
         let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
         if let Some(map) = with_timeout(api.get_opt(name)).await.map_err(with_hint)? {
             let is_ours = map.metadata.labels.is_some_and(|labels| labels.get(LABEL).is_some_and(|by| by == MANAGER));
-            // Whoever named the ConfigMap gave it to us. Elsewhere one of its name may be somebody's own.
+            // The flag grants ownership of one ConfigMap. In other namespaces, one with that name may be unrelated.
             if !is_ours && namespace != own {
                 return Err(format!(
                     "the ConfigMap has no label {LABEL}={MANAGER}; delete it so that the controller can recreate it"

@@ -1,7 +1,7 @@
-//! What the Secret with the authority holds, and what becomes of it.
+//! Reads, writes and rotates the contents of the CA Secret.
 //!
-//! `ca.crt` holds every certificate that is trusted, the one that signs first; `ca.key` its key; `next.key` the key of the last one while
-//! that is announced. Nothing of a key is ever in a message.
+//! `ca.crt` is the bundle with the signing CA first, and `ca.key` is that CA's key. While a new CA is announced, it is
+//! last in the bundle and `next.key` is its key. Errors never contain key material.
 
 use std::time::{Duration, SystemTime};
 
@@ -15,14 +15,12 @@ use zeroize::{Zeroize as _, Zeroizing};
 
 use super::rotation::{Lifetimes, RotationState, Step};
 
-/// The key of the announced authority.
 const NEXT_KEY: &str = "next.key";
-/// Since when the first certificate signs, RFC 3339.
+/// The annotation with the time of the last promotion (RFC 3339).
 const SIGNS_SINCE: &str = "scalws.io/signs-since";
-/// The name in the certificates.
+/// The common name of generated CAs.
 const NAME: &str = "ScalWS controller";
 
-/// Why a Secret holds no authority.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ContentsError {
     #[error("{0} is missing, empty or not UTF-8")]
@@ -31,7 +29,7 @@ pub(super) enum ContentsError {
     Unusable(&'static str, CaError),
 }
 
-/// An authority with all that is needed to replace it.
+/// A CA and its rotation state.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Contents {
     certificates: String,
@@ -47,7 +45,6 @@ impl std::fmt::Debug for Contents {
 }
 
 impl Contents {
-    /// A new authority, alone.
     pub(super) fn generate(now: SystemTime, lifetime: Duration) -> Result<Contents, CaError> {
         let generated = Ca::generate(NAME, now, lifetime)?;
         Ok(Contents {
@@ -58,7 +55,7 @@ impl Contents {
         })
     }
 
-    /// Reads a Secret, and wipes the keys out of it.
+    /// Parses a Secret and removes the private keys from it.
     pub(super) fn read(secret: &mut Secret) -> Result<Contents, ContentsError> {
         let mut data = secret.data.take().unwrap_or_default();
         let mut text = |name| {
@@ -74,7 +71,7 @@ impl Contents {
         let certificates = text(CERTIFICATE).ok_or(ContentsError::Missing(CERTIFICATE))?.to_string();
         let key = text(KEY).ok_or(ContentsError::Missing(KEY))?;
         let next_key = text(NEXT_KEY);
-        // What others put there stays when it is written again.
+        // Preserve unknown entries for the next write.
         secret.data = Some(data);
         let since = secret.metadata.annotations.as_ref().and_then(|all| all.get(SIGNS_SINCE));
         let signs_since = since.and_then(|text| text.parse::<Timestamp>().ok()).map(SystemTime::from);
@@ -87,7 +84,7 @@ impl Contents {
         Ok(contents)
     }
 
-    /// Writes into a Secret what it is to hold; all else in it stays.
+    /// Writes the CA into `secret`, preserving other entries.
     pub(super) fn write(&self, secret: &mut Secret) {
         let keep = |text: &str| ByteString(text.as_bytes().to_vec());
         let data = secret.data.get_or_insert_default();
@@ -103,7 +100,7 @@ impl Contents {
         }
     }
 
-    /// A Secret of this name that holds it.
+    /// Returns a new Secret with these contents.
     pub(super) fn secret(&self, namespace: &str, name: &str) -> Secret {
         let metadata =
             ObjectMeta { namespace: Some(namespace.to_owned()), name: Some(name.to_owned()), ..ObjectMeta::default() };
@@ -112,12 +109,10 @@ impl Contents {
         secret
     }
 
-    /// The authority that signs, with all that is trusted.
     pub(super) fn ca(&self) -> Result<Ca, ContentsError> {
         Ca::from_pem(&self.certificates, &self.key).map_err(|error| ContentsError::Unusable(KEY, error))
     }
 
-    /// All certificates that are trusted, PEM: public.
     pub(super) fn bundle_pem(&self) -> &str {
         &self.certificates
     }
@@ -126,7 +121,6 @@ impl Contents {
         bundle_from_pem(&self.certificates).map_err(|error| ContentsError::Unusable(CERTIFICATE, error))
     }
 
-    /// What [`super::rotation::plan`] judges.
     pub(super) fn rotation_state(&self) -> Result<RotationState, ContentsError> {
         let bundle = self.bundle()?;
         let validity = |at: usize| {
@@ -138,7 +132,7 @@ impl Contents {
         Ok(RotationState { signer: validity(0)?, next, has_old, signs_since: self.signs_since })
     }
 
-    /// What it holds after a step; none when nothing changes.
+    /// Returns the contents after `step`, or `None` if they are unchanged.
     pub(super) fn after(
         &self,
         step: Step,

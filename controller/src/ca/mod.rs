@@ -1,4 +1,4 @@
-//! The authority of the controllers in a Secret: made by whoever comes first, followed by all, replaced in time by the leader.
+//! Keeps the CA in a Secret that the first replica creates, all replicas poll and the leader rotates.
 
 mod bundle;
 mod contents;
@@ -28,31 +28,30 @@ use crate::source::api_server::Named;
 use bundle::BundlePublisher;
 use contents::Contents;
 
-/// How often the Secret is looked at: a new authority is announced for much longer before anything depends on it.
+/// Much shorter than a rotation step.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The least time between two looks.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
-/// How long one request may take.
+/// The timeout per request.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// How often making it is tried while another replica makes it too, or is to make it again.
+/// Attempts to read or create the Secret while racing with other replicas.
 const TRIES: usize = 5;
 
-/// Where the authority is, and how long things are valid.
+/// The location and lifetimes of the CA.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The Secret.
+    /// The CA Secret.
     pub secret: Named,
-    /// The ConfigMap that has its certificates for everybody to read, here and where other fleets are; none: nobody writes one.
+    /// The ConfigMap in which to publish the CA bundle, if any.
     pub config_map: Option<Named>,
-    /// How long things are valid.
+    /// The certificate lifetimes.
     pub lifetimes: Lifetimes,
 }
 
 impl Settings {
-    /// Whether the lifetimes fit together.
+    /// Validates the lifetimes.
     ///
     /// # Errors
-    /// When an authority would end before the next one signs everything.
+    /// Fails if a CA could expire before its rotation completes.
     pub fn check(&self) -> anyhow::Result<()> {
         let Lifetimes { ca, certificate } = self.lifetimes;
         if certificate * 8 > ca {
@@ -64,7 +63,7 @@ impl Settings {
     }
 }
 
-/// When we last saw what the Secret holds.
+/// The time at which the cached CA was last known to be current.
 #[derive(Debug)]
 pub(crate) struct LastSync {
     at: ArcSwap<SystemTime>,
@@ -76,7 +75,7 @@ impl LastSync {
         LastSync { at: ArcSwap::from_pointee(at), lifetimes }
     }
 
-    /// Whether that is not too long ago to sign with what we know.
+    /// Returns whether the cached CA is recent enough to sign with.
     pub(crate) fn may_sign(&self) -> bool {
         may_sign(SystemTime::now(), **self.at.load(), self.lifetimes)
     }
@@ -86,22 +85,19 @@ impl LastSync {
     }
 }
 
-/// The authority in the Secret.
+/// Syncs the active CA with its Secret.
 pub struct CaSync {
     client: Client,
     settings: Settings,
     contents: Contents,
     ca: Arc<ArcSwap<Ca>>,
     last_sync: Arc<LastSync>,
-    /// What is wrong, as it was said last.
+    /// The last error that was logged.
     reported: Option<String>,
 }
 
 impl CaSync {
-    /// Reads the authority, or makes it when there is no Secret.
-    ///
-    /// # Errors
-    /// When there is none that can be used, and none can be made.
+    /// Reads the CA from the Secret, which it creates if it is missing.
     pub(crate) async fn open(client: Client, settings: Settings) -> anyhow::Result<CaSync> {
         settings.check()?;
         let Named { namespace, name } = settings.secret.clone();
@@ -115,7 +111,7 @@ impl CaSync {
                         what()
                     )
                 })?,
-                // The Secret may have been deleted a moment ago: then the leader makes it again, with the authority that agents know.
+                // The Secret may just have been deleted. Give the leader time to restore the CA that agents trust.
                 None if tries_left > 0 && bundle_exists(&client, &settings).await => {
                     tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
@@ -126,7 +122,7 @@ impl CaSync {
                     let secret = contents.secret(&namespace, &name);
                     match with_timeout(api.create(&PostParams::default(), &secret)).await {
                         Ok(_) => tracing::info!(secret = %format_args!("{namespace}/{name}"), "created a new CA"),
-                        // Another replica was first: its authority counts.
+                        // Another replica created it first.
                         Err(error) if is_conflict(&error) => continue,
                         Err(error) => return Err(error).with_context(what),
                     }
@@ -141,17 +137,16 @@ impl CaSync {
         bail!("{}: the Secret is repeatedly created and deleted; find the client that deletes it", what())
     }
 
-    /// The authority, and every later one.
+    /// Returns a handle that always holds the active CA.
     pub(crate) fn ca(&self) -> Arc<ArcSwap<Ca>> {
         Arc::clone(&self.ca)
     }
 
-    /// Whether the authority is known well enough to sign with it.
     pub(crate) fn last_sync(&self) -> Arc<LastSync> {
         Arc::clone(&self.last_sync)
     }
 
-    /// Follows the Secret, and while we lead takes care of it and of who has to know. For ever.
+    /// Polls the Secret. As leader, also rotates the CA and publishes the bundle. Never returns.
     pub(crate) async fn run(
         mut self,
         mut role: watch::Receiver<Role>,
@@ -172,29 +167,28 @@ impl CaSync {
             if let Ok(rotation_state) = self.contents.rotation_state() {
                 expiry.set(rotation_state.signer.not_after);
             }
-            // What is not known to be in force is told nobody.
+            // Never publish a bundle that may be stale.
             if let Some(publisher) = publisher.as_mut().filter(|_| leads && self.reported.is_none()) {
                 let fleets = Arc::clone(&declared.borrow_and_update());
                 let status = publisher.publish(&fleets, self.contents.bundle_pem(), &term).await;
                 report.update(|report| report.set_ca_bundles(status));
             }
-            // Whoever may change a ProxyFleet may do so all the time.
+            // Bounds the request rate when ProxyFleets change constantly.
             tokio::time::sleep(MIN_INTERVAL).await;
             tokio::select! {
                 () = tokio::time::sleep(POLL_INTERVAL - MIN_INTERVAL) => {}
-                // A new leader looks at once, and pods of a new fleet wait for what they are to trust.
+                // A new leader syncs immediately, and the pods of a new fleet are waiting for the bundle.
                 changed = role.changed() => if changed.is_err() { std::future::pending().await },
                 Ok(()) = declared.changed() => {}
             }
         }
     }
 
-    /// One look, and the step that is due.
     async fn sync(&mut self, leads: bool) -> anyhow::Result<()> {
         let Named { namespace, name } = self.settings.secret.clone();
         let api: Api<Secret> = Api::namespaced(self.client.clone(), &namespace);
         let found = with_timeout(api.get_opt(&name)).await.context("get failed")?;
-        // What is gone or cannot be used is replaced by nobody: who knew the authority in force still does.
+        // A missing or invalid Secret cannot be rotated, so a current CA stays current.
         if self.last_sync.may_sign() {
             self.last_sync.touch();
         }
@@ -207,7 +201,7 @@ impl CaSync {
                     self.step(&api, secret).await?;
                 }
             }
-            // Whoever deleted it wants it gone, or made a mistake: with a new authority every agent would be a stranger.
+            // Restore the active CA. A new one would invalidate every agent certificate.
             None if leads => {
                 let made =
                     with_timeout(api.create(&PostParams::default(), &self.contents.secret(&namespace, &name))).await;
@@ -224,7 +218,7 @@ impl CaSync {
         let step = plan(now, &self.contents.rotation_state()?, lifetimes);
         let Some(after) = self.contents.after(step, now, lifetimes)? else { return Ok(()) };
         after.write(&mut secret);
-        // The resourceVersion is still the one that was read: somebody else's write in between makes it a conflict.
+        // The resourceVersion from the read turns a concurrent write into a conflict.
         with_timeout(api.replace(&self.settings.secret.name, &PostParams::default(), &secret))
             .await
             .context("update failed")?;
@@ -242,7 +236,6 @@ impl CaSync {
     }
 }
 
-/// Whether agents were told to trust an authority already.
 async fn bundle_exists(client: &Client, settings: &Settings) -> bool {
     let Some(Named { namespace, name }) = &settings.config_map else { return false };
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
@@ -250,7 +243,6 @@ async fn bundle_exists(client: &Client, settings: &Settings) -> bool {
     map.and_then(|map| map.data).is_some_and(|data| data.contains_key(CERTIFICATE))
 }
 
-/// Why a request had no usable answer.
 #[derive(Debug, thiserror::Error)]
 enum RequestFailed {
     #[error("the API server did not respond within {TIMEOUT:?}")]

@@ -1,77 +1,78 @@
-//! When one authority follows another, without a moment at which either end distrusts a certificate in use.
+//! Schedules CA rotation so that every certificate in use stays trusted.
 //!
-//! A new authority is *announced* first: it is in the bundle, and signs nothing. When every agent has renewed its certificate since, and
-//! got the new bundle with it, it is *promoted*: it signs. When every certificate of the old one has ended, that one is *dropped*.
-//! Each step follows from what the Secret holds and from the time of day, so a step that was missed is made later. A replica that does not
-//! see the steps stops signing before they matter.
+//! A new CA is first *announced*: it joins the bundle but does not sign. Once every agent has renewed and received that
+//! bundle, it is *promoted* to signer. The old CA is *dropped* when its last certificate has expired. Each step depends
+//! only on the Secret and the wall clock, so a missed step runs later. A replica that cannot read the Secret stops
+//! signing in time.
 
 use std::time::{Duration, SystemTime};
 
 use pki::Validity;
 
-/// How long things are valid.
+/// The validity periods of certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lifetimes {
-    /// Of a new authority.
+    /// The validity of a generated CA.
     pub ca: Duration,
-    /// Of an agent's certificate. Agents renew at half of it.
+    /// The validity of an agent certificate. Agents renew after half of it.
     pub certificate: Duration,
 }
 
-/// What the Secret holds.
+/// The progress of rotation, as stored in the Secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RotationState {
-    /// The authority that signs.
+    /// The signing CA.
     pub signer: Validity,
-    /// The one that is announced, if there is one.
+    /// The announced CA, if any.
     pub next: Option<Validity>,
-    /// Whether others are trusted, which sign no more.
+    /// Whether the bundle contains retired CAs.
     pub has_old: bool,
-    /// Since when the signer signs; unknown for one that was never promoted.
+    /// When the signer was promoted, if it ever was.
     pub signs_since: Option<SystemTime>,
 }
 
-/// What to do now.
+/// A rotation step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Nothing.
+    /// Change nothing.
     Keep,
-    /// Make a new authority and trust it.
+    /// Generate a CA and add it to the bundle.
     Announce,
-    /// Let the announced one sign.
+    /// Sign with the announced CA.
     Promote,
-    /// Trust the old ones no more.
+    /// Remove the retired CAs from the bundle.
     Drop,
 }
 
-/// The step that is due.
-pub fn plan(now: SystemTime, rotation_state: &RotationState, lifetimes: Lifetimes) -> Step {
-    // A clock that was set back makes everything younger, and nothing due.
+/// Returns the step that is due at `now`.
+pub fn plan(now: SystemTime, state: &RotationState, lifetimes: Lifetimes) -> Step {
+    // After the clock is set back, ages are zero and no step is due.
     let since = |at: SystemTime| now.duration_since(at).unwrap_or_default();
-    if let Some(next) = rotation_state.next {
-        // Made by a clock that was far ahead: whoever waits for that day may see the signer end. A better one is announced beside it.
+    if let Some(next) = state.next {
+        // It was generated under a clock far ahead. The signer could expire before that date, so announce another CA.
         if next.signed_at.duration_since(now).is_ok_and(|ahead| ahead > lifetimes.certificate) {
             return Step::Announce;
         }
         return if since(next.signed_at) >= lifetimes.certificate { Step::Promote } else { Step::Keep };
     }
-    if rotation_state.has_old {
-        // Without a record of when it began to sign, that is counted from when it was made, which was a whole lifetime earlier.
-        let signs_since = rotation_state.signs_since.unwrap_or(rotation_state.signer.signed_at + lifetimes.ca / 2);
+    if state.has_old {
+        // Without a recorded promotion, assume the latest plausible one.
+        let signs_since = state.signs_since.unwrap_or(state.signer.signed_at + lifetimes.ca / 2);
         if since(signs_since) >= lifetimes.certificate {
             return Step::Drop;
         }
     }
-    // Whatever stands in the way of a drop is in the way of nothing else: trust only grows by this.
-    let life = rotation_state.signer.not_after.duration_since(rotation_state.signer.signed_at).unwrap_or_default();
-    if since(rotation_state.signer.signed_at) >= life / 2 { Step::Announce } else { Step::Keep }
+    // A pending drop does not block an announcement, which only adds to the bundle.
+    let life = state.signer.not_after.duration_since(state.signer.signed_at).unwrap_or_default();
+    if since(state.signer.signed_at) >= life / 2 { Step::Announce } else { Step::Keep }
 }
 
-/// The least time for which a replica signs without a look at the Secret, which it looks at every 5 s.
+/// Two poll intervals of the Secret.
 const MIN_SIGNING_WINDOW: Duration = Duration::from_secs(10);
 
-/// Whether a replica may sign that saw then what the Secret holds. Others may have made a step since: a certificate that is signed
-/// regardless has to be renewed before the next step, which comes a certificate's lifetime later. That allows a half, and an agent may be late.
+/// Returns whether a replica that read the Secret at `last_sync` may still sign. If it missed a step, its certificates
+/// must be renewed before the next one, a certificate lifetime later. Agents renew at half life, so a quarter leaves a
+/// margin.
 pub fn may_sign(now: SystemTime, last_sync: SystemTime, lifetimes: Lifetimes) -> bool {
     let since = now.duration_since(last_sync).unwrap_or_else(|back| back.duration());
     since <= (lifetimes.certificate / 4).max(MIN_SIGNING_WINDOW)
@@ -110,20 +111,20 @@ mod tests {
     fn wrong_timestamps_do_not_block_rotation() {
         let (far, short) = (1_000_000, Validity { signed_at: at(0), not_after: at(4_000) });
         let alone = RotationState { signer: made(0), next: None, has_old: false, signs_since: None };
-        // Signs since a day that is yet to come; made for less time than we would, beside one that was put there by hand.
+        // A promotion time in the future, then a short-lived signer beside a manually added CA.
         let ahead = RotationState { has_old: true, signs_since: Some(at(far)), ..alone };
         assert_eq!(plan(at(4_999), &ahead, LIFETIMES), Step::Keep);
         assert_eq!(plan(at(5_000), &ahead, LIFETIMES), Step::Announce);
         let by_hand = RotationState { signer: short, has_old: true, ..alone };
         assert_eq!(plan(at(1_999), &by_hand, LIFETIMES), Step::Keep);
         assert_eq!(plan(at(2_000), &by_hand, LIFETIMES), Step::Announce);
-        // Announced by a clock that was ahead: a little is waited for, more is not.
+        // A small clock skew is tolerated, a large one is not.
         let announced = |seconds| RotationState { next: Some(made(seconds)), ..alone };
         assert_eq!(plan(at(5_000), &announced(6_000), LIFETIMES), Step::Keep);
         assert_eq!(plan(at(5_000), &announced(far), LIFETIMES), Step::Announce);
     }
 
-    /// A certificate of an agent, with whom it was told to trust, and since when it has both.
+    /// An agent's certificate and CA bundle.
     #[derive(Debug)]
     struct Leaf {
         signer: u64,
@@ -131,7 +132,7 @@ mod tests {
         enrolled: u64,
     }
 
-    /// What a replica knows of the Secret, the signer first, and since when nothing newer.
+    /// A replica's cached bundle, signer first.
     #[derive(Debug)]
     struct Replica {
         bundle: Vec<u64>,
@@ -145,8 +146,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whenever the leader looks, whoever is cut off from the Secret and for however long, and wherever agents renew, at half life at the
-        /// latest: each end trusts what the other one shows.
+        /// Agents and signing replicas always trust each other, for any leader timing, partition and choice of replica.
         #[test]
         fn at_no_moment_does_an_end_distrust_the_other(
             looks in prop::collection::vec((1..900u64, 0..4usize), 50..300), agents in 1..8u64,
@@ -158,7 +158,7 @@ mod tests {
             let mut rotations = 0;
             for (look, cut_off) in looks {
                 let until = now + look;
-                // What happens between two looks: replicas read, and each agent renews when its time has come.
+                // Between leader polls, replicas read the Secret and agents renew.
                 while now < until {
                     now += 5;
                     for (_, replica) in replicas.iter_mut().enumerate().filter(|(number, _)| *number != cut_off) {
@@ -178,10 +178,10 @@ mod tests {
                         }
                     }
                 }
-                let rotation_state = RotationState {
+                let state = RotationState {
                     signer: made(bundle[0]), next: next.map(made), has_old: bundle.len() > 1 && next.is_none(), signs_since,
                 };
-                match plan(at(now), &rotation_state, LIFETIMES) {
+                match plan(at(now), &state, LIFETIMES) {
                     Step::Keep => {}
                     Step::Announce => {
                         bundle.push(now);

@@ -1,4 +1,4 @@
-//! The controller's own certificate for both listeners, replaced in time.
+//! Issues and renews the serving certificate of the enrollment and push listeners.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -9,16 +9,12 @@ use push::grpc::tls;
 
 use super::metrics::ExpiryGauge;
 
-/// How long a certificate of the controller is valid; the next one is made at half of it.
+/// The certificate is renewed after half of this.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// How often it is looked whether a next one has to be made: agents who come meanwhile may be refused because of the time, or by an
-/// authority that they do not trust any more.
+/// Short, because handshakes can fail between a clock jump or CA change and the next check.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// TLS for both listeners with a fresh certificate, whose end the metrics say: enrollment, push.
-///
-/// # Errors
-/// When none can be made.
+/// Issues a certificate and returns the TLS configurations for enrollment and push.
 pub(crate) fn slots(ca: &Ca, metrics: &ExpiryGauge) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
     let own = ca.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), LIFETIME)?;
     if let Some(leaf) = own.chain.first() {
@@ -27,8 +23,7 @@ pub(crate) fn slots(ca: &Ca, metrics: &ExpiryGauge) -> anyhow::Result<(tls::TlsS
     Ok((tls::slot(tls::enrollment_server(&own)?), tls::slot(tls::push_server(&own, ca.bundle())?)))
 }
 
-/// Replaces the certificate in time, and whom it trusts when the authority changes, for ever. Gives an error when no new one can be
-/// made.
+/// Reissues the certificate when it is due or the CA changes. Returns only on failure.
 pub(crate) async fn renew(
     ca: &ArcSwap<Ca>,
     enroll_tls: &tls::TlsSlot,
@@ -54,8 +49,7 @@ pub(crate) async fn renew(
     }
 }
 
-/// Whether a certificate that was made then has to be replaced. By the time of day, as those judge it who see it: a clock may
-/// be set, in both directions, and a machine may sleep.
+/// Uses the wall clock, as verifiers do. It can jump in either direction, and the machine can be suspended.
 fn is_due(made: SystemTime, now: SystemTime) -> bool {
     match now.duration_since(made) {
         Ok(age) => age >= LIFETIME / 2,
@@ -72,7 +66,7 @@ mod tests {
         let (made, hour) = (SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000), Duration::from_secs(3600));
         assert!(!is_due(made, made));
         for hours in 1..=100 {
-            // It is good for a day in both directions.
+            // The certificate is valid for a day in both directions.
             let (ahead, back) = (is_due(made, made + hour * hours), is_due(made, made - hour * hours));
             assert_eq!((ahead, back), (hours >= 12, hours >= 12), "{hours} hours");
         }

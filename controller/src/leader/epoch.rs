@@ -1,6 +1,7 @@
-//! The epoch: a counter that only grows, raised before anything is served: in the state directory, or on the Lease.
+//! Maintains the epoch, a counter that is incremented before a new leader serves agents.
 //!
-//! In the state directory it is kept as one decimal number in `STATEDIR/epoch`, written under a lock, to the disk, by rename.
+//! It is stored on the Lease or, without an election, as a decimal number in `STATEDIR/epoch` that is replaced
+//! atomically under a lock.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -11,10 +12,10 @@ use tokio::sync::watch;
 
 use crate::atomic_file::replace;
 
-/// Why the epoch could not be raised.
+/// A failure to increment the epoch.
 #[derive(Debug, thiserror::Error)]
 pub enum EpochError {
-    /// The file is not one number.
+    /// The file does not contain a number.
     #[error(
         "{path} does not contain a number; write the highest epoch that any proxy has seen into it, or remove it if no proxy runs"
     )]
@@ -27,10 +28,10 @@ pub enum EpochError {
     Io {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// The counter is at its end.
+    /// The counter would overflow.
     #[error("{path}: the epoch would overflow")]
     Exhausted {
         /// The file.
@@ -38,7 +39,7 @@ pub enum EpochError {
     },
 }
 
-/// The epoch after `old`, above what was reported too; nothing when there is none.
+/// Returns the first epoch above both `old` and `reported`, or `None` on overflow.
 pub fn next(old: u64, reported: u64) -> Option<u64> {
     old.max(reported).checked_add(1)
 }
@@ -51,15 +52,15 @@ pub struct Counter {
 }
 
 impl Counter {
-    /// Of a state directory.
+    /// Returns the counter in the directory `state`.
     pub fn new(state: &Path) -> Counter {
         Counter { path: state.join("epoch"), lock: state.join("epoch.lock") }
     }
 
-    /// Raises the counter above its old value and above `reported`, and gives the new epoch.
+    /// Persists and returns an epoch above both the stored one and `reported`.
     ///
     /// # Errors
-    /// When the counter cannot be read or is not on the disk afterwards; nothing may be served then.
+    /// Fails if the counter cannot be read or synced to disk. The caller must not serve agents then.
     pub fn raise(&self, reported: u64) -> Result<u64, EpochError> {
         let fail = |source: io::Error| EpochError::Io { path: self.path.clone(), source };
         let _lock = self.locked()?;
@@ -75,7 +76,7 @@ impl Counter {
             std::fs::create_dir_all(directory).map_err(fail)?;
         }
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(&self.lock).map_err(fail)?;
-        // Held for a few milliseconds by whoever raises the counter; freed when the file is closed.
+        // The lock is released when the file is closed.
         flock(&file, FlockOperation::LockExclusive).map_err(|error| fail(error.into()))?;
         Ok(file)
     }
@@ -94,12 +95,12 @@ impl Counter {
     }
 }
 
-/// Where the counter is.
+/// The storage of the epoch.
 #[derive(Debug)]
 pub enum Epochs {
-    /// In the state directory: there is one controller.
+    /// A file in the state directory, for a single controller.
     Counter(Counter),
-    /// On the Lease, which the election writes; it is told the highest epoch that an agent has seen.
+    /// The Lease. The channel reports the highest epoch that an agent has seen to the elector.
     Lease(watch::Sender<u64>),
 }
 

@@ -1,8 +1,7 @@
-//! From what the election says to what the sessions may do: a new epoch, then the promotion barrier, then the lead.
+//! Turns election results into the role that sessions act on.
 //!
-//! A follower watches and translates like a leader, into fleets that nobody is served from. Before it serves them its view is
-//! compared with the API server's, so that nothing goes back to what the leader before it had already moved on from
-//! (protocol, rule 11).
+//! Followers watch and translate like the leader but serve no agents. A new leader first verifies its cache against the
+//! API server, so that it never rolls back what the previous leader pushed (protocol, rule 11).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,29 +15,29 @@ use crate::leader::epoch::Epochs;
 use crate::pipeline::{Publisher, Stopped, WorkerHandle};
 use crate::report::{Report, SharedReport};
 
-/// How long an agent waits that is sent to the leader, in milliseconds: the leader is there already.
+/// The retry delay for an agent that is redirected to a known leader.
 const RETRY_MS: u32 = 50;
 
-/// What a standing means for the sessions. No clock and no I/O, so that the simulation runs the same rules.
+/// Keeps a new leader on standby until its cache is verified. It has no I/O, so the simulation uses it too.
 #[derive(Debug, Default)]
 pub struct PromotionBarrier {
-    /// The epoch for which our view was proven.
+    /// The epoch in which the cache was verified.
     verified: Option<u64>,
 }
 
-/// What is to be done, in this order.
+/// The actions for a change of state, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transition {
-    /// What the sessions are told.
+    /// The new role of the sessions.
     pub role: Role,
-    /// Every fleet enters this epoch.
+    /// The epoch to which all fleets advance.
     pub epoch: Option<u64>,
-    /// Our view has to be proven, for [`PromotionBarrier::verified`].
+    /// Whether to verify the cache and then call [`PromotionBarrier::verified`].
     pub verify: bool,
 }
 
 impl PromotionBarrier {
-    /// The election says what we are.
+    /// Returns the actions for a new election state.
     pub fn on_state_change(&mut self, state: &ElectionState) -> Transition {
         let (epoch, role, verify) = match state {
             ElectionState::Following { leader: Some(address) } => {
@@ -47,37 +46,36 @@ impl PromotionBarrier {
             ElectionState::Following { leader: None } => (None, Role::Standby, false),
             ElectionState::Unsure => (None, Role::Unsure, false),
             ElectionState::Leading { epoch } => {
-                // The same epoch again after we were unsure: nobody else published meanwhile to whoever still takes it from us.
-                // A higher one in the same lead is different: we were told of an epoch that was not ours.
+                // Resuming the same epoch is safe: agents that still accept it have had no other leader. A higher epoch
+                // means that there may have been one.
                 let is_verified = self.verified == Some(*epoch);
-                // What was said before this point is about an older lead.
                 (Some(*epoch), if is_verified { Role::Leading } else { Role::Standby }, !is_verified)
             }
         };
         Transition { role, epoch, verify }
     }
 
-    /// Everything that the source had when we were asked to prove our view in this epoch is published into our fleets.
+    /// Records that the fleets have caught up with the source in `epoch`, and returns the new role.
     pub fn verified(&mut self, epoch: u64) -> Role {
         self.verified = Some(epoch);
         Role::Leading
     }
 }
 
-/// What the sessions know of our lead.
+/// The leadership state that sessions use.
 #[derive(Debug)]
 pub struct Leadership {
-    /// What we are.
+    /// The current role.
     pub role: watch::Sender<Role>,
-    /// Until when we are it, if we lead.
+    /// The expiry of leadership.
     pub term: Arc<Term>,
-    /// Where a higher epoch comes from.
+    /// The source of new epochs.
     pub epochs: Epochs,
-    /// How often agents hear from us, in milliseconds; none: as the protocol has it.
+    /// The heartbeat interval, or `None` for the protocol default.
     pub heartbeat_ms: Option<u64>,
 }
 
-/// Turns standings into roles until the election ends or the pipeline does.
+/// Updates the role and epoch until the election or the pipeline exits.
 pub async fn apply_election(
     mut state: watch::Receiver<ElectionState>,
     role: watch::Sender<Role>,
@@ -87,7 +85,7 @@ pub async fn apply_election(
     let mut barrier = PromotionBarrier::default();
     loop {
         let transition = barrier.on_state_change(&state.borrow_and_update().clone());
-        // The role first: with a higher epoch in office nobody is to be served before our view is proven again.
+        // Set the role first, so that no agent is served in a new epoch before verification.
         set(&publisher.report, &role, transition.role);
         if let Some(epoch) = transition.epoch
             && publisher.fleets.epoch() < epoch
@@ -122,8 +120,8 @@ fn set(report: &SharedReport, role: &watch::Sender<Role>, new: Role) {
     });
 }
 
-/// Tells when a leader lost all its agents: others may reach them. At once when the last of them stopped answering, as behind a
-/// cut network; when it ended its stream itself, it has `patience` to come back, as after a restart. For ever.
+/// Notifies `step_down` when the leader has lost all agents, because another replica may reach them. This is immediate
+/// if the last one timed out. If it closed its stream, it has `grace` to reconnect.
 pub async fn step_down_without_agents(
     mut role: watch::Receiver<Role>,
     report: Arc<SharedReport>,
@@ -132,12 +130,12 @@ pub async fn step_down_without_agents(
 ) {
     let mut changes = report.subscribe();
     let mut had_agents = false;
-    // While there is none: until when one may come back.
+    // The deadline for an agent to reconnect.
     let mut until: Option<Instant> = None;
     loop {
         let leads = *role.borrow_and_update() == Role::Leading;
         let (connected, cut_off) = report.read(|report| (report.has_connected_agents(), report.is_partitioned()));
-        // Agents of a fleet that ended are known no more, and nobody misses them.
+        // Agents of a deleted fleet do not count as lost.
         had_agents = leads && (connected || had_agents && report.read(Report::has_agents));
         let grace = if cut_off { Duration::ZERO } else { grace };
         until = (had_agents && !connected).then(|| until.unwrap_or_else(|| Instant::now() + grace));
@@ -147,7 +145,7 @@ pub async fn step_down_without_agents(
                 tracing::warn!("all agents disconnected; stepping down as leader");
                 step_down.notify_one();
             }
-            // An error is a process that ends.
+            // The senders are dropped at shutdown.
             changed = role.changed() => if changed.is_err() { return },
             changed = changes.changed() => if changed.is_err() { return },
         }
@@ -161,7 +159,7 @@ mod tests {
     use super::*;
     use crate::report::AgentEvent;
 
-    /// Nothing here takes this long, and what must not happen would have happened.
+    /// Long enough for any notification to arrive.
     const LIMIT: Duration = Duration::from_millis(500);
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! The connection to the Kubernetes API server: which one, as whom.
+//! Creates clients for the Kubernetes API server.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,37 +10,35 @@ use kube::{Client, Config};
 /// How long a TCP and TLS handshake with the API server may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Which API server, and as whom.
+/// The flags that select the API server and credentials.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ApiServer {
     /// The kubeconfig to use [default: the pod's service account; outside a pod $KUBECONFIG, then ~/.kube/config].
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// The context of the kubeconfig [default: its current one].
+    /// The kubeconfig context to use [default: the current context].
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
 }
 
 impl ApiServer {
-    /// A client with connections of its own. It has no timeout for answers, since a watch has none, and it asks
-    /// nothing twice: whoever asks sets both.
+    /// Returns a client with its own connection pool. The caller handles timeouts and retries.
     ///
     /// # Errors
-    /// When there is no usable configuration. The API server itself is not asked.
+    /// Fails if there is no valid configuration. No request is sent.
     pub async fn client(&self) -> Result<Client> {
         Ok(self.connections().await?.client)
     }
 
-    /// As [`ApiServer::client`], for whoever notices that a connection is dead.
+    /// Like [`ApiServer::client`], but the caller can replace the pool.
     ///
     /// # Errors
-    /// When there is no usable configuration. The API server itself is not asked.
+    /// Fails if there is no valid configuration.
     pub async fn connections(&self) -> Result<Connections> {
         let mut config = self.config().await?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         config.read_timeout = None;
         config.write_timeout = None;
-        // Whoever asks decides when to ask again.
         config.default_retry = false;
         Connections::new(config).context("failed to create the Kubernetes client")
     }
@@ -52,7 +50,7 @@ impl ApiServer {
             let kubeconfig = Kubeconfig::read_from(path).with_context(file)?;
             return Config::from_custom_kubeconfig(kubeconfig, &options).await.with_context(file);
         }
-        // A context is meant for a kubeconfig.
+        // `--context` implies a kubeconfig, even in a pod.
         if self.context.is_none() && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             return Config::incluster().context("failed to load the in-cluster configuration");
         }
@@ -65,7 +63,7 @@ impl ApiServer {
     }
 }
 
-/// A client, and the way to another one with other connections.
+/// A client whose connection pool can be replaced.
 #[derive(Clone)]
 pub struct Connections {
     config: Config,
@@ -73,21 +71,21 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// By this configuration.
+    /// Creates a client.
     ///
     /// # Errors
-    /// When it cannot be used.
+    /// Fails if `config` is invalid.
     pub fn new(config: Config) -> kube::Result<Connections> {
         let client = Client::try_from(config.clone())?;
         Ok(Connections { config, client })
     }
 
-    /// The client.
+    /// Returns the current client.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// What follows goes on a new connection: where one fell silent, those that lie idle may be as dead.
+    /// Replaces the pool. After one connection has timed out, the idle ones may be dead too.
     pub fn reconnect(&mut self) {
         if let Ok(client) = Client::try_from(self.config.clone()) {
             self.client = client;
@@ -95,7 +93,7 @@ impl Connections {
     }
 }
 
-/// A namespace and a name.
+/// An object reference, parsed from `namespace/name`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
     /// The namespace.

@@ -1,4 +1,4 @@
-//! What a source of objects tells the store, whatever the source is.
+//! Defines the updates that a source sends to the pipeline.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,20 +9,20 @@ use translate::{Change, ObjectId};
 
 use super::cluster::Stored;
 
-/// What a source tells the store.
+/// One update from a source.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// The part of the source that it is about, which is guarded by itself: a kind of an API server; empty for a folder.
+    /// The unit that the mass-deletion guard tracks: a kind, or empty for a directory.
     pub part: &'static str,
-    /// Edits and removals that were seen to happen. They come before what a list showed.
+    /// Changes from watch events. They apply before `listed`.
     pub observed: Vec<Change>,
-    /// What a list showed to be different.
+    /// The result of a full list.
     pub listed: Option<Listing>,
-    /// Files or objects whose findings changed; no findings means that it is fine or gone.
+    /// Files or objects whose findings changed. An empty list clears them.
     pub findings: Vec<(PathBuf, Vec<FileFinding>)>,
-    /// What an API server has now of objects that are told their status; none for those that are gone.
+    /// New versions of objects whose status the controller writes, or `None` for deleted ones.
     pub stored: Vec<(ObjectId, Option<Arc<Stored>>)>,
-    /// When it came, if that was before the source was asked.
+    /// When the update arrived, if it was queued.
     pub seen: Option<Seen>,
 }
 
@@ -34,42 +34,42 @@ impl From<manifests::Update> for Batch {
     }
 }
 
-/// When a change was seen.
+/// The time at which a change was observed.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen {
-    /// The moment.
+    /// The arrival time.
     pub at: Instant,
-    /// How long at least it had been written by then, where the object tells.
+    /// A lower bound on the delay since the write, if known.
     pub after_write: Option<Duration>,
 }
 
 impl Seen {
-    /// At this moment, with nothing known of its write.
+    /// Returns an observation with an unknown write time.
     pub fn at(at: Instant) -> Seen {
         Seen { at, after_write: None }
     }
 
-    /// At this moment and time of day, written in this second since 1970. An API server tells whole seconds, so only what lies
-    /// beyond the end of that second is known to be delay.
+    /// `second` is the Unix time of the write. The API server truncates it, so the delay counts from the end of that
+    /// second.
     pub(super) fn written(at: Instant, time: SystemTime, second: Option<u32>) -> Seen {
         let end = second.map(|second| SystemTime::UNIX_EPOCH + Duration::from_secs(u64::from(second) + 1));
         Seen { at, after_write: end.map(|end| time.duration_since(end).unwrap_or_default()) }
     }
 
-    /// Of changes that go on together the oldest counts.
+    /// Merges the observations of batched changes, keeping the oldest.
     pub(crate) fn with(self, other: Seen) -> Seen {
         Seen { at: self.at.min(other.at), after_write: self.after_write.max(other.after_write) }
     }
 }
 
-/// What a list of the source, or of a part of it, showed to be different from what was known.
+/// The difference between a full list and the cache.
 #[derive(Debug, Default)]
 pub struct Listing {
     /// The differences.
     pub changes: Vec<Change>,
-    /// How many objects there are now.
+    /// The number of objects in the list.
     pub objects: usize,
-    /// Whether the folder, or the kind, is not there at all.
+    /// Whether the directory or kind does not exist.
     pub missing: bool,
 }
 

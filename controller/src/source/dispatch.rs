@@ -1,4 +1,4 @@
-//! Where objects come from, as the pipeline sees it: whatever it is, it gives changes.
+//! Gives the pipeline one interface to both kinds of source.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -9,10 +9,10 @@ use super::batch::Batch;
 use super::cluster::Cluster;
 use manifests::Directory;
 
-/// A source of objects. What it has now is asked for by tickets, which grow.
+/// A source of objects.
 #[derive(Debug)]
 pub enum Source {
-    /// A folder of manifests, and the last ticket: what was asked for is read at once.
+    /// A manifest directory and its latest ticket. Syncs complete immediately.
     Directory(Box<Directory>, u64),
     /// An API server.
     Cluster(Cluster),
@@ -31,7 +31,7 @@ impl From<Cluster> for Source {
 }
 
 impl Source {
-    /// The parts that are guarded by themselves; see [`Batch::part`].
+    /// Returns the possible values of [`Batch::part`].
     pub fn parts(&self) -> Vec<&'static str> {
         match self {
             Source::Directory(..) => vec![""],
@@ -39,7 +39,7 @@ impl Source {
         }
     }
 
-    /// The descriptor that is readable when [`Source::step`] has something to do.
+    /// Returns a descriptor that is readable when [`Source::step`] has work.
     pub fn fd(&self) -> Option<BorrowedFd<'_>> {
         match self {
             Source::Directory(directory, _) => directory.fd(),
@@ -47,7 +47,7 @@ impl Source {
         }
     }
 
-    /// When [`Source::step`] has something to do even if nothing is readable.
+    /// Returns when [`Source::step`] is due even without input.
     pub fn wake_at(&self) -> Option<Instant> {
         match self {
             Source::Directory(directory, _) => directory.wake_at(),
@@ -55,7 +55,7 @@ impl Source {
         }
     }
 
-    /// Whether it should not be asked now: removals are waiting to be told.
+    /// Returns whether deletions are being debounced, so that a sync should wait.
     pub fn is_settling(&self) -> bool {
         match self {
             Source::Directory(directory, _) => directory.is_settling(),
@@ -63,7 +63,7 @@ impl Source {
         }
     }
 
-    /// Begins: a folder is read for the first time, an API server is followed already.
+    /// Performs the initial scan of a directory. Cluster watches are already running.
     pub fn begin(&mut self, now: Instant) -> Option<Batch> {
         match self {
             Source::Directory(directory, _) => Some(directory.rescan(now).into()),
@@ -71,10 +71,10 @@ impl Source {
         }
     }
 
-    /// Takes in what has come.
+    /// Takes the pending updates.
     ///
     /// # Errors
-    /// When the source broke by a fault of its own.
+    /// Fails if a watch task has exited.
     pub fn step(&mut self, now: Instant) -> io::Result<Vec<Batch>> {
         match self {
             Source::Directory(directory, _) => Ok(vec![directory.step(now).into()]),
@@ -82,7 +82,7 @@ impl Source {
         }
     }
 
-    /// Asks for everything that is there now: of one part, or of all. Gives what is known of it already, and the ticket.
+    /// Requests that one part, or all parts, catch up. Returns any immediate result and an increasing ticket.
     pub fn request_sync(&mut self, now: Instant, part: Option<&str>) -> (Option<Batch>, u64) {
         match self {
             Source::Directory(directory, ticket) => {
@@ -93,7 +93,7 @@ impl Source {
         }
     }
 
-    /// Everything that was asked for of all parts with this ticket, or an earlier one, has come.
+    /// Returns the latest ticket that all parts have completed.
     pub fn synced_ticket(&self) -> u64 {
         match self {
             Source::Directory(_, ticket) => *ticket,
@@ -101,7 +101,7 @@ impl Source {
         }
     }
 
-    /// Kinds of objects that are there and not read, with the files they are in. Of an API server they are not known.
+    /// Returns the unsupported kinds in a directory, with their files.
     pub fn ignored(&self) -> BTreeMap<String, BTreeSet<String>> {
         match self {
             Source::Directory(directory, _) => directory.ignored(),

@@ -1,4 +1,4 @@
-//! Sources of cluster objects: a folder of manifests, or an API server.
+//! Reads objects from a manifest directory or the Kubernetes API server.
 
 pub mod api_server;
 mod batch;

@@ -1,5 +1,5 @@
-//! The elector against a Lease that behaves as the API server's: whatever is slow, lost, paused, deleted or restored, no two
-//! lead in one epoch, no lead goes below an epoch before it, and when the trouble ends somebody leads.
+//! Tests under delays, dropped requests, pauses, deletions and restores that each epoch has one leader, epochs never
+//! decrease, and a leader eventually emerges.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -24,7 +24,7 @@ fn settings(name: &str) -> Settings {
     }
 }
 
-/// One Lease, with the rules of the API server.
+/// A model API server with one Lease.
 #[derive(Default)]
 struct Server {
     lease: Option<Observed>,
@@ -67,12 +67,12 @@ impl Server {
     }
 }
 
-/// A candidate with a clock of its own.
+/// A candidate with its own clock.
 struct Candidate {
     elector: Elector,
     /// Percent of the real rate.
     rate: u64,
-    /// Its time of day is so far off.
+    /// The offset of its wall clock.
     wall_off_us: i64,
     answers: Vec<(u64, Input)>,
     paused_until: u64,
@@ -98,13 +98,13 @@ impl Candidate {
     }
 }
 
-/// What may go wrong with one request.
+/// The outcome of one request.
 #[derive(Clone, Copy, Debug)]
 enum Delivery {
     Fine,
-    /// It is lost before it is done.
+    /// The request is dropped.
     Lost,
-    /// It is done, and the answer is lost.
+    /// The request is applied and the response is dropped.
     Unanswered,
 }
 
@@ -113,7 +113,7 @@ enum Fault {
     Pause { who: usize, ms: u64 },
     Delete,
     Restore(usize),
-    Stranger { lease_s: u64 },
+    ForeignWrite { lease_s: u64 },
     Annotate,
     Report { who: usize, above: u64 },
     Cut { ms: u64 },
@@ -128,11 +128,11 @@ struct Simulation {
     candidates: Vec<Candidate>,
     born: usize,
     made_at: u64,
-    /// The Lease went back to an older state: from then on only agents know which epochs there were.
+    /// After a restore, only agents know the earlier epochs.
     restored: bool,
     cut_until: u64,
     slow: (u64, u64),
-    /// Who led in which epoch.
+    /// The leader of each epoch.
     led: BTreeMap<u64, String>,
 }
 
@@ -160,8 +160,8 @@ impl Simulation {
         let count = self.candidates.len();
         match fault {
             Fault::Pause { who, ms } => self.candidates[who % count].paused_until = self.now + ms,
-            // A Lease that is made and deleted between two looks was never there for a candidate, whose lead could then have
-            // the same number: only agents know better (ADR 0035).
+            // A candidate cannot see a Lease that is created and deleted between two polls, and could reuse its epoch.
+            // Only agents detect that (decision 0035).
             Fault::Delete if self.now > self.made_at + 2_000 => self.server.lease = None,
             Fault::Delete => {}
             Fault::Restore(which) => {
@@ -170,7 +170,7 @@ impl Simulation {
                     self.restored = true;
                 }
             }
-            Fault::Stranger { lease_s } => {
+            Fault::ForeignWrite { lease_s } => {
                 let before = self.server.lease.as_ref().map(|lease| lease.record.clone()).unwrap_or_default();
                 let record = Record { holder: "stranger".to_owned(), lease_ms: lease_s * 1_000, ..before };
                 self.server.foreign_write(record);
@@ -235,7 +235,7 @@ impl Simulation {
                 let name = self.candidates[who].elector_name();
                 let others = self.candidates.iter().enumerate().filter(|(other, _)| *other != who);
                 for (_, other) in others {
-                    // One that is paused looks at its clock before it does anything.
+                    // A paused candidate checks its clock before it acts.
                     let mut awake = other.elector.clone();
                     awake.step(other.moment(self.now), Input::Tick);
                     let leads = *awake.state() == ElectionState::Leading { epoch };
@@ -253,7 +253,7 @@ impl Simulation {
         self.candidates[who].answers.push((self.now + delay, response));
     }
 
-    /// One millisecond-sized turn of everybody, in steps of `by`.
+    /// Advances all candidates by `by` milliseconds.
     fn turn(&mut self, by: u64) {
         self.now += by;
         for who in 0..self.candidates.len() {
@@ -285,8 +285,8 @@ impl Simulation {
         let end = self.now + limit_ms;
         while self.leaders().len() != 1 {
             if self.now > end {
-                let standings: Vec<_> = self.candidates.iter().map(|c| c.elector.state().clone()).collect();
-                return Err(format!("not exactly one leader after {limit_ms} ms: {standings:?}"));
+                let states: Vec<_> = self.candidates.iter().map(|c| c.elector.state().clone()).collect();
+                return Err(format!("not exactly one leader after {limit_ms} ms: {states:?}"));
             }
             self.turn(20);
         }
@@ -296,7 +296,6 @@ impl Simulation {
 
 impl Candidate {
     fn elector_name(&self) -> String {
-        // The identity is what its writes carry.
         format!("{:?}", self.elector).split("identity: \"").nth(1).unwrap().split('"').next().unwrap().to_owned()
     }
 }
@@ -306,7 +305,7 @@ fn faults() -> impl Strategy<Value = Vec<(u64, Fault)>> {
         (0usize..3, 100u64..40_000).prop_map(|(who, ms)| Fault::Pause { who, ms }),
         Just(Fault::Delete),
         (0usize..50).prop_map(Fault::Restore),
-        (1u64..100_000).prop_map(|lease_s| Fault::Stranger { lease_s }),
+        (1u64..100_000).prop_map(|lease_s| Fault::ForeignWrite { lease_s }),
         Just(Fault::Annotate),
         (0usize..3, 0u64..5).prop_map(|(who, above)| Fault::Report { who, above }),
         (100u64..60_000).prop_map(|ms| Fault::Cut { ms }),
@@ -322,7 +321,8 @@ proptest! {
 
     #[test]
     fn each_epoch_has_one_leader_and_a_leader_emerges_after_faults(
-        // Clocks may differ in rate as the lease and the renew deadline do; beyond that the agents' fence is what holds.
+        // Clock rates may differ by the ratio of lease duration to renew deadline. Beyond that, safety rests on
+        // fencing.
         clocks in prop::collection::vec((100u64..150, -3_600_000_000i64..3_600_000_000), 1..=3),
         faults in faults(),
     ) {
@@ -336,14 +336,14 @@ proptest! {
         }
         simulation.cut_until = 0;
         simulation.candidates.iter_mut().for_each(|candidate| candidate.paused_until = 0);
-        // A stranger's hour counts as ten of our leases at most.
+        // A foreign duration is capped at ten lease durations.
         let limit = 10 * LEASE + 3 * LEASE;
         run(&mut simulation, 2 * LEASE);
         simulation.until_one_leads(limit).map_err(TestCaseError::fail)?;
         let highest = simulation.led.keys().max().copied().unwrap();
         let leader = simulation.leaders()[0];
         if simulation.candidates[leader].epoch() < Some(highest) {
-            // The Lease was restored to what it wrote itself. Agents tell what they have seen since.
+            // The Lease was restored to the leader's own write. Agents report the later epochs.
             simulation.step(leader, Input::EpochReported(highest));
             run(&mut simulation, LEASE);
             simulation.until_one_leads(limit).map_err(TestCaseError::fail)?;
@@ -354,7 +354,7 @@ proptest! {
     }
 }
 
-/// Candidates with good clocks.
+/// Returns candidates with accurate clocks.
 fn simulation(count: usize) -> Simulation {
     let mut simulation = Simulation::new(&vec![(100, 0); count]);
     simulation.until_one_leads(LEASE + 5_000).unwrap();
@@ -474,7 +474,7 @@ fn an_implausible_epoch_is_ignored_and_interrupts_leadership_at_most_once() {
     let most = 1 << 40;
     for written in [3_000_000, most - 1, most, most + 1, (1 << 53) - 1, 1 << 53, (1 << 53) + 1, u64::MAX - 1, u64::MAX]
     {
-        // While somebody leads, and while nobody knows of any epoch.
+        // With a current leader, and without any known epoch.
         for known in [true, false] {
             let mut simulation = if known { simulation(2) } else { Simulation::new(&[(100, 0), (100, 0)]) };
             let before = simulation.led.len();
@@ -519,13 +519,13 @@ fn a_candidate_that_finds_no_lease_waits_as_long_as_a_leader_could_still_act() {
     assert!(simulation.leaders().is_empty());
     run(&mut simulation, 2_000);
     assert_eq!(simulation.candidates[0].epoch(), Some(1));
-    // Also when it looks as often as it would renew.
+    // Also when the poll interval equals the retry period.
     let mut simulation = Simulation::new(&[(100, 0)]);
     let quick = Settings { lease_ms: 2_000, renew_deadline_ms: 1_300, retry_ms: 300, ..settings("c0") };
     simulation.candidates[0].elector = Elector::new(quick);
     run(&mut simulation, 3_000);
     assert_eq!(simulation.candidates[0].epoch(), Some(1));
-    // One that was made for it, as the chart does, is free at once.
+    // An empty Lease, as the chart creates, is free immediately.
     let mut simulation = Simulation::new(&[(100, 0)]);
     simulation.server.store("uid".to_owned(), Record::default());
     run(&mut simulation, 100);

@@ -1,5 +1,4 @@
-//! Several controllers as processes, at one Lease of an API server in memory: one leads, another takes over, and a graceful end
-//! hands over.
+//! Tests leader election and failover between controller processes against the fake API server.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -20,11 +19,8 @@ use pki::ca_dir;
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
 
-/// No condition here takes this long unless it never comes.
 const LIMIT: Duration = Duration::from_secs(30);
-/// Short ones, so that a test does not wait long.
 const TIMES: [&str; 6] = ["--lease-duration", "2s", "--renew-deadline", "1300ms", "--retry-period", "300ms"];
-/// The Lease.
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/scalws/leases/scalws-controller";
 
 struct Fixture {
@@ -62,7 +58,7 @@ impl Fixture {
         let client = Client::builder(TokioExecutor::new()).build_http();
         let fixture = Fixture { directory, api, client };
         fixture.send("POST", "/api/v1/namespaces", &json!({ "metadata": { "name": "scalws" } })).await;
-        // As the chart does: without a holder it is free at once.
+        // Like the chart, create an empty Lease that is free immediately.
         let lease = json!({ "metadata": { "name": "scalws-controller", "namespace": "scalws" } });
         fixture.send("POST", "/apis/coordination.k8s.io/v1/namespaces/scalws/leases", &lease).await;
         fixture
@@ -131,7 +127,7 @@ async fn until<F: Future<Output = bool>>(what: &str, replicas: &[&Replica], mut 
     while !holds().await {
         let stderr = || replicas.iter().map(|replica| replica.stderr()).collect::<Vec<_>>().join("\n");
         assert!(Instant::now() < end, "not within {LIMIT:?}: {what}\n{}", stderr());
-        // sleep: a condition that is looked at again.
+        // sleep: polls a condition.
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -159,14 +155,14 @@ async fn one_leads_another_takes_over_in_a_higher_epoch_and_sigterm_gives_the_le
     until("the third leads after the second ended", &[&third], || third.leads()).await;
     assert!(fixture.epoch().await > epoch, "{}", fixture.lease().await);
 
-    // A Lease that was given back has no holder, and keeps its epoch.
+    // A released Lease has no holder and keeps its epoch.
     let epoch = fixture.epoch().await;
     third.signal(rustix::process::Signal::TERM);
     until("the Lease is free", &[&third], || async { fixture.lease().await["spec"]["holderIdentity"].is_null() }).await;
     assert_eq!(fixture.epoch().await, epoch);
 }
 
-/// The answer of the listener for probes: status and body.
+/// Returns the status and body from the metrics listener.
 async fn probe(fixture: &Fixture, address: &str, method: &str, path: &str) -> (u16, String) {
     let request =
         Request::builder().method(method).uri(format!("http://{address}{path}")).body(Full::default()).unwrap();

@@ -1,4 +1,4 @@
-//! Single answers of an API server, and what they prove.
+//! Tests the token checks against individual API server responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -82,7 +82,7 @@ fn an_incomplete_token_review_is_rejected() {
     assert_eq!(of(|s| s.authenticated = None), Rejection::NotAuthenticated);
     assert_eq!(of(|s| s.authenticated = Some(false)), Rejection::NotAuthenticated);
     assert_eq!(of(|s| s.error = Some("expired".to_owned())), Rejection::NotAuthenticated);
-    // An authenticator that knows nothing of audiences.
+    // An authenticator without audience support.
     assert_eq!(of(|s| s.audiences = None), Rejection::Audience);
     assert_eq!(of(|s| s.audiences = Some(Vec::new())), Rejection::Audience);
     assert_eq!(of(|s| s.audiences = Some(vec!["https://kubernetes.default.svc".to_owned()])), Rejection::Audience);
@@ -125,7 +125,7 @@ fn the_pod_must_match_the_token_and_be_running() {
     assert_eq!(rejected(|pod| pod["status"]["phase"] = json!("Failed")), Rejection::PodEnded);
     assert_eq!(rejected(|pod| pod["spec"]["serviceAccountName"] = json!("other")), Rejection::OtherServiceAccount);
     assert_eq!(rejected(|pod| pod["spec"]["nodeName"] = json!("node-2")), Rejection::OtherNode);
-    // Labels and names prove nothing: who is not controlled by a workload is no proxy.
+    // Only ownership counts, not labels or names.
     assert_eq!(rejected(|pod| pod["metadata"]["ownerReferences"] = json!([])), Rejection::NoWorkload);
     assert_eq!(
         rejected(|pod| pod["metadata"]["ownerReferences"][0]["controller"] = json!(false)),
@@ -136,7 +136,7 @@ fn the_pod_must_match_the_token_and_be_running() {
         Rejection::NoWorkload
     );
     assert_eq!(rejected(|pod| pod["metadata"]["ownerReferences"][0]["name"] = json!("a/../b")), Rejection::NoWorkload);
-    // A pod that is starting has no phase yet, and one of an old API server no node in its token.
+    // A starting pod has no phase yet, and older API servers omit the node from the token.
     assert!(controller_of(&bound, Some(&pod(|pod| pod["status"] = json!({})))).is_ok());
     let older = BoundToken { node: None, ..bound };
     assert!(controller_of(&older, Some(&pod(|_| {}))).is_ok());

@@ -13,12 +13,12 @@ use tokio::time::{error::Elapsed, timeout};
 use super::elector::{Failed, WriteFailed};
 use super::lease::{Observed, Record};
 
-/// The counter of epochs on the Lease.
+/// The annotation with the epoch.
 const EPOCH: &str = "scalws.io/epoch";
-/// Where agents reach the holder.
+/// The annotation with the holder's advertised address.
 const ADDRESS: &str = "scalws.io/address";
 
-type LeaseObject = Object<Spec, NotUsed>;
+type LeaseObject = Object<Option<Spec>, NotUsed>;
 
 /// [`LeaseSpec`] alone would drop the fields of newer Kubernetes versions on update.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -33,18 +33,17 @@ fn resource() -> ApiResource {
     ApiResource::erase::<v1::Lease>(&())
 }
 
-/// One Lease.
+/// A client for one Lease.
 #[derive(Clone)]
 pub struct Lease {
     api: Api<LeaseObject>,
     namespace: String,
     name: String,
-    /// How long one request may take.
     timeout: Duration,
-    /// As it was last seen, with all that others put on it.
+    /// The last version seen, which is the base for the next update.
     last: Option<LeaseObject>,
     failing: bool,
-    /// What stands there instead of an epoch, and was said.
+    /// The invalid annotation value that was last logged.
     invalid_epoch: Option<String>,
 }
 
@@ -55,14 +54,14 @@ impl std::fmt::Debug for Lease {
 }
 
 impl Lease {
-    /// The Lease of this name.
+    /// Creates a client with a `timeout` per request.
     pub fn new(client: Client, namespace: &str, name: &str, timeout: Duration) -> Lease {
         let api = Api::namespaced_with(client, namespace, &resource());
         let (namespace, name) = (namespace.to_owned(), name.to_owned());
         Lease { api, namespace, name, timeout, last: None, failing: false, invalid_epoch: None }
     }
 
-    /// Reads it, with a quorum.
+    /// Performs a quorum read.
     pub(super) async fn read(&mut self) -> Result<Option<Observed>, Failed> {
         let response = timeout(self.timeout, self.api.get(&self.name)).await;
         let found = match self.check(response) {
@@ -75,7 +74,7 @@ impl Lease {
         found.map(|value| observed(&value).ok_or(Failed)).transpose()
     }
 
-    /// Writes it by compare-and-swap.
+    /// Creates the Lease or updates it by compare-and-swap.
     pub(super) async fn write(
         &mut self,
         record: Record,
@@ -85,7 +84,7 @@ impl Lease {
             .last
             .clone()
             .filter(|_| over.is_some())
-            .unwrap_or_else(|| Object::new(&self.name, &resource(), Spec::default()).within(&self.namespace));
+            .unwrap_or_else(|| Object::new(&self.name, &resource(), None).within(&self.namespace));
         fill(&mut lease, &record, over.as_ref());
         let params = PostParams::default();
         let response = match over {
@@ -98,13 +97,12 @@ impl Lease {
                 self.last = Some(value);
                 written.ok_or(WriteFailed::Unknown)
             }
-            // 404: it is gone. 409: it is another version or another object than the one that was named, or it is there.
+            // The Lease was deleted, updated or created concurrently.
             Err(Some(404 | 409)) => Err(WriteFailed::Conflict),
             Err(_) => Err(WriteFailed::Unknown),
         }
     }
 
-    /// Says once, not at each look, that the annotation is no number.
     fn log_invalid_epoch(&mut self) {
         let text = self.last.as_ref().and_then(|lease| lease.annotations().get(EPOCH));
         let text = text.filter(|text| text.parse::<u64>().is_err()).cloned();
@@ -127,7 +125,6 @@ impl Lease {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response within {:?}", self.timeout),
         };
-        // Once, not at each attempt.
         if !std::mem::replace(&mut self.failing, true) {
             tracing::warn!(lease = ?self, error = why, "failed to access the Lease");
         }
@@ -136,7 +133,7 @@ impl Lease {
 }
 
 fn observed(lease: &LeaseObject) -> Option<Observed> {
-    let (annotations, spec) = (lease.annotations(), &lease.spec.known);
+    let (annotations, spec) = (lease.annotations(), lease.spec.clone().unwrap_or_default().known);
     let count = |field: Option<i32>| field.and_then(|n| u32::try_from(n).ok()).unwrap_or(0);
     let micros = |time: &Option<MicroTime>| time.as_ref().map_or(0, |time| time.0.as_microsecond());
     let record = Record {
@@ -156,7 +153,8 @@ fn fill(lease: &mut LeaseObject, record: &Record, over: Option<&(String, String)
     lease.annotations_mut().insert(ADDRESS.to_owned(), record.address.clone());
     // Without the UID, a PUT would recreate a deleted Lease.
     (lease.metadata.uid, lease.metadata.resource_version) = over.cloned().unzip();
-    let (spec, time) = (&mut lease.spec.known, |us| Timestamp::from_microsecond(us).ok().map(MicroTime));
+    let (spec, time) =
+        (&mut lease.spec.get_or_insert_default().known, |us| Timestamp::from_microsecond(us).ok().map(MicroTime));
     spec.holder_identity = Some(record.holder.clone()).filter(|holder| !holder.is_empty());
     spec.lease_duration_seconds = (record.lease_ms / 1_000).try_into().ok();
     spec.lease_transitions = Some(record.transitions.try_into().unwrap_or(i32::MAX));
@@ -206,6 +204,6 @@ mod tests {
             "spec": { "renewTime": null, "leaseDurationSeconds": -4, "leaseTransitions": -1 },
         });
         assert_eq!(observed(&from_value(lease).unwrap()).unwrap().record, Record::default());
-        assert!(observed(&from_value(json!({ "metadata": {}, "spec": {} })).unwrap()).is_none());
+        assert!(observed(&from_value(json!({ "metadata": {} })).unwrap()).is_none());
     }
 }

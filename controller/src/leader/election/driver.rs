@@ -1,4 +1,4 @@
-//! Drives the elector: its requests, its clock, and what others tell it.
+//! Performs the I/O and provides the clock for the elector.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,8 +14,8 @@ use super::term::Term;
 
 type Pending = Pin<Box<dyn Future<Output = (Lease, Input)> + Send>>;
 
-/// Takes part in the election until `release` is cancelled and the Lease is given back. `reported` is the highest epoch that
-/// an agent has seen; whoever notifies `step_down` knows that we are of no use as a leader.
+/// Runs the election until `release` is canceled and the Lease is released. `reported` is the highest epoch that an
+/// agent has seen. Notifying `step_down` makes the leader yield to another replica.
 pub async fn run(
     mut elector: Elector,
     lease: Lease,
@@ -38,12 +38,12 @@ pub async fn run(
     let mut input = Input::Tick;
     loop {
         let effects = elector.step(moment(), input);
-        // Before anybody is told what we are.
+        // The term must be set before the new state is published.
         term.set(elector.leads_until());
         for effect in effects {
             match effect {
                 Effect::Become(new) => {
-                    // Who ends knows of no leader, and it means nothing.
+                    // During shutdown, "no leader is known" would mislead.
                     if !releasing {
                         log_state(&new, elector.holder());
                     }
@@ -71,7 +71,7 @@ pub async fn run(
         let due =
             elector.deadline().and_then(|ms| term.at(ms)).unwrap_or_else(|| Instant::now() + Duration::from_secs(3600));
         input = tokio::select! {
-            // The clock first: after a pause a leader finds out that it leads no more before anything else.
+            // Check the timer first, so that a suspended leader notices its expiry before it acts.
             biased;
             () = tokio::time::sleep_until(due.into()) => Input::Tick,
             () = release.cancelled(), if !releasing => {
@@ -89,7 +89,7 @@ pub async fn run(
     }
 }
 
-/// The answer to the request under way; waits for ever without one.
+/// Waits for the request in flight, or forever if there is none.
 async fn completion(in_flight: &mut Option<Pending>) -> (Lease, Input) {
     match in_flight {
         Some(response) => response.await,

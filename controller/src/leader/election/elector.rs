@@ -1,101 +1,100 @@
-//! The elector, without sockets or clock: what it observes and the time go in; reads, writes and standings come out.
+//! Implements leader election as a state machine without I/O or a clock.
 //!
-//! Safety is the API server's compare-and-swap and, at the agents, the epoch. A Lease of somebody else counts as expired
-//! only when it did not change for its whole duration by our own clock, and we looked all the time; no time that stands in it
-//! is ever compared (as client-go does). A Lease that is not there, or says something of us that we did not write, is
-//! waited for just so: it was deleted or restored, and whoever led then may still act in an epoch that we never saw. A leader
-//! stops by itself when its last successful renewal, counted from when that was sent, is older than the renew deadline, which
-//! is shorter than the lease.
+//! Safety rests on the API server's compare-and-swap and on agents rejecting old epochs. As in client-go, timestamps in
+//! the Lease are never compared with a clock: it expires only after continuous polling has seen it unchanged for its
+//! whole duration. The same wait applies to a deleted or restored Lease, whose leader may still act in an unknown
+//! epoch. A leader stops when its last successful renewal, counted from when it was sent, is older than the renew
+//! deadline.
 
 use push::limits;
 
 use super::lease::{Observed, Record};
 use super::settings::Settings;
 
-/// A foreign Lease is waited for at most so many of our own lease durations, whatever duration it claims.
+/// Caps the duration that another holder claims, as a multiple of the configured one.
 const MAX_LEASE_FACTOR: u64 = 10;
-/// The longest time between two looks at a Lease of somebody else, in milliseconds: a release is seen that soon.
+/// Bounds how long a follower takes to notice a release.
 const MAX_POLL_MS: u64 = 500;
-/// So many looks within a lease duration at least: a renewal that is seen late is waited for that much longer.
+/// The minimum polls per lease duration. A renewal that is seen late delays the takeover.
 const MIN_POLLS: u64 = 12;
 
-/// An epoch on the Lease that is further than this above every one that we know was written by hand, and is not counted up to: agents
-/// go along with at most half of it ([`limits::EPOCH_JUMP`]), which a leader may be ahead of us by.
+/// An epoch further than this above all known ones is a manual edit and is ignored. A leader can be ahead by
+/// [`limits::EPOCH_JUMP`].
 const EPOCH_JUMP: u64 = 2 * limits::EPOCH_JUMP;
-/// Who knows of no epoch counts up to one as high as this: an election each millisecond for 30 years.
+/// The highest epoch accepted while none is known: one election per millisecond for 30 years.
 const MAX_FIRST_EPOCH: u64 = 1 << 40;
 
-/// When something happens.
+/// The current time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Moment {
-    /// Milliseconds of a clock that never goes back. The only one by which anything is judged.
+    /// Monotonic milliseconds. All decisions use this clock.
     pub ms: u64,
-    /// The time of day, in microseconds since 1970. Only written into the Lease.
+    /// Unix time in microseconds, which is only written to the Lease.
     pub wall_us: i64,
 }
 
-/// A request without a usable answer.
+/// A failed read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Failed;
 
-/// Why a write gave no Lease.
+/// A failed write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum WriteFailed {
-    /// 409: somebody wrote since we looked, or it is another object. Nothing was written.
+    /// The Lease changed since the last read. Nothing was written.
     Conflict,
-    /// No usable answer: it may have been written.
+    /// The write may or may not have been applied.
     Unknown,
 }
 
-/// What happened.
+/// An input to the elector.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Time passed; due at [`Elector::deadline`].
+    /// The timer for [`Elector::deadline`] fired.
     Tick,
-    /// The answer to [`Effect::Read`]; none: there is no Lease.
+    /// The result of [`Effect::Read`]. `None` means that the Lease does not exist.
     Read(Result<Option<Observed>, Failed>),
-    /// The answer to [`Effect::Write`].
+    /// The result of [`Effect::Write`].
     Written(Result<Observed, WriteFailed>),
-    /// A proven agent has seen this epoch, or a version beyond ours in it.
+    /// An authenticated agent has seen this epoch, or a later generation in it.
     EpochReported(u64),
-    /// We lead and are of no use, since no agent reaches us: somebody else should, for one lease duration at least.
+    /// No agent reaches this leader. Release the Lease and do not campaign for one lease duration.
     StepDown,
-    /// We end. The owner has ended everything that only a leader may do.
+    /// Shut down. The caller has already stopped acting as leader.
     Release,
 }
 
-/// What to do. One request at a time, and each is answered by an input.
+/// An action for the driver. At most one request is in flight, and each must produce an [`Input`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Read the Lease, with a quorum.
+    /// Perform a quorum read of the Lease.
     Read,
-    /// Write the Lease. `over` names uid and resourceVersion of the Lease that is replaced; none: it is created.
+    /// Write the Lease.
     Write {
-        /// What it is to say.
+        /// The new contents.
         record: Record,
-        /// What it replaces.
+        /// The UID and resourceVersion to replace, or `None` to create the Lease.
         over: Option<(String, String)>,
     },
-    /// We are this from now on.
+    /// The state changed.
     Become(ElectionState),
-    /// The end: the Lease is free, or was never ours.
+    /// Shutdown is complete.
     Released,
 }
 
-/// What we are.
+/// The state of this replica in the election.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ElectionState {
-    /// We follow.
+    /// This replica is not the leader.
     Following {
-        /// Where the leader is; none while we know of none that renews.
+        /// The leader's address, while it is seen to renew.
         leader: Option<String>,
     },
-    /// We lead, in this epoch.
+    /// This replica is the leader.
     Leading {
-        /// Above every epoch before.
+        /// Greater than every earlier epoch.
         epoch: u64,
     },
-    /// We led, and cannot say whether we still do.
+    /// This replica was the leader and missed its renew deadline.
     Unsure,
 }
 
@@ -104,48 +103,46 @@ enum Request {
     Read {
         sent_ms: u64,
     },
-    /// Also what a write may have left that was not answered.
     Write {
         sent_ms: u64,
         record: Record,
     },
     Release,
-    /// As a release, but we go on as a candidate.
+    /// A release after which this replica remains a candidate.
     StepDown,
 }
 
-/// The last look at the Lease, and when what its holder writes was last seen to change.
+/// The last observed Lease and when it was last seen to be renewed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct LastRead {
     lease: Option<Observed>,
     changed_ms: u64,
-    /// When that look was asked for.
     requested_ms: u64,
 }
 
-/// Our lead: what we wrote last, and how long it is good for.
+/// The last record that this replica wrote, and when its leadership expires.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Term {
     record: Record,
     until_ms: u64,
 }
 
-/// See the module.
+/// The election state machine of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Elector {
     settings: Settings,
     last_read: Option<LastRead>,
     request: Option<Request>,
-    /// Somebody wrote the Lease since we looked.
+    /// The last write conflicted, so a read must come next.
     conflicted: bool,
-    /// The Lease vanished while we led, and nobody else can have led since.
+    /// The Lease was deleted during this term, so no other replica can have led since.
     deleted_while_leading: bool,
-    /// A write that may have happened.
+    /// A write with an unknown outcome, and when it was sent.
     unknown: Option<(u64, Record)>,
     term: Option<Term>,
     state: ElectionState,
     next_ms: u64,
-    /// The highest epoch that we saw on any Lease or wrote.
+    /// The highest epoch read or written.
     highest: u64,
     /// The highest epoch that an agent reported.
     reported: u64,
@@ -154,7 +151,7 @@ pub struct Elector {
 }
 
 impl Elector {
-    /// An elector that follows and knows nothing. It acts at its first tick.
+    /// Creates a follower that reads the Lease at its first tick.
     pub fn new(settings: Settings) -> Elector {
         Elector {
             settings,
@@ -173,22 +170,22 @@ impl Elector {
         }
     }
 
-    /// What we are.
+    /// Returns the current state.
     pub fn state(&self) -> &ElectionState {
         &self.state
     }
 
-    /// Who holds the Lease, as far as we saw.
+    /// Returns the last observed holder.
     pub fn holder(&self) -> Option<&str> {
         self.last_read.as_ref()?.lease.as_ref().map(|lease| lease.record.holder.as_str())
     }
 
-    /// While we lead: until when, in milliseconds, without another renewal.
+    /// Returns when leadership expires without a renewal, in milliseconds.
     pub fn leads_until(&self) -> Option<u64> {
         self.term.as_ref().filter(|_| self.leads()).map(|term| term.until_ms)
     }
 
-    /// When [`Input::Tick`] is due at the latest, in milliseconds; none when there is nothing to wait for.
+    /// Returns when the next [`Input::Tick`] is due, in milliseconds.
     pub fn deadline(&self) -> Option<u64> {
         let act = (self.request.is_none() && !self.releasing).then_some(self.next_ms);
         let stop = self.leads_until();
@@ -197,7 +194,7 @@ impl Elector {
         [act, stop, expiry].into_iter().flatten().min()
     }
 
-    /// One step.
+    /// Applies an input and returns the resulting effects.
     pub fn step(&mut self, now: Moment, input: Input) -> Vec<Effect> {
         let mut effects = Vec::new();
         match input {
@@ -234,19 +231,17 @@ impl Elector {
         }
     }
 
-    /// Whether agents have seen more than our epoch.
     fn behind_agents(&self) -> bool {
         matches!(self.state, ElectionState::Leading { epoch } if self.reported >= epoch)
     }
 
-    /// From here on a leader that was seen to renew is doubted: by its own clock it leads no more, if its deadline is ours.
+    /// Returns when the observed leader stops by itself, assuming the same renew deadline.
     fn leader_expiry_ms(&self) -> u64 {
         self.last_read
             .as_ref()
             .map_or(0, |last_read| last_read.changed_ms.saturating_add(self.settings.renew_deadline_ms))
     }
 
-    /// What time alone changes.
     fn expire(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         if self.leads_until().is_some_and(|until| now.ms >= until) {
             self.set_state(ElectionState::Unsure, effects);
@@ -266,7 +261,7 @@ impl Elector {
                 self.observe(now, sent_ms, lease, effects);
                 self.decide(now, sent_ms, effects);
             }
-            // Whether there is something to give back is not known: it is left to be taken.
+            // Ownership is unknown, so let the Lease expire.
             Err(Failed) if self.releasing => effects.push(Effect::Released),
             Err(Failed) => self.next_ms = now.ms.saturating_add(self.poll_ms()),
         }
@@ -276,7 +271,7 @@ impl Elector {
         match self.request.take_if(|request| !matches!(request, Request::Read { .. })) {
             Some(Request::Release) => effects.push(Effect::Released),
             Some(Request::StepDown) if self.releasing => effects.push(Effect::Released),
-            // Whatever came of it: others have this long to take it.
+            // Regardless of the result, give other replicas time to acquire it.
             Some(Request::StepDown) => self.next_ms = now.ms.saturating_add(self.settings.lease_ms),
             Some(Request::Write { sent_ms, record }) => match response {
                 Ok(lease) => {
@@ -299,7 +294,7 @@ impl Elector {
         }
     }
 
-    /// What was written holds, and counts from when it was sent.
+    /// Records a successful write. The term counts from when it was sent.
     fn won(&mut self, now: Moment, sent_ms: u64, record: Record, effects: &mut Vec<Effect>) {
         let until_ms = sent_ms.saturating_add(self.settings.renew_deadline_ms);
         let epoch = record.epoch;
@@ -310,7 +305,7 @@ impl Elector {
         if self.releasing {
             return self.release_lease(effects);
         }
-        // An answer that came too late proves nothing about now.
+        // The term may have expired before the response arrived.
         if now.ms < until_ms {
             self.set_state(ElectionState::Leading { epoch }, effects);
         }
@@ -325,7 +320,7 @@ impl Elector {
         }
         self.conflicted = false;
         let record = lease.as_ref().map(|lease| lease.record.clone());
-        // A Lease that came and went between two looks leaves no trace; one that is there does.
+        // A Lease created and deleted between two reads leaves no trace, so a missing one allows a smaller gap.
         let Settings { retry_ms, renew_deadline_ms, .. } = self.settings;
         let max_gap_ms = if lease.is_none() { retry_ms.max(2 * self.poll_ms()) } else { renew_deadline_ms };
         let same = self.last_read.as_ref().is_some_and(|last_read| {
@@ -334,18 +329,18 @@ impl Elector {
         });
         let changed_ms = self.last_read.as_ref().filter(|_| same).map_or(now.ms, |last_read| last_read.changed_ms);
         self.last_read = Some(LastRead { lease, changed_ms, requested_ms });
-        // Until a later write is answered, it may still come to be.
+        // The unknown write can still take effect until a later one completes.
         if let Some((sent_ms, written)) = self.unknown.take_if(|(_, written)| record.as_ref() == Some(written)) {
             return self.won(now, sent_ms, written, effects);
         }
-        // The Lease says something else than we wrote: taken over, deleted, or restored from a copy.
+        // The Lease was taken over, deleted or restored from a backup.
         if let Some(term) = self.term.take_if(|term| record.as_ref() != Some(&term.record)) {
-            // Who was in office until it was deleted is the one who knows the highest epoch.
+            // The leader at the time of deletion knows the highest epoch.
             self.deleted_while_leading = record.is_none() && self.leads() && now.ms < term.until_ms;
         }
     }
 
-    /// Takes note of an epoch on the Lease, unless nobody can have come to it by counting.
+    /// Records an epoch from the Lease unless it is implausibly high.
     fn note_epoch(&mut self, epoch: u64) {
         let most = match self.highest.max(self.reported) {
             0 => MAX_FIRST_EPOCH,
@@ -356,14 +351,13 @@ impl Elector {
         }
     }
 
-    /// After a look: take the Lease, renew it, or wait.
-    /// What was seen may be as old as the question.
+    /// Acquires, renews or waits after a read, whose result may be as old as `requested_ms`.
     fn decide(&mut self, now: Moment, requested_ms: u64, effects: &mut Vec<Effect>) {
         if self.releasing {
             return if self.term.is_some() { self.release_lease(effects) } else { effects.push(Effect::Released) };
         }
         if self.term.is_some() {
-            // What we wrote stands: nobody wrote in between, so the epoch is still ours.
+            // The record is unchanged, so the epoch is still valid.
             return self.write(now, false, effects);
         }
         let free_at = self.free_at();
@@ -378,7 +372,7 @@ impl Elector {
         self.next_ms = free_at.min(now.ms.saturating_add(self.poll_ms())).max(now.ms);
     }
 
-    /// When the Lease may be taken, by our clock.
+    /// Returns when the Lease may be acquired.
     fn free_at(&self) -> u64 {
         let Some(LastRead { lease, changed_ms, .. }) = &self.last_read else { return u64::MAX };
         let lease_ms = match lease {
@@ -396,7 +390,7 @@ impl Elector {
         self.settings.retry_ms.min(MAX_POLL_MS).min((self.settings.lease_ms / MIN_POLLS).max(1))
     }
 
-    /// What is due.
+    /// Sends the next request.
     fn act(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         if std::mem::take(&mut self.stepping_down) && self.leads() && !self.conflicted && self.still_as_written() {
             self.set_state(ElectionState::Following { leader: None }, effects);
@@ -410,13 +404,13 @@ impl Elector {
         effects.push(Effect::Read);
     }
 
-    /// Whether the last thing that we know of the Lease is our own write.
+    /// Returns whether the last observed Lease is this replica's own write.
     fn still_as_written(&self) -> bool {
         let lease = self.last_read.as_ref().and_then(|last_read| last_read.lease.as_ref());
         lease.zip(self.term.as_ref()).is_some_and(|(lease, term)| lease.record == term.record)
     }
 
-    /// Writes the Lease as ours: anew in a higher epoch, or renewed.
+    /// Acquires the Lease in a higher epoch, or renews it.
     fn write(&mut self, now: Moment, acquire: bool, effects: &mut Vec<Effect>) {
         let lease = self.last_read.as_ref().and_then(|last_read| last_read.lease.as_ref());
         let before = self.term.as_ref().map(|term| &term.record).or(lease.map(|lease| &lease.record));
@@ -424,7 +418,7 @@ impl Elector {
         let raise = acquire || self.reported >= previous.epoch;
         let epoch = if raise { crate::leader::epoch::next(self.highest, self.reported) } else { Some(previous.epoch) };
         let Some(epoch) = epoch else {
-            // Nobody can go above it, so nobody leads until the annotation is mended. Counting does not come to such numbers.
+            // Only a manual edit can exhaust the epoch. There is no leader until it is fixed.
             self.next_ms = now.ms.saturating_add(self.settings.lease_ms);
             return;
         };
@@ -436,7 +430,7 @@ impl Elector {
             transitions: if same_holder { previous.transitions } else { previous.transitions.saturating_add(1) },
             epoch,
             acquired_us: if same_holder && !acquire { previous.acquired_us } else { now.wall_us },
-            // Another one each time, whatever the clock of the day does: that is how others see a renewal.
+            // Must change even if the wall clock does not, because that is how followers detect a renewal.
             renewed_us: if now.wall_us == previous.renewed_us {
                 previous.renewed_us.wrapping_add(1)
             } else {
@@ -452,7 +446,7 @@ impl Elector {
         self.releasing = true;
         self.set_state(ElectionState::Following { leader: None }, effects);
         match &self.request {
-            // Its answer tells whether there is something to give back.
+            // Its response determines whether there is a Lease to release.
             Some(_) => {}
             None if self.still_as_written() => self.release_lease(effects),
             None => effects.push(Effect::Released),
@@ -466,7 +460,7 @@ impl Elector {
         }
     }
 
-    /// Frees the Lease for whoever looks next. The epoch stays on it.
+    /// Clears the holder and keeps the epoch.
     fn free(&mut self, request: Request, effects: &mut Vec<Effect>) {
         let lease = self.last_read.as_ref().and_then(|last_read| last_read.lease.as_ref());
         let Some((term, lease)) = self.term.take().zip(lease) else { return };
@@ -476,8 +470,8 @@ impl Elector {
     }
 }
 
-/// Whether nobody who holds the Lease wrote it between these two looks. Whoever annotates it renews nothing; an older
-/// version of it, or another object of its name, is a renewal by somebody we did not see.
+/// Returns whether the Lease was not renewed between two reads. An unrelated annotation is not a renewal. A lower
+/// resourceVersion or a new UID counts as one.
 fn is_unrenewed(before: Option<&Observed>, after: Option<&Observed>) -> bool {
     let (before, after) = match (before, after) {
         (None, None) => return true,

@@ -1,31 +1,31 @@
-//! What a Lease says (`coordination.k8s.io/v1`), as far as the election reads or writes it.
+//! Defines the fields of a `coordination.k8s.io/v1` Lease that the election uses.
 
-/// The content of a Lease. Times in it are only written: whoever reads them has another clock.
+/// The contents of a Lease. Its timestamps come from the holder's clock and never decide expiry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Record {
-    /// `spec.holderIdentity`; empty when nobody holds it.
+    /// `spec.holderIdentity`, or empty if the Lease is free.
     pub holder: String,
-    /// Where agents reach the holder: annotation `scalws.io/address`.
+    /// The holder's advertised address, from the `scalws.io/address` annotation.
     pub address: String,
     /// `spec.leaseDurationSeconds`, in milliseconds.
     pub lease_ms: u64,
-    /// `spec.leaseTransitions`: how often the holder became another.
+    /// `spec.leaseTransitions`.
     pub transitions: u32,
-    /// The counter of epochs: annotation `scalws.io/epoch`. 0 when there is none that can be read.
+    /// The `scalws.io/epoch` annotation, or 0 if it is missing or invalid.
     pub epoch: u64,
     /// `spec.acquireTime`, in microseconds since 1970.
     pub acquired_us: i64,
-    /// `spec.renewTime`, in microseconds since 1970. Each of our writes has another one.
+    /// `spec.renewTime`, in microseconds since 1970. It changes with every renewal.
     pub renewed_us: i64,
 }
 
-/// A Lease as the API server has it.
+/// A Lease as returned by the API server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Observed {
-    /// `metadata.uid`: a Lease that was deleted and made again has another.
+    /// `metadata.uid`, which changes when the Lease is recreated.
     pub uid: String,
-    /// `metadata.resourceVersion`, which every write has to name.
+    /// `metadata.resourceVersion`, the precondition for updates.
     pub version: String,
-    /// What it says.
+    /// The contents.
     pub record: Record,
 }

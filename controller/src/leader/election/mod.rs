@@ -1,4 +1,4 @@
-//! One leader among the replicas: a Lease by compare-and-swap, judged by our own monotonic clock.
+//! Elects a leader by compare-and-swap on a Lease.
 
 mod api;
 mod driver;

@@ -1,21 +1,21 @@
-//! Who takes part in the election, and how long things take.
+//! Defines and validates the election settings.
 
-/// Who we are, and how long things take. All times in milliseconds.
+/// The identity and timing of a candidate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
-    /// Another for each start of the process.
+    /// Unique to each process.
     pub identity: String,
-    /// Where agents reach us.
+    /// The address advertised to agents.
     pub address: String,
-    /// How long others wait for us without a renewal. Whole seconds, since the Lease says it in seconds.
+    /// How long other replicas wait for a renewal. Must be whole seconds.
     pub lease_ms: u64,
-    /// How long we lead without a renewal.
+    /// How long the leader continues without a renewal.
     pub renew_deadline_ms: u64,
-    /// How often we renew.
+    /// The interval between renewals.
     pub retry_ms: u64,
 }
 
-/// Settings with which two might lead, or nobody for long.
+/// Timing that would make the election unsafe or unstable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
     /// The Lease holds whole seconds.
@@ -24,16 +24,16 @@ pub enum SettingsError {
     /// A leader would still act when another may have taken over.
     #[error("--renew-deadline must be shorter than --lease-duration; client-go's default is two thirds of it")]
     Deadline,
-    /// One lost request would end the lead.
+    /// A single dropped request would end the term.
     #[error("--retry-period must be positive and at most half of --renew-deadline")]
     Retry,
 }
 
 impl Settings {
-    /// Whether the three times fit together.
+    /// Validates the three durations.
     ///
     /// # Errors
-    /// Which does not.
+    /// Returns the first violated constraint.
     pub fn check(&self) -> Result<(), SettingsError> {
         if self.lease_ms == 0 || !self.lease_ms.is_multiple_of(1_000) || self.lease_ms > 3_600_000 {
             return Err(SettingsError::Duration);

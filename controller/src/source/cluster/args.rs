@@ -1,4 +1,4 @@
-//! The arguments about an API server as the source.
+//! Defines the flags for `--source cluster`.
 
 use std::num::NonZeroU16;
 
@@ -8,31 +8,31 @@ use super::kinds::{Family, KINDS, Kind};
 use super::selector::Selector;
 use super::source::WatchSettings;
 
-/// What of the cluster is read, and how fast it is written to.
+/// The watch scope and write rate.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "With --source cluster")]
 pub struct ClusterArgs {
-    /// Read only this namespace; may be given several times [default: all]. Kinds without namespaces are read as a whole.
+    /// Watch only this namespace; repeatable [default: all]. Cluster-scoped kinds are always watched.
     #[arg(long, value_name = "NAME", value_parser = namespace)]
     pub namespace: Vec<String>,
-    /// Read only Secrets with these labels, such as `type=tls` [default: all].
+    /// Watch only Secrets that match this label selector, such as `type=tls` [default: all].
     #[arg(long, value_name = "SELECTOR")]
     pub secret_selector: Option<Selector>,
-    /// Read only ConfigMaps with these labels [default: all].
+    /// Watch only ConfigMaps that match this label selector [default: all].
     #[arg(long, value_name = "SELECTOR")]
     pub config_map_selector: Option<Selector>,
-    /// Whether Ingresses and their classes are read.
+    /// Watch Ingresses and IngressClasses.
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
     pub ingress: bool,
-    /// Whether the kinds of the Gateway API are read.
+    /// Watch Gateway API objects.
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
     pub gateway_api: bool,
-    /// How many statuses and Events the leader writes in a second, at most. The status of ProxyFleets has a limit of its own.
+    /// Maximum status and Event writes per second. ProxyFleet status has a separate limit.
     #[arg(long, value_name = "N", default_value = "50")]
     pub status_rate: NonZeroU16,
 }
 
-/// The name of a namespace: a label of DNS (RFC 1123).
+/// Validates an RFC 1123 DNS label.
 fn namespace(text: &str) -> Result<String, String> {
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     let edges = !text.starts_with('-') && !text.ends_with('-');
@@ -43,7 +43,7 @@ fn namespace(text: &str) -> Result<String, String> {
 }
 
 impl ClusterArgs {
-    /// What of it the source needs.
+    /// Returns the watch settings.
     pub fn settings(&self) -> WatchSettings {
         let mut namespaces = self.namespace.clone();
         namespaces.sort();

@@ -1,4 +1,4 @@
-//! What is known of the objects of one kind, and what a list or an event changes in it. Pure.
+//! Caches the objects of one kind and computes the changes that lists and events cause.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,31 +35,31 @@ impl Watched for Object {
     }
 }
 
-/// A state of an object, as an API server tells it.
+/// One version of an object from the API server.
 #[derive(Clone, Debug)]
 pub struct Item<T = Object> {
     /// Namespace and name.
     pub key: NamespacedName,
-    /// Its uid.
+    /// The UID.
     pub uid: Uid,
-    /// Its resourceVersion.
+    /// The resourceVersion.
     pub version: Version,
     /// The newest time in its `managedFields`, in seconds since 1970.
     pub written: Option<u32>,
-    /// The object; or why it is none that can be read.
+    /// The object, or its parse error.
     pub object: Result<Arc<T>, String>,
-    /// What is needed to write its status, of kinds that are told one.
+    /// The data for status writes, if the controller writes this kind's status.
     pub stored: Option<Arc<Stored>>,
 }
 
-/// The end of an object, or its state without its contents.
+/// Identifies one version of an object, or its deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectVersion {
     /// Namespace and name.
     pub key: NamespacedName,
-    /// Its uid.
+    /// The UID.
     pub uid: Uid,
-    /// Its resourceVersion; of an end, that of the end.
+    /// The resourceVersion of the object or of its deletion.
     pub version: Version,
 }
 
@@ -68,9 +68,9 @@ struct Cached<T> {
     uid: Uid,
     version: Version,
     written: Option<u32>,
-    /// The last good state. It is the one in the world, so it costs nothing here.
+    /// The last valid version, shared with the cluster state.
     object: Option<Arc<T>>,
-    /// Why the present state cannot be read.
+    /// The parse error of the current version.
     error: Option<Box<str>>,
     stored: Option<Arc<Stored>>,
 }
@@ -80,21 +80,20 @@ struct Cached<T> {
 pub struct Cache<T: Watched = Object> {
     kind: &'static str,
     entries: BTreeMap<NamespacedName, Cached<T>>,
-    /// A list that is being read.
     pending_list: BTreeMap<NamespacedName, Cached<T>>,
-    /// Ends that were seen since `floor`, and when.
+    /// Deletions since `floor`.
     tombstones: BTreeMap<NamespacedName, Version>,
-    /// Everything up to here is known: of an object that is not held nothing older counts.
+    /// All events up to this version have been applied, so older ones for uncached objects are replays.
     floor: Version,
     changes: Vec<T::Change>,
-    /// When the oldest of them was written.
+    /// The write time of the oldest entry in `changes`.
     written: Option<u32>,
     findings: BTreeMap<NamespacedName, Option<String>>,
     stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
 }
 
 impl<T: Watched> Cache<T> {
-    /// Of a kind, without objects.
+    /// Creates an empty cache.
     pub fn new(kind: &'static str) -> Self {
         Cache {
             kind,
@@ -109,17 +108,17 @@ impl<T: Watched> Cache<T> {
         }
     }
 
-    /// How many objects there are, readable or not.
+    /// Returns the number of objects, including invalid ones.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The names of all objects that are held, in order.
+    /// Returns the keys in order.
     pub fn keys(&self) -> impl Iterator<Item = &NamespacedName> {
         self.entries.keys()
     }
@@ -129,37 +128,37 @@ impl<T: Watched> Cache<T> {
         self.entries.values().filter_map(|cached| cached.object.as_ref())
     }
 
-    /// What is held of a name: uid and version.
+    /// Returns the UID and resourceVersion of an object.
     pub fn get(&self, key: &NamespacedName) -> Option<(&Uid, &Version)> {
         self.entries.get(key).map(|cached| (&cached.uid, &cached.version))
     }
 
-    /// When an object was seen to end, if that is not long ago.
+    /// Returns the resourceVersion of a recent deletion.
     pub fn deleted_at(&self, key: &NamespacedName) -> Option<&Version> {
         self.tombstones.get(key)
     }
 
-    /// What events changed since the last call.
+    /// Takes the changes that events have caused.
     pub fn take_changes(&mut self) -> Vec<T::Change> {
         std::mem::take(&mut self.changes)
     }
 
-    /// When the oldest change of an event since the last call was written, in seconds since 1970, if any tells.
+    /// Takes the Unix time of the oldest write among recent events, if known.
     pub(super) fn take_written(&mut self) -> Option<u32> {
         self.written.take()
     }
 
-    /// Objects that cannot be read, with the reason, and those of which that is no longer so, since the last call.
+    /// Takes the changed parse errors. `None` clears an error.
     pub fn take_findings(&mut self) -> Vec<(NamespacedName, Option<String>)> {
         std::mem::take(&mut self.findings).into_iter().collect()
     }
 
-    /// New versions and ends of objects that are told their status, since the last call.
+    /// Takes the updates for the status writer.
     pub fn take_stored(&mut self) -> Vec<(NamespacedName, Option<Arc<Stored>>)> {
         std::mem::take(&mut self.stored)
     }
 
-    /// An event: an object is so now. What is older than what is known changes nothing.
+    /// Applies an `ADDED` or `MODIFIED` event unless it is stale.
     pub fn put(&mut self, item: Item<T>) {
         let known = match self.entries.get(&item.key) {
             Some(cached) => !item.version.supersedes(&cached.version),
@@ -176,7 +175,7 @@ impl<T: Watched> Cache<T> {
         let old = self.entries.remove(&key);
         if let Some(change) = self.diff(&key, old.as_ref(), Some(&new)) {
             self.changes.push(change);
-            // Some writes leave the times as they are, the removal of a field for one: those are of an earlier write.
+            // Some writes, such as removing a field, do not update the timestamps.
             if new.written > old.and_then(|old| old.written) {
                 self.written = self.written.into_iter().chain(new.written).min();
             }
@@ -184,7 +183,7 @@ impl<T: Watched> Cache<T> {
         self.entries.insert(key, new);
     }
 
-    /// An event: an object is gone.
+    /// Applies a `DELETED` event unless it is stale.
     pub fn remove(&mut self, deleted: ObjectVersion) {
         if let Some(cached) = self.entries.get(&deleted.key) {
             if cached.version.is_newer_than(&deleted.version) {
@@ -200,7 +199,7 @@ impl<T: Watched> Cache<T> {
         }
     }
 
-    /// Everything up to this version has come.
+    /// Records that all events up to `version` have arrived, and prunes tombstones.
     pub fn raise_floor(&mut self, version: &Version) {
         if version.supersedes(&self.floor) {
             self.floor = version.clone();
@@ -208,12 +207,12 @@ impl<T: Watched> Cache<T> {
         }
     }
 
-    /// Begins to read a list. What is held stays until its end.
+    /// Starts a list. The cache is unchanged until [`Cache::end_list`].
     pub fn begin_list(&mut self) {
         self.pending_list.clear();
     }
 
-    /// An object of the list that is being read.
+    /// Adds an object to the pending list.
     pub fn list_put(&mut self, item: Item<T>) {
         if self.pending_list.get(&item.key).is_some_and(|cached| !item.version.supersedes(&cached.version)) {
             return;
@@ -222,14 +221,14 @@ impl<T: Watched> Cache<T> {
         self.pending_list.insert(key, new);
     }
 
-    /// An object of the list that is being read ended meanwhile.
+    /// Removes an object that was deleted during a streaming list.
     pub fn list_remove(&mut self, deleted: &ObjectVersion) {
         if self.pending_list.get(&deleted.key).is_some_and(|cached| !cached.version.is_newer_than(&deleted.version)) {
             self.pending_list.remove(&deleted.key);
         }
     }
 
-    /// The list is complete, and of this version: what it has is what there is. Gives what that changes.
+    /// Replaces the cache with the pending list and returns the differences.
     pub fn end_list(&mut self, version: &Version) -> Vec<T::Change> {
         let new = std::mem::take(&mut self.pending_list);
         let old = std::mem::take(&mut self.entries);
@@ -246,17 +245,17 @@ impl<T: Watched> Cache<T> {
         changes
     }
 
-    /// The state that an item makes of what is held.
+    /// Builds the new entry for `item`.
     fn next(&self, item: Item<T>) -> (NamespacedName, Cached<T>) {
         let Item { key, uid, version, written, object, mut stored } = item;
         let old = self.entries.get(&key);
         let (object, error) = match object {
-            // One copy for all that hold it.
+            // Reuse the allocation, so that pointer equality means no change.
             Ok(object) => match old.and_then(|cached| cached.object.as_ref()).filter(|known| ***known == *object) {
                 Some(known) => (Some(Arc::clone(known)), None),
                 None => (Some(object), None),
             },
-            // Another object of the same name is not a good state of this one.
+            // A recreated object does not inherit its predecessor's last valid version.
             Err(why) => {
                 let last = old.filter(|cached| cached.uid == uid).and_then(|cached| cached.object.clone());
                 (last, Some(why.into_boxed_str()))
@@ -268,7 +267,7 @@ impl<T: Watched> Cache<T> {
         (key, Cached { uid, version, written, object, error, stored })
     }
 
-    /// What the world has to be told, and what people have to.
+    /// Queues status updates and findings, and returns the change, if any.
     fn diff(&mut self, key: &NamespacedName, old: Option<&Cached<T>>, new: Option<&Cached<T>>) -> Option<T::Change> {
         if old.iter().chain(&new).any(|cached| cached.stored.is_some()) {
             self.stored.push((key.clone(), new.and_then(|cached| cached.stored.clone())));
@@ -285,7 +284,6 @@ impl<T: Watched> Cache<T> {
     }
 }
 
-/// The name of an object as people and changes have it.
 pub(super) fn reference(kind: &str, key: &NamespacedName) -> ObjectRef {
     ObjectRef { kind: kind.to_owned(), namespace: key.namespace.to_string(), name: key.name.to_string() }
 }

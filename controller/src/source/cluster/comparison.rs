@@ -1,4 +1,4 @@
-//! Whether what is held is what the API server has: one list of uids and versions, compared while everything goes on. Pure.
+//! Compares the cache with a metadata-only list while events continue to arrive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,27 +7,27 @@ use translate::NamespacedName;
 use super::cache::{Cache, ObjectVersion, Watched};
 use super::version::Version;
 
-/// A comparison. The server's list is of one moment; what is held may be of any later one, for each object by itself.
+/// A comparison in progress. The list is a snapshot, and each cached object may be newer.
 #[derive(Debug, Default)]
 pub struct Comparison {
-    /// The version of the list.
+    /// The resourceVersion of the list.
     version: Version,
     listed: BTreeMap<NamespacedName, ObjectVersion>,
-    /// What the list has and is not held so.
+    /// Listed objects that are absent or outdated in the cache.
     missing: BTreeMap<NamespacedName, ObjectVersion>,
-    /// What is held and should not be.
+    /// Cached objects that no longer exist.
     extra: BTreeSet<NamespacedName>,
     complete: bool,
 }
 
 impl Comparison {
-    /// Takes in a page of the list.
+    /// Adds a page of the list.
     pub fn page(&mut self, versions: Vec<ObjectVersion>, version: Version) {
         self.version = version;
         self.listed.extend(versions.into_iter().map(|object_version| (object_version.key.clone(), object_version)));
     }
 
-    /// The list is complete.
+    /// Computes the differences after the last page.
     pub fn complete(&mut self, cache: &Cache<impl Watched>) {
         let listed = std::mem::take(&mut self.listed);
         self.extra =
@@ -37,7 +37,7 @@ impl Comparison {
         self.complete = true;
     }
 
-    /// An object changed in the store.
+    /// Rechecks an object after an event.
     pub fn touched(&mut self, key: &NamespacedName, cache: &Cache<impl Watched>) {
         if self.extra.contains(key) && !self.is_extra(key, cache) {
             self.extra.remove(key);
@@ -47,27 +47,27 @@ impl Comparison {
         }
     }
 
-    /// The version of the server's list.
+    /// Returns the resourceVersion of the list.
     pub fn version(&self) -> &Version {
         &self.version
     }
 
-    /// Whether the list is complete.
+    /// Returns whether the last page has arrived.
     pub fn is_complete(&self) -> bool {
         self.complete
     }
 
-    /// Whether everything agrees.
+    /// Returns whether the cache matches the complete list.
     pub fn agrees(&self) -> bool {
         self.complete && self.differences() == 0
     }
 
-    /// How many objects differ.
+    /// Returns the number of objects that differ.
     pub fn differences(&self) -> usize {
         self.missing.len() + self.extra.len()
     }
 
-    /// Whether what is held of an object is what was listed, or of a time after the list.
+    /// Returns whether the cache has the listed version or a change made after the list.
     fn is_cached(&self, listed: &ObjectVersion, cache: &Cache<impl Watched>) -> bool {
         match cache.get(&listed.key) {
             Some((uid, version)) => {
@@ -77,7 +77,7 @@ impl Comparison {
         }
     }
 
-    /// Whether an object that was not listed is held although it was not made after the list.
+    /// Returns whether an unlisted object is cached and predates the list.
     fn is_extra(&self, key: &NamespacedName, cache: &Cache<impl Watched>) -> bool {
         cache.get(key).is_some_and(|(_, version)| !version.is_newer_than(&self.version))
     }

@@ -1,30 +1,30 @@
-//! Why a request to the API server failed, as far as it matters for what is done next.
+//! Classifies failed API requests by how they are retried.
 
 use std::fmt;
 
-/// A class of failures.
+/// The category of a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
-    /// 410: the version or the token is too old.
+    /// 410: the resourceVersion or continue token has expired.
     Expired,
-    /// 403: the service account may not.
+    /// 403: RBAC denies the request.
     Forbidden,
-    /// 404: nobody serves the kind in this version.
+    /// 404: this API version of the kind is not served.
     NotServed,
-    /// 429, or another refusal that says when to come again.
+    /// 429, or another error with `Retry-After`.
     Busy,
     /// Any other status.
     Refused(u16),
-    /// No answer.
+    /// The connection failed.
     Unreachable,
-    /// The answer broke off or makes no sense.
+    /// The response was aborted or malformed.
     Broken,
-    /// A stream, or an answer, on which no data received for too long.
+    /// No data arrived within the timeout.
     TimedOut,
 }
 
 impl FailureKind {
-    /// As a word, for metrics.
+    /// Returns the metric label value.
     pub fn as_str(self) -> &'static str {
         match self {
             FailureKind::Expired => "expired",
@@ -39,24 +39,24 @@ impl FailureKind {
     }
 }
 
-/// A failure.
+/// A failed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Its class.
+    /// The category.
     pub class: FailureKind,
-    /// For how long the server wants not to be asked, in milliseconds.
+    /// The delay that the server requested, or 0.
     pub retry_after_ms: u64,
-    /// What happened, for people.
+    /// A description for logs and `/readyz`.
     pub message: String,
 }
 
 impl Failure {
-    /// Of a class.
+    /// Creates a failure without a retry delay.
     pub fn new(class: FailureKind, message: impl Into<String>) -> Failure {
         Failure { class, retry_after_ms: 0, message: message.into() }
     }
 
-    /// Of an answer with this status code. `retry_after_s` is what it says of when to come again, in seconds.
+    /// Classifies an HTTP error response.
     pub fn from_status(code: u16, retry_after_s: Option<u64>, message: &str) -> Failure {
         let class = match code {
             410 => FailureKind::Expired,
@@ -66,7 +66,7 @@ impl Failure {
             _ if retry_after_s.is_some() => FailureKind::Busy,
             code => FailureKind::Refused(code),
         };
-        // A wait of more than some minutes is nobody's intention.
+        // A delay above five minutes is assumed to be a mistake.
         let retry_after_ms = retry_after_s.unwrap_or(0).min(300) * 1000;
         Failure { class, retry_after_ms, message: format!("HTTP {code}: {message}") }
     }

@@ -1,42 +1,42 @@
-//! The kinds that are followed: where the API server serves them, and what switches them off.
+//! Lists the watched kinds with their API groups and versions.
 
-/// What a kind is there for.
+/// A group of kinds that are enabled together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
-    /// Needed by every input.
+    /// Always required.
     Core,
     /// Ingresses and their classes.
     Ingress,
-    /// The Gateway API: its definitions may be missing, and come later.
+    /// The Gateway API, whose CRDs may be installed later.
     Gateway,
-    /// Our own kinds: their definitions may be missing, and come later.
+    /// ProxyFleet, whose CRD may be installed later.
     Fleet,
 }
 
-/// A kind.
+/// A Kubernetes resource type.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Kind {
-    /// Its name, as in objects.
+    /// The value of `kind`.
     pub name: &'static str,
     /// The API group; empty for the core group.
     pub group: &'static str,
-    /// The versions that are read, the best first.
+    /// The supported versions, preferred first.
     pub versions: &'static [&'static str],
-    /// Its name in paths.
+    /// The resource name in URLs.
     pub plural: &'static str,
-    /// Whether its objects are in namespaces.
+    /// Whether the kind is namespaced.
     pub namespaced: bool,
-    /// What it is there for.
+    /// The group of kinds that it belongs to.
     pub family: Family,
 }
 
 impl Kind {
-    /// `networking.k8s.io/v1`; `v1` in the core group.
+    /// Returns the `apiVersion`, such as `networking.k8s.io/v1` or `v1`.
     pub fn api_version(&self, version: &str) -> String {
         if self.group.is_empty() { version.to_owned() } else { format!("{}/{version}", self.group) }
     }
 
-    /// Whether a server may lack it.
+    /// Returns whether the kind depends on a CRD that may be missing.
     pub fn is_optional(&self) -> bool {
         matches!(self.family, Family::Gateway | Family::Fleet)
     }

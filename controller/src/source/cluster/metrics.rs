@@ -1,4 +1,4 @@
-//! What is measured of the watches. Labels are kinds and fixed words.
+//! Exports metrics about the watches, labeled by kind.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -41,7 +41,7 @@ pub struct WatchMetrics {
     silence: Family<KindLabels, Gauge<f64, AtomicU64>>,
 }
 
-/// What the watches of one kind come to.
+/// The totals of one kind across namespaces.
 #[derive(Default)]
 struct Sum {
     states: BTreeMap<State, i64>,
@@ -65,13 +65,12 @@ impl Sum {
     }
 }
 
-/// Brings a counter to a figure that only grows.
 fn raise(counter: &Counter, to: u64) {
     counter.inc_by(to.saturating_sub(counter.get()));
 }
 
 impl WatchMetrics {
-    /// Declares them.
+    /// Registers the metrics.
     pub fn new(registry: &mut Registry) -> WatchMetrics {
         WatchMetrics {
             watches: registry.add("watches", &["kind", "state"], "API server watches: `listing`, `watching`, `waiting` (backing off after a failure) or `absent` (the kind is not served)", Family::default()),
@@ -85,7 +84,7 @@ impl WatchMetrics {
         }
     }
 
-    /// Brings them to what is now.
+    /// Updates the metrics from the current watch states.
     pub fn update(&self, states: &WatchStates) {
         let now = Instant::now();
         let mut kinds: BTreeMap<&'static str, Sum> = BTreeMap::new();

@@ -1,6 +1,7 @@
-//! An API server as a source of objects: one list and one watch for each kind, and proof that nothing was missed.
+//! Lists and watches objects at the API server and verifies that no event was missed.
 //!
-//! [`KindWatch`] decides what is asked and what an answer means, without I/O. [`Cluster`] asks, and feeds the pipeline.
+//! [`KindWatch`] is the state machine for one kind, `Watcher` performs its I/O, and [`Cluster`] feeds all kinds to the
+//! pipeline.
 
 mod args;
 mod cache;

@@ -1,4 +1,4 @@
-//! From the bytes of an API server to items and events, object by object, without what is never read.
+//! Parses API server responses into items and events, dropping unused fields.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -18,10 +18,9 @@ use super::stored::Stored;
 use super::types::Event;
 use super::version::{Uid, Version};
 
-/// Written by `kubectl apply`: the whole object once more, of a Secret too.
+/// `kubectl apply` stores a copy of the whole object here, including Secret data.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// What every object carries.
 #[derive(Deserialize)]
 struct Metadata<'a> {
     #[serde(borrow, default)]
@@ -47,7 +46,7 @@ struct Writer<'a> {
     time: Option<Cow<'a, str>>,
 }
 
-/// The one annotation that matters here.
+/// Marks the bookmark that completes a streaming list.
 #[derive(Deserialize)]
 struct Annotations<'a> {
     #[serde(borrow, default, rename = "k8s.io/initial-events-end")]
@@ -76,7 +75,7 @@ struct Line<'a> {
     object: &'a RawValue,
 }
 
-/// What an API server says of a failure.
+/// A `meta/v1` Status.
 #[derive(Default, Deserialize)]
 struct Status {
     #[serde(default)]
@@ -103,7 +102,7 @@ pub(super) struct Page<T> {
     pub(super) continue_token: Option<String>,
 }
 
-/// The kind of objects that are read, as it is asked for.
+/// The requested kind and API version.
 #[derive(Clone, Debug)]
 pub(super) struct TypeMeta {
     pub(super) kind: &'static str,
@@ -111,7 +110,7 @@ pub(super) struct TypeMeta {
 }
 
 fn broken(what: &str, error: &serde_json::Error) -> Failure {
-    // The place of the fault and not the text around it, which may be a Secret's.
+    // Report only the position. The error text could quote a Secret.
     let place = format!("line {} column {}", error.line(), error.column());
     Failure::new(FailureKind::Broken, format!("failed to parse {what}: {:?} at {place}", error.classify()))
 }
@@ -123,17 +122,17 @@ fn page<T>(body: &[u8], one: impl Fn(&RawValue) -> Result<T, Failure>) -> Result
     Ok(Page { objects, version: Version::from(&*list.metadata.version), continue_token })
 }
 
-/// A page of objects.
+/// Parses a page of objects.
 pub(super) fn items<T: Decode>(type_meta: &TypeMeta, body: &[u8]) -> Result<Page<Item<T>>, Failure> {
     page(body, |raw| item(type_meta, raw.get()))
 }
 
-/// A page of uids and versions.
+/// Parses a page of a metadata-only list.
 pub(super) fn versions(body: &[u8]) -> Result<Page<ObjectVersion>, Failure> {
     page(body, |raw| object_version(metadata(raw.get())?))
 }
 
-/// A line of a watch.
+/// Parses one line of a watch.
 pub(super) fn event<T: Decode>(type_meta: &TypeMeta, line: &[u8]) -> Result<Event<T>, Failure> {
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| broken("an event", &error))?;
     let object = line.object.get();
@@ -150,13 +149,13 @@ pub(super) fn event<T: Decode>(type_meta: &TypeMeta, line: &[u8]) -> Result<Even
     }
 }
 
-/// A failure from a status code, a header and a body.
+/// Parses an error response. A `code` of 0 is taken from the body.
 pub(super) fn failure(code: u16, retry_after_s: Option<u64>, body: &[u8]) -> Failure {
     let status: Status = serde_json::from_slice(body).unwrap_or_default();
     let code = if code == 0 { status.code } else { code };
     let details = status.details.and_then(|details| details.retry_after_seconds).filter(|seconds| *seconds > 0);
     let message = status.message.or(status.reason).unwrap_or_else(|| "no reason was given".to_owned());
-    // It names what was asked for, never contents; long ones are of proxies.
+    // The message never contains object data, but an intermediate proxy may send a long one.
     let message: String = message.chars().map(|c| if c.is_control() { ' ' } else { c }).take(400).collect();
     Failure::from_status(code, retry_after_s.or(details), &message)
 }
@@ -201,10 +200,10 @@ impl Decode for Object {
         else {
             return Err(Failure::new(FailureKind::Broken, "expected a JSON object"));
         };
-        // Lists of built-in kinds do not say it of each object.
+        // Lists of built-in kinds omit these fields from their items.
         fields.insert("kind".to_owned(), kind.into());
         fields.insert("apiVersion".to_owned(), api_version.into());
-        // One object that breaks the reader must not stop all others.
+        // A panic on one object must not affect the others.
         Ok(match catch_unwind(AssertUnwindSafe(|| Object::from_value(Value::Object(fields)))) {
             Ok(Ok(object)) => Ok(Arc::new(object)),
             Ok(Err(error)) => Err(error.to_string()),
@@ -213,7 +212,7 @@ impl Decode for Object {
     }
 }
 
-/// Reads an object without the parts that are large and never read.
+/// Deserializes an object without its large unused fields.
 #[derive(Clone, Copy)]
 enum Trimmed {
     Object,

@@ -1,22 +1,22 @@
-//! The requests to the API server, as paths and queries.
+//! Builds the paths and queries of list and watch requests.
 
 use std::sync::Arc;
 
 use super::kinds::Kind;
 use super::types::Request;
 
-/// The form of answers: whole objects.
+/// The `Accept` value for full objects.
 pub(super) const FULL_OBJECTS: &str = "application/json";
-/// The form of answers: metadata only.
+/// The `Accept` value for metadata only.
 pub(super) const METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
-/// A kind in the whole cluster or in one namespace, and which of its objects.
+/// The set of objects that one watch covers.
 #[derive(Clone, Debug)]
 pub(crate) struct Scope {
     pub(crate) kind: &'static Kind,
     /// None for the whole cluster.
     pub(crate) namespace: Option<Arc<str>>,
-    /// None for all objects.
+    /// The label selector.
     pub(crate) selector: Option<Arc<str>>,
     pub(crate) field_selector: Option<&'static str>,
 }
@@ -37,7 +37,7 @@ impl Scope {
         format!("{target}/{}?{query}", self.kind.plural)
     }
 
-    /// The path and query of a list or a watch. Lists are of this moment: what a cache of the server has may be older.
+    /// Returns the request target. Lists omit `resourceVersion`, which makes them consistent reads.
     pub(super) fn request(&self, api_version: &str, request: &Request) -> String {
         match request {
             Request::Page { limit, continue_token } => self.page(api_version, *limit, continue_token.as_deref()),
@@ -53,7 +53,7 @@ impl Scope {
         }
     }
 
-    /// The path and query of a page of a list.
+    /// Returns the request target for a page of a list.
     pub(super) fn page(&self, api_version: &str, limit: u32, continue_token: Option<&str>) -> String {
         let limit = limit.to_string();
         let mut query = vec![("limit", &*limit)];

@@ -1,14 +1,14 @@
-//! Label selectors, checked before anything is asked with them.
+//! Validates label selectors at startup.
 //!
-//! The grammar is that of <https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors>.
+//! See <https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors> for the grammar.
 
 use std::sync::Arc;
 
-/// A label selector that the API server takes.
+/// A valid label selector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selector(Arc<str>);
 
-/// Why a text is no label selector.
+/// A syntax error in a label selector.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{part:?}: {why}")]
 pub struct InvalidSelector {
@@ -17,7 +17,7 @@ pub struct InvalidSelector {
 }
 
 impl Selector {
-    /// As it is sent; none when it selects everything.
+    /// Returns the selector, or `None` if it matches everything.
     pub fn text(&self) -> Option<Arc<str>> {
         (!self.0.is_empty()).then(|| Arc::clone(&self.0))
     }
@@ -35,7 +35,7 @@ impl std::str::FromStr for Selector {
     }
 }
 
-/// The requirements: parts between commas that are outside of parentheses.
+/// Splits at commas outside parentheses.
 fn requirements(text: &str) -> Vec<&str> {
     let mut depth = 0_u32;
     let comma = move |c: char| {

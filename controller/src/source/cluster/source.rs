@@ -1,4 +1,4 @@
-//! The watches of all kinds together, as a source for the pipeline.
+//! Combines the watches of all kinds into one source for the pipeline.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -23,15 +23,15 @@ use crate::source::Seen;
 use crate::source::api_server::Connections;
 use crate::source::{Batch, Listing};
 
-/// So much news may wait for the pipeline; the watches wait then.
+/// Watches block when this many updates are queued.
 const QUEUE_CAPACITY: usize = 64;
-/// The reason of findings about objects that cannot be read.
+/// The finding reason for objects that fail to parse.
 pub const UNREADABLE: &str = "ObjectUnreadable";
 
-/// What of a cluster is followed, and how.
+/// The scope and timing of the watches.
 #[derive(Clone, Debug)]
 pub struct WatchSettings {
-    /// The kinds.
+    /// The kinds to watch.
     pub kinds: Vec<&'static Kind>,
     /// The namespaces; empty for all.
     pub namespaces: Vec<String>,
@@ -39,7 +39,7 @@ pub struct WatchSettings {
     pub secrets: Option<Arc<str>>,
     /// The label selector of ConfigMaps; none for all.
     pub config_maps: Option<Arc<str>>,
-    /// The times.
+    /// Timeouts and backoff.
     pub timing: Timing,
 }
 
@@ -75,18 +75,16 @@ impl WatchSettings {
     }
 }
 
-/// What the source knows of one watch.
 #[derive(Debug)]
 struct WatchHandle {
     kind: &'static str,
     requested_ticket: watch::Sender<u64>,
-    /// Everything up to this ticket has come.
     synced_ticket: u64,
-    /// How many objects it has; none before its first list.
+    /// `None` until the first list completes.
     objects: Option<usize>,
 }
 
-/// All watches. Dropping it ends them.
+/// The running watches. Dropping this stops them.
 #[derive(Debug)]
 pub struct Cluster {
     watches: Vec<WatchHandle>,
@@ -97,10 +95,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Begins to follow, on the runtime it is called in.
+    /// Spawns the watches on the current runtime.
     ///
     /// # Errors
-    /// When the kernel gives no descriptor.
+    /// Fails if the eventfd cannot be created.
     pub fn start(
         connections: &Connections,
         settings: &WatchSettings,
@@ -138,25 +136,25 @@ states.set(&place, &watcher.kind, watcher.last_activity);
         Ok(Cluster { watches, updates, wake, last_ticket: 0, tasks })
     }
 
-    /// The descriptor that is readable when [`Cluster::step`] has something to do.
+    /// Returns a descriptor that is readable when [`Cluster::step`] has work.
     pub fn fd(&self) -> BorrowedFd<'_> {
         self.wake.as_fd()
     }
 
-    /// The kinds that are followed: each is guarded by itself.
+    /// Returns the watched kinds.
     pub fn parts(&self) -> Vec<&'static str> {
         let mut parts: Vec<_> = self.watches.iter().map(|watch| watch.kind).collect();
         parts.dedup();
         parts
     }
 
-    /// Takes in what has come.
+    /// Takes the queued updates.
     ///
     /// # Errors
-    /// When a watch broke by a fault of its own: the process has to begin anew.
+    /// Fails if a watch task has exited, which requires a restart.
     pub fn step(&mut self) -> io::Result<Vec<Batch>> {
         let mut count = [0; 8];
-        // Nothing to read is no error: somebody else woke the pipeline.
+        // The eventfd is empty if something else woke the pipeline.
         let _ = rustix::io::read(&self.wake, &mut count);
         let mut batches = Vec::new();
         while let Ok(Update { scope, outputs, seen }) = self.updates.try_recv() {
@@ -189,7 +187,7 @@ states.set(&place, &watcher.kind, watcher.last_activity);
             }
             Output::Listed { changes, objects, missing } => {
                 watch.objects = Some(objects);
-                // The kind is listed when it is in all namespaces.
+                // A kind counts as listed once every namespace is.
                 let of_kind = self.watches.iter().filter(|watch| watch.kind == part);
                 match of_kind.map(|watch| watch.objects).sum::<Option<usize>>() {
                     Some(objects) => {
@@ -201,23 +199,23 @@ states.set(&place, &watcher.kind, watcher.last_activity);
         }
     }
 
-    /// Asks for proof that everything that the API server has now has come: of one kind, or of all. Gives the ticket.
+    /// Requests that one kind, or all kinds, catch up with the API server. Returns a ticket.
     pub fn request_sync(&mut self, part: Option<&str>) -> u64 {
         self.last_ticket += 1;
         for watch in self.watches.iter().filter(|watch| part.is_none_or(|part| part == watch.kind)) {
-            // The task may have ended, which the next step says.
+            // If the task has exited, the next step reports it.
             watch.requested_ticket.send_replace(self.last_ticket);
         }
         self.last_ticket
     }
 
-    /// Everything that was asked for with this ticket of all kinds, or an earlier one, has come out of [`Cluster::step`].
+    /// Returns the latest ticket for which [`Cluster::step`] has returned all changes of all kinds.
     pub fn synced_ticket(&self) -> u64 {
         self.watches.iter().map(|watch| watch.synced_ticket).min().unwrap_or(u64::MAX)
     }
 }
 
-/// What is wrong with an object, as of a file that holds only it.
+/// Reports a parse error as if the object were a file.
 fn finding(kind: &'static str, key: &NamespacedName, why: Option<String>) -> (PathBuf, Vec<FileFinding>) {
     let object = Some(reference(kind, key));
     let findings = why.map(|message| FileFinding { document: 0, line: 0, object, reason: UNREADABLE, message });

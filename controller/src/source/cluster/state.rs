@@ -1,4 +1,4 @@
-//! How it stands with every watch, for `/readyz`, metrics and people.
+//! Shares the status of every watch with `/readyz` and metrics.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -21,31 +21,30 @@ pub(super) struct Update {
     pub(super) seen: Seen,
 }
 
-/// How it stands with one watch.
+/// The status of one watch.
 #[derive(Clone, Debug)]
 pub struct WatchStatus {
-    /// Where it stands.
+    /// The current state.
     pub state: State,
-    /// Why it waits.
+    /// The failure that is being retried.
     pub last_error: Option<String>,
-    /// Whether a list was read to its end, or the server does not know the kind.
+    /// Whether the initial list has completed or the kind is not served.
     pub listed: bool,
-    /// How many objects there are.
+    /// The number of cached objects.
     pub objects: usize,
-    /// What is counted.
+    /// The counters for metrics.
     pub counts: Counts,
-    /// When the server said something last.
+    /// When the API server last sent data.
     pub last_activity: Instant,
 }
 
-/// Which kind, and in which namespace; empty for the whole cluster.
+/// A kind and a namespace, which is empty for a cluster-wide watch.
 pub type WatchKey = (&'static str, String);
 
-/// All watches.
+/// The status of all watches.
 #[derive(Debug, Default)]
 pub struct WatchStates {
     watches: Mutex<BTreeMap<WatchKey, WatchStatus>>,
-    /// Their way to the pipeline.
     queue: OnceLock<WeakSender<Update>>,
 }
 
@@ -66,17 +65,17 @@ impl WatchStates {
         self.queue.get_or_init(|| queue.downgrade());
     }
 
-    /// How many batches of events wait for the pipeline.
+    /// Returns the number of updates queued for the pipeline.
     pub fn waiting(&self) -> usize {
         self.queue.get().and_then(WeakSender::upgrade).map_or(0, |queue| queue.max_capacity() - queue.capacity())
     }
 
-    /// All of them as they are now; none for a source without watches.
+    /// Returns a snapshot, which is empty for a directory source.
     pub fn all(&self) -> BTreeMap<WatchKey, WatchStatus> {
         self.watches.lock().clone()
     }
 
-    /// A line for each watch that has not listed, or that waits, with the reason.
+    /// Returns one line, with the cause, for each watch that is failing or has not listed.
     pub fn errors(&self) -> String {
         let mut text = String::new();
         for ((kind, namespace), state) in self.all() {
@@ -87,7 +86,7 @@ impl WatchStates {
                 (false, _) => "has not been listed",
             };
             let why = state.last_error.as_deref().unwrap_or("no response yet");
-            // Writing to a text cannot fail.
+            // Writing to a `String` cannot fail.
             let _ = writeln!(text, "{place} {what}: {why}");
         }
         text

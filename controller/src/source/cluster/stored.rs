@@ -1,4 +1,4 @@
-//! What an API server holds of an object whose status we may write. Translation never sees it, so a status is no change.
+//! Keeps the data that status writes need apart from translation, so that a status update is not a change.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use translate::Object;
 
 use super::version::Version;
 
-/// Who we are in `metadata.managedFields`.
+/// The controller's name in `metadata.managedFields`.
 pub const FIELD_MANAGER: &str = "scalws-controller";
 
 /// One version of an object.
@@ -18,19 +18,19 @@ pub const FIELD_MANAGER: &str = "scalws-controller";
 pub struct Stored {
     /// The group and version in which it was read.
     pub api_version: Box<str>,
-    /// Its uid.
+    /// The UID.
     pub uid: Box<str>,
-    /// Its resourceVersion.
+    /// The resourceVersion.
     pub version: Version,
-    /// The generation of its spec.
+    /// `metadata.generation`.
     pub generation: i64,
-    /// When its spec was written last, in seconds since 1970 by the API server's clock.
+    /// The Unix time of the last write to the spec, by the API server's clock.
     pub spec_written_s: i64,
-    /// Its status, as JSON.
+    /// The status as JSON.
     pub status: Box<str>,
-    /// Whether `status.loadBalancer.ingress` was last changed by us.
+    /// Whether the controller manages `status.loadBalancer.ingress`.
     pub has_our_addresses: bool,
-    /// What translation is given of it; none when this version cannot be read.
+    /// The parsed object, or `None` if this version is invalid.
     pub object: Option<Arc<Object>>,
 }
 
@@ -64,12 +64,12 @@ struct Managed<'a> {
 }
 
 impl Stored {
-    /// Whether objects of this kind are told their status.
+    /// Returns whether the controller writes the status of this kind.
     pub fn has_status(kind: &str) -> bool {
         matches!(kind, "Ingress" | "ProxyFleet" | "Gateway") || kind.ends_with("Route")
     }
 
-    /// Of an object as the API server sends it, without [`Stored::object`] yet. None when it has no proper metadata.
+    /// Parses everything except [`Stored::object`]. Returns `None` if the metadata is invalid.
     pub fn read(api_version: &str, json: &str) -> Option<Stored> {
         let Whole { metadata, status } = serde_json::from_str(json).ok()?;
         let owners = |field: &'static str| {

@@ -1,4 +1,4 @@
-//! Sends one request to the API server and gives what comes of it, piece by piece; dropping it gives the request up.
+//! Sends one request to the API server and streams the parsed response.
 
 use std::error::Error as _;
 use std::time::{Duration, Instant};
@@ -19,37 +19,33 @@ use super::parse::{self, Decode, Page, TypeMeta};
 use super::requests::{FULL_OBJECTS, METADATA, Scope};
 use super::types::{Event, Request};
 
-/// How long the head of an answer may take.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long nothing may come of a page, or of what is there at the beginning of a watch.
+/// Applies to list pages and to the initial events of a streaming list.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// A watch may be silent for a sixth longer than it is to last, within these: its connection is dead then.
+/// A watch may idle a sixth beyond its timeout, within these bounds, before its connection counts as dead.
 const WATCH_GRACE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
-/// The longest line of a watch, in bytes. The API server takes no object above 3 MiB.
+/// The API server limits objects to 3 MiB.
 const MAX_EVENT_BYTES: usize = 16 * 1024 * 1024;
-/// The longest page of a list, in bytes.
 const MAX_PAGE_BYTES: usize = 512 * 1024 * 1024;
-/// The longest answer that tells of a failure.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
 
-/// What comes of a request.
+/// A part of a response.
 #[derive(Debug)]
 pub(super) enum Received<T> {
-    /// The server has begun to answer a watch.
+    /// The response headers of a watch.
     Opened,
-    /// Events, and when their last byte came.
+    /// Events and their arrival time.
     Events(Vec<Event<T>>, Instant),
     /// A page of objects.
     Items(Page<Item<T>>),
-    /// A page of uids and versions.
+    /// A page of a metadata-only list.
     Versions(Page<ObjectVersion>),
-    /// A watch ended properly.
+    /// The normal end of a watch.
     Ended,
-    /// It failed.
     Failed(Failure),
 }
 
-/// A request on its way.
+/// A request in flight. Dropping this cancels it.
 #[derive(Debug)]
 pub(super) struct InFlight<T> {
     responses: Receiver<Received<T>>,
@@ -77,12 +73,12 @@ impl<T: Decode> InFlight<T> {
                     read_watch(&client, &target, &type_meta, initial, silence, &sender).await.map(|()| Received::Ended)
                 }
             };
-            // Whoever asked may have given it up.
+            // The request may have been canceled.
             let _ = sender.send(end.unwrap_or_else(Received::Failed)).await;
         })
     }
 
-    /// Sends for a page of uids and versions.
+    /// Requests a page of a metadata-only list.
     pub(super) fn list_versions(
         client: Client,
         scope: &Scope,
@@ -103,7 +99,7 @@ impl<T: Decode> InFlight<T> {
         InFlight { responses, _task: AbortOnDropHandle::new(tokio::spawn(run(sender))) }
     }
 
-    /// The next piece. Nothing is lost when it is not waited for to the end.
+    /// Returns the next part of the response. Cancel safe.
     pub(super) async fn next(&mut self) -> Received<T> {
         let broken =
             || Received::Failed(Failure::new(FailureKind::Broken, "the request task exited without a response"));
@@ -111,13 +107,12 @@ impl<T: Decode> InFlight<T> {
     }
 }
 
-/// The chain of reasons of an error.
 fn unreachable(error: &kube::Error) -> Failure {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(error) = source {
         let reason = error.to_string();
-        // Many repeat what is below them.
+        // Many errors already include their source.
         if !text.contains(&reason) {
             text = format!("{text}: {reason}");
         }
@@ -136,12 +131,11 @@ async fn send(client: &Client, target: &str, accept: &'static str, limit: Durati
     }
     let code = response.status().as_u16();
     let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    // Without its body the status code says enough.
+    // The status code is enough if the body cannot be read.
     let body = read_body(response.into_body(), MAX_ERROR_BYTES).await.unwrap_or_default();
     Err(parse::failure(code, retry_after, &body))
 }
 
-/// The next piece of a body; none at its end.
 async fn next_chunk(body: &mut Body, limit: Duration) -> Result<Option<Bytes>, Failure> {
     loop {
         let silent = |_| Failure::new(FailureKind::TimedOut, format!("no data received for {} s", limit.as_secs()));
@@ -159,7 +153,7 @@ async fn next_chunk(body: &mut Body, limit: Duration) -> Result<Option<Bytes>, F
     }
 }
 
-/// A whole body. It is wiped afterwards, since it may hold Secrets.
+/// The buffer is zeroed on drop because it may contain Secrets.
 async fn read_body(mut body: Body, longest: usize) -> Result<Zeroizing<Vec<u8>>, Failure> {
     let mut read = Zeroizing::new(Vec::new());
     while let Some(bytes) = next_chunk(&mut body, IDLE_TIMEOUT).await? {
@@ -175,7 +169,6 @@ async fn page(client: &Client, target: &str, accept: &'static str) -> Result<Zer
     read_body(send(client, target, accept, HEADER_TIMEOUT).await?.into_body(), MAX_PAGE_BYTES).await
 }
 
-/// Reads a watch to its end.
 async fn read_watch<T: Decode>(
     client: &Client,
     target: &str,
@@ -188,7 +181,7 @@ async fn read_watch<T: Decode>(
     let gone = |_| Failure::new(FailureKind::Broken, "the watch was canceled");
     sender.send(Received::Opened).await.map_err(gone)?;
     let mut read = Zeroizing::new(Vec::new());
-    // Up to here there is no end of a line.
+    // `read[..scanned]` contains no unprocessed newline.
     let mut scanned = 0;
     while let Some(bytes) = next_chunk(&mut body, if initial { IDLE_TIMEOUT.min(silence) } else { silence }).await? {
         read.extend_from_slice(&bytes);

@@ -1,4 +1,4 @@
-//! What a watch of a kind wants, hears and gives, and the times it keeps.
+//! Defines the inputs, outputs and timing of a watch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,24 +9,24 @@ use super::cache::{Item, ObjectVersion};
 use super::stored::Stored;
 use super::version::Version;
 
-/// The times of a watch, in milliseconds unless said otherwise. Each is spread, so that kinds and replicas do not come at once.
+/// The timing of a watch. Intervals are jittered to spread the requests of kinds and replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// How many objects a page of a list may have.
+    /// The page size of lists.
     pub page: u32,
-    /// The first wait after a failure; each further one is twice as long, ...
+    /// The delay after the first failure. It doubles with each further one.
     pub initial_backoff_ms: u64,
-    /// ... up to this, ...
+    /// The maximum backoff.
     pub max_backoff_ms: u64,
-    /// ... and up to this while no server answers at all: asking costs nobody anything then, and everything waits for its return.
+    /// The maximum backoff while the server is unreachable, when retries add no load.
     pub max_unreachable_backoff_ms: u64,
-    /// How often a kind is looked for that is not served.
+    /// The interval between checks for a kind that is not served.
     pub absent_retry_ms: u64,
-    /// How often what is held is compared with the server.
+    /// The interval between cache verifications.
     pub verify_interval_ms: u64,
-    /// How long a difference may last before everything is listed anew.
+    /// How long events have to resolve a mismatch before a relist.
     pub mismatch_grace_ms: u64,
-    /// How long a watch is asked to last, in seconds.
+    /// The maximum `timeoutSeconds` of a watch.
     pub watch_s: u32,
 }
 
@@ -51,100 +51,100 @@ impl Default for Timing {
     }
 }
 
-/// When something happens, and how it falls: no clock and no randomness in here.
+/// The time and randomness for one step, supplied by the caller.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Moment {
-    /// Milliseconds of a clock that never goes back.
+    /// Monotonic milliseconds.
     pub now_ms: u64,
-    /// Anything: what times are spread by.
+    /// A uniformly random value.
     pub jitter: u16,
 }
 
 impl Moment {
-    /// Between the half and the whole of a time.
+    /// Returns a value between `ms / 2` and `ms`.
     pub(super) fn jittered(self, ms: u64) -> u64 {
         ms / 2 + ms / 2 * u64::from(self.jitter) / u64::from(u16::MAX)
     }
 }
 
-/// Names a request. What is wanted is another one when its number is.
+/// Identifies a request. A new ID means that the previous request must be canceled.
 pub type RequestId = u64;
 
-/// What is wanted of the API server.
+/// A request to the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
     /// A page of a list.
     Page {
-        /// How many objects it may have.
+        /// The page size.
         limit: u32,
-        /// Where it goes on; none at the beginning.
+        /// `None` for the first page.
         continue_token: Option<String>,
     },
     /// A watch.
     Watch {
-        /// From where; none to begin with everything that there is, and a bookmark at the end of that.
+        /// The resourceVersion to resume from, or `None` for a streaming list.
         from: Option<Version>,
-        /// How long it is to last, in seconds.
+        /// The value of `timeoutSeconds`.
         seconds: u32,
     },
 }
 
-/// What comes of all this.
+/// An output of a watch.
 #[derive(Debug)]
 pub enum Output<C = Change> {
-    /// Changes that were seen to happen.
+    /// Changes from watch events.
     Observed(Vec<C>),
-    /// What a list showed to be different.
+    /// The result of a list or a successful verification.
     Listed {
-        /// The differences.
+        /// The differences from the cache.
         changes: Vec<C>,
-        /// How many objects there are.
+        /// The number of objects.
         objects: usize,
         /// The server does not serve the kind at all.
         missing: bool,
     },
-    /// Objects that cannot be read, and why; without a reason it is over.
+    /// Changed parse errors. `None` clears an error.
     Findings(Vec<(NamespacedName, Option<String>)>),
-    /// New versions and ends of objects that are told their status, also where nothing else of them changed.
+    /// Updates for the status writer, including those that change only the status.
     Stored(Vec<(NamespacedName, Option<Arc<Stored>>)>),
-    /// Everything that the API server had when this was asked for has come out before.
+    /// Every change made before this ticket was requested has been emitted.
     Synced(u64),
 }
 
-/// An event of a watch.
+/// A watch event.
 #[derive(Clone, Debug)]
 pub enum Event<T = Object> {
-    /// An object was made or is another now.
+    /// `ADDED` or `MODIFIED`.
     Put(Item<T>),
-    /// An object is gone.
+    /// `DELETED`.
     Deleted(ObjectVersion),
-    /// Everything up to here has been told.
+    /// `BOOKMARK`.
     Bookmark {
-        /// The version.
+        /// The resourceVersion up to which all events have been sent.
         version: Version,
-        /// What was there at the beginning has been told.
+        /// Whether this completes a streaming list.
         initial_end: bool,
     },
 }
 
-/// Where it stands, for people.
+/// The state of a watch, for logs and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     /// A list is being read.
     Listing,
-    /// Events come as they happen.
+    /// The watch is established.
     Watching,
-    /// Something failed, and is tried again.
+    /// Backing off after a failure.
     Waiting,
-    /// The server does not serve the kind, which is looked for again.
+    /// The kind is not served and is checked periodically.
     Absent,
 }
 
 impl State {
-    /// All of them.
+    /// Every state.
     pub const ALL: [State; 4] = [State::Listing, State::Watching, State::Waiting, State::Absent];
 
-    /// As a word.
+    /// Returns the metric label value.
     pub fn as_str(self) -> &'static str {
         match self {
             State::Listing => "listing",
@@ -155,13 +155,13 @@ impl State {
     }
 }
 
-/// What is counted.
+/// The counters of one watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Lists that were read to their end.
+    /// Completed lists.
     pub lists: u64,
-    /// Comparisons with a list of the server that ended equal.
+    /// Verifications that found no difference.
     pub verifications: u64,
-    /// Watches and lists that ended, by why.
+    /// Terminated watches and lists, by reason.
     pub restarts: BTreeMap<&'static str, u64>,
 }

@@ -1,22 +1,22 @@
-//! What tells one state of an object from another: its uid and its resourceVersion, kept small.
+//! Stores UIDs and resourceVersions compactly.
 
-/// A resourceVersion. Within a kind those that are numbers are ordered
-/// (<https://github.com/kubernetes/enhancements/issues/5504>); of others only equality is known.
+/// A resourceVersion. Numeric ones are ordered within a kind
+/// (<https://github.com/kubernetes/enhancements/issues/5504>).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Version {
-    /// As all of Kubernetes writes it.
+    /// A decimal number, as kube-apiserver sends.
     Number(u64),
-    /// Of a server that does it in another way.
+    /// An opaque value that supports only equality.
     Text(Box<str>),
 }
 
 impl Version {
-    /// Whether it is known to be of a later time than the other one.
+    /// Returns whether this is known to be newer than `other`.
     pub fn is_newer_than(&self, other: &Version) -> bool {
         matches!((self, other), (Version::Number(this), Version::Number(other)) if this > other)
     }
 
-    /// Whether it says something that the other one does not: it is newer, or it cannot be known not to be.
+    /// Returns whether this is newer than `other`, or different and not comparable.
     pub fn supersedes(&self, other: &Version) -> bool {
         match (self, other) {
             (Version::Number(this), Version::Number(other)) => this > other,
@@ -33,7 +33,7 @@ impl Default for Version {
 
 impl From<&str> for Version {
     fn from(text: &str) -> Version {
-        // `007` is not what `7` is: it would be written back in another way.
+        // `007` stays text because it must round-trip.
         match text.parse::<u64>() {
             Ok(number) if number.to_string() == text => Version::Number(number),
             _ => Version::Text(text.into()),
@@ -50,12 +50,12 @@ impl std::fmt::Display for Version {
     }
 }
 
-/// A uid.
+/// An object UID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Uid {
-    /// In the usual form, as a number.
+    /// A canonical lowercase UUID.
     Uuid(u128),
-    /// In any other.
+    /// Any other value.
     Text(Box<str>),
 }
 

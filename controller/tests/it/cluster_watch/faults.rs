@@ -1,4 +1,4 @@
-//! One fault each: the old world keeps serving, the state is visible, and it recovers without a restart.
+//! Tests that each API fault keeps the cached state, is reported, and recovers without a restart.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ async fn a_server_without_streaming_lists_gives_pages() {
     let server = shop();
     let mut settings = settings();
     settings.timing.page = 2;
-    // The real one refuses it like this.
+    // The real API server returns the same error.
     let api = fake_apiserver::http::Running::start(server).await.unwrap();
     api.with(|server| {
         server.faults.add(Fault { times: Some(1), ..Fault::of(INGRESSES, Effect::Reject(422, None)).verb(Verb::Watch) })
@@ -175,7 +175,7 @@ async fn an_empty_list_after_an_outage_deletes_nothing() {
     controller.ready().await;
     let before = controller.objects().await;
     let fault = controller.api.with(|server| {
-        // Lists come in pages then, and are empty.
+        // Force paginated lists, which are then empty.
         server.faults.add(Fault::of(INGRESSES, Effect::Reject(422, None)).verb(Verb::Watch));
         server.abort_watches(Some(INGRESSES));
         server.faults.add(Fault::of(INGRESSES, Effect::EmptyList))
@@ -184,13 +184,13 @@ async fn an_empty_list_after_an_outage_deletes_nothing() {
         .until("an empty list was taken for what it is", async |c| c.publisher.report.read(|r| r.paused().is_some()))
         .await;
     assert_eq!(controller.objects().await, before);
-    let held = controller.publisher.report.read(|report| report.paused().unwrap().to_owned());
-    assert!(held.contains("the API server has no Ingress objects left"), "{held}");
+    let paused = controller.publisher.report.read(|report| report.paused().unwrap().to_owned());
+    assert!(paused.contains("the API server has no Ingress objects left"), "{paused}");
     controller.api.with(|server| {
         server.faults.remove(fault);
         server.faults.clear();
     });
-    assert_eq!(controller.held().await, None, "the answer was wrong, and is forgotten");
+    assert_eq!(controller.paused().await, None, "the answer was wrong, and is forgotten");
     assert_eq!(controller.objects().await, before);
 }
 
@@ -219,7 +219,7 @@ async fn a_401_keeps_the_cached_state_and_watches_recover() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
     let before = controller.objects().await;
-    // As with a token that ended before its file was read again.
+    // Simulates a token that expires before its file is reread.
     controller.api.with(|server| {
         server.faults.add(Fault::of_all(Effect::Reject(401, None)));
         server.abort_watches(None);
@@ -303,8 +303,8 @@ async fn a_mass_deletion_across_a_restart_waits_for_confirmation() {
     let controller = controller.again(&settings());
     controller.until("updates are paused", async |c| c.publisher.report.read(|report| report.paused().is_some())).await;
     assert!(!controller.publisher.fleets.is_published());
-    let held = controller.worker.catch_up().await.unwrap_err();
-    assert!(held.contains("the API server has only 3 of 23 ConfigMap objects"), "{held}");
+    let paused = controller.worker.catch_up().await.unwrap_err();
+    assert!(paused.contains("the API server has only 3 of 23 ConfigMap objects"), "{paused}");
     controller.worker.confirm().await.unwrap();
     controller.ready().await;
     assert!(controller.has("Ingress/shop/i0").await);

@@ -1,4 +1,4 @@
-//! A controller over an API server in memory: what is published, what is told, and how long the test waits for it.
+//! Runs the pipeline against the fake API server.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +13,9 @@ use fake_apiserver::{Kind, Server};
 use serde_json::{Value, json};
 use translate::Settings;
 
-/// No condition here takes this long unless it never comes.
 pub(crate) const LIMIT: Duration = Duration::from_secs(20);
 
-/// Times that let a test see in moments what takes minutes otherwise. Nothing is compared by itself.
+/// Returns short intervals, without periodic verification.
 pub(crate) fn timing() -> Timing {
     Timing {
         initial_backoff_ms: 20,
@@ -32,12 +31,11 @@ pub(crate) fn settings() -> WatchSettings {
     WatchSettings { timing: timing(), ..WatchSettings::default() }
 }
 
-/// The time for an API server, in milliseconds since 1970.
+/// Returns the Unix time in milliseconds.
 pub(crate) fn now() -> u64 {
     u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
 }
 
-/// The kinds of the Gateway API that a server has when its definitions are there.
 pub(crate) fn gateway_kinds() -> Vec<Kind> {
     let kind = |version: &str, kind: &str, plural: &str, namespaced| {
         Kind::custom("gateway.networking.k8s.io", &[version], kind, plural, namespaced)
@@ -66,7 +64,7 @@ impl Controller {
         Controller::over(api, tempfile::tempdir().unwrap(), settings)
     }
 
-    /// A controller over a state directory that may have been used.
+    /// Starts a controller on an existing state directory.
     pub(crate) fn over(api: Running, outer: tempfile::TempDir, settings: &WatchSettings) -> Controller {
         let mut config = kube::Config::new(api.url().parse().unwrap());
         config.default_retry = false;
@@ -81,25 +79,24 @@ impl Controller {
         Controller { outer, api, publisher, watches, worker: handle }
     }
 
-    /// The same state directory and API server with another controller; the first one ends.
+    /// Restarts the controller with the same state directory and API server.
     pub(crate) fn again(self, settings: &WatchSettings) -> Controller {
         let Controller { outer, api, .. } = self;
         Controller::over(api, outer, settings)
     }
 
-    /// Waits until something holds.
     pub(crate) async fn until(&self, what: &str, mut holds: impl AsyncFnMut(&Controller) -> bool) {
         let deadline = tokio::time::Instant::now() + LIMIT;
         while !holds(self).await {
             if tokio::time::Instant::now() >= deadline {
                 panic!("never: {what}; objects {:?}, watches {:?}", self.objects().await, self.watches.all());
             }
-            // sleep: the world is asked for, and tells nobody when it changes.
+            // sleep: polls the cluster state, which has no change notification.
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 
-    /// The names of all objects that are in force.
+    /// Returns the names of all active objects.
     pub(crate) async fn objects(&self) -> BTreeSet<String> {
         let objects = self.worker.debug(DebugView::Objects).await.unwrap();
         objects["objects"].as_array().unwrap().iter().map(|object| object["ref"].as_str().unwrap().to_owned()).collect()
@@ -109,7 +106,7 @@ impl Controller {
         self.objects().await.contains(name)
     }
 
-    /// Waits until an object is in force.
+    /// Waits until an object is active.
     pub(crate) async fn until_has(&self, name: &str) {
         self.until(&format!("{name} is active"), async |controller| controller.has(name).await).await;
     }
@@ -127,15 +124,14 @@ impl Controller {
         caught_up.unwrap_or_else(|_| panic!("never caught up: {:?}", states())).unwrap();
     }
 
-    /// Looks at everything that the API server has and gives why something is held.
-    pub(crate) async fn held(&self) -> Option<String> {
+    /// Syncs with the API server and returns the reason if updates are paused.
+    pub(crate) async fn paused(&self) -> Option<String> {
         match tokio::time::timeout(LIMIT, self.worker.rescan()).await.unwrap().unwrap() {
             Scan::Published(_) => None,
             Scan::Paused(why) => Some(why),
         }
     }
 
-    /// How it stands with a kind.
     pub(crate) fn watch(&self, kind: &'static str) -> WatchStatus {
         self.watches.all().remove(&(kind, String::new())).unwrap()
     }

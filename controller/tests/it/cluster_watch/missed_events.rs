@@ -1,4 +1,4 @@
-//! Lost watch events: whatever no watch told is found, and while everything else changes.
+//! Tests that missed watch events are detected, even during constant changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,8 +12,7 @@ use translate::Object;
 
 use super::fixture::{Controller, config_map, now, settings};
 
-/// What is in force must be what the API server has: names, uids and generations. Where there is no generation the uid stands for
-/// all.
+/// Returns the name, UID and generation, if any, of every object on the server.
 fn truth(server: &mut Server) -> BTreeMap<String, String> {
     let mut truth = BTreeMap::new();
     for sample in &SAMPLES {
@@ -38,8 +37,7 @@ async fn active(controller: &Controller) -> BTreeMap<String, String> {
     objects.collect()
 }
 
-/// Changes a random object: makes, edits, removes, or removes and makes it again. Of each kind some stay, since a list that shows
-/// none of a kind is held.
+/// Creates, edits, deletes or recreates a random object. Some of each kind remain, to avoid the mass-deletion guard.
 fn change(server: &mut Server, random: &mut StdRng, number: u64) {
     let Change { sample, name, act } = changes::change(random.random(), number);
     let resource = sample.resource();
@@ -56,7 +54,7 @@ fn change(server: &mut Server, random: &mut StdRng, number: u64) {
     }
 }
 
-/// A server that has all kinds and nothing else.
+/// Returns an empty server that serves all kinds.
 fn server() -> Server {
     let mut server = Server::default();
     SAMPLES.iter().filter(|sample| sample.is_custom()).for_each(|sample| server.define(sample.custom_kind()));
@@ -78,15 +76,15 @@ async fn all_missed_events_are_detected() {
     for number in 0..1_000 {
         let truth = controller.api.with(|server| {
             match random.random_range(0..4) {
-                // Behind a cut watch: the next one goes on from where it was.
+                // An aborted watch resumes.
                 0 => server.abort_watches(None),
-                // And has to list anew, since that is forgotten.
+                // An expired resourceVersion forces a relist.
                 1 => {
                     server.abort_watches(None);
                     change(server, &mut random, 100_000 + number);
                     server.compact();
                 }
-                // Open watches do not hear of it.
+                // Open watches miss the events.
                 _ => SAMPLES.iter().for_each(|sample| server.drop_events(&sample.resource(), u64::MAX / 2)),
             }
             change(server, &mut random, number);
@@ -127,7 +125,7 @@ async fn catching_up_ends_while_objects_change_all_the_time() {
     let churn = tokio::spawn(async move {
         for number in 0.. {
             shared.with(|server| change(server, &mut random, number));
-            // sleep: the pace of the changes; nothing is waited for.
+            // sleep: paces the changes.
             tokio::time::sleep(Duration::from_micros(200)).await;
         }
     });

@@ -1,4 +1,4 @@
-//! The source of a cluster over HTTP against an API server in memory: each fault of it, and what stays in force meanwhile.
+//! Tests the cluster source over HTTP against the fake API server.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! An agent without a proxy: the shipped session over the shipped client, with a volume in memory.
+//! Runs the real agent session and client against an in-memory volume.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,7 +12,7 @@ use push::grpc::client::{self, Credentials};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// What the agent holds.
+/// The agent's applied state.
 #[derive(Default)]
 pub(crate) struct Volume {
     tree: Tree,
@@ -86,7 +86,7 @@ impl Drop for FakeAgent {
 }
 
 impl FakeAgent {
-    /// Connects and says Hello.
+    /// Connects and sends Hello.
     pub(crate) async fn connect(address: &str, credentials: &Credentials, volume: Arc<Mutex<Volume>>) -> FakeAgent {
         let link = client::connect(address, credentials).await.unwrap();
         let task = tokio::spawn(run(link, Arc::clone(&volume)));
@@ -95,7 +95,7 @@ impl FakeAgent {
 
     /// Waits for the end of the stream.
     pub(crate) async fn ended(mut self) {
-        // A task that was aborted ended too.
+        // The task may have been aborted.
         let _ = (&mut self.task).await;
     }
 }

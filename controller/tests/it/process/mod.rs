@@ -1,4 +1,4 @@
-//! The executable as a process, with a supervisor and agents played by the test: everything real but the proxies.
+//! Tests the controller binary with a fake supervisor and fake agents.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -23,16 +23,13 @@ use serde_json::{Value, json};
 use tokio::net::UnixStream;
 use zeroize::Zeroizing;
 
-/// No condition here takes this long unless it never comes.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// The test as a supervisor.
 struct Supervisor {
     outer: tempfile::TempDir,
     ca: Ca,
 }
 
-/// A controller that runs.
 struct Running {
     child: Child,
     enroll: String,
@@ -73,7 +70,7 @@ impl Supervisor {
         command
     }
 
-    /// Starts a controller that is expected to give up.
+    /// Runs a controller that is expected to fail at startup.
     fn fails(&self, mut command: Command) -> (ExitStatus, String) {
         let mut child = command.spawn().unwrap();
         let mut text = String::new();
@@ -144,7 +141,7 @@ impl Running {
         let pid = rustix::process::Pid::from_child(&self.child);
         std::thread::spawn(move || {
             if end.recv_timeout(LIMIT).is_err() {
-                // The test fails by the exit code then.
+                // The test then fails on the exit code.
                 let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
             }
         });
@@ -235,7 +232,7 @@ async fn a_controller_that_was_killed_comes_back_with_a_higher_epoch_and_sends_n
     running.signal(rustix::process::Signal::KILL);
     running.end();
     tokio::time::timeout(LIMIT, agent.ended()).await.unwrap();
-    // Somebody has seen a later epoch than the counter knows.
+    // The agent has seen a later epoch than the counter.
     volume.lock().unwrap().highest_epoch = 40;
     let mut running = supervisor.start();
     let agent = FakeAgent::connect(&running.push, &credentials, Arc::clone(&volume)).await;
@@ -294,7 +291,7 @@ fn invalid_setups_fail_at_startup() {
     refuses(alone, "scalwsctl up");
 }
 
-/// Every file below a folder, as text.
+/// Returns the contents of all files under a directory.
 fn everything_in(directory: &Path) -> String {
     let mut text = String::new();
     for entry in fs::read_dir(directory).unwrap() {

@@ -1,7 +1,7 @@
-//! How one kind is followed, in the whole cluster or in one namespace: list, watch, wait, and begin again. Pure.
+//! Implements list, watch and retry for one kind as a state machine without I/O.
 //!
-//! Whoever drives it sends what [`KindWatch::request`] and [`KindWatch::list_versions`] want, tells what came of it, and calls
-//! [`KindWatch::tick`] when [`KindWatch::wake_at`] is reached. What comes of a request that is wanted no more is not told.
+//! The driver sends [`KindWatch::request`] and [`KindWatch::verification_request`], passes in the responses, and calls
+//! [`KindWatch::tick`] at [`KindWatch::wake_at`]. It must discard the responses of superseded requests.
 
 mod verify;
 
@@ -15,21 +15,20 @@ use super::version::Version;
 
 use verify::Verification;
 
-/// A watch that lasted so long, in milliseconds, was no failure. The shortest is asked to last twice as long.
+/// A watch that lasts this long resets the backoff. The shortest requested timeout is twice as long.
 const HEALTHY_WATCH_MS: u64 = 1_000;
-/// After so many refusals in a row of a server that answers, the version to watch from is taken for one that it does not
-/// know, as after a backup was restored; everything is listed anew.
+/// Consecutive watch errors that cause a relist. The server may not know the resourceVersion, as after a restore.
 const MAX_REFUSALS: u32 = 3;
-/// For a server that answers again, waits begin as if so many requests had failed: it has not failed as often as nobody answered.
+/// Caps the failure count once the server responds again, so that an outage does not slow the recovery.
 const FAILURES_AFTER_OUTAGE: u32 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Streaming {
-    /// Lists come as streams.
+    /// Use streaming lists.
     Yes,
-    /// The last one failed: the next is in pages.
+    /// The last streaming list failed, so paginate the next one.
     NotNow,
-    /// The server does not know them.
+    /// The server does not support streaming lists.
     Never,
 }
 
@@ -46,7 +45,7 @@ enum Phase {
     Waiting { until_ms: u64, then: Resume, absent: bool },
 }
 
-/// One kind in one place.
+/// The list and watch state of one kind, cluster-wide or in one namespace.
 #[derive(Debug)]
 pub struct KindWatch<T: Watched = Object> {
     kind: &'static Kind,
@@ -55,28 +54,26 @@ pub struct KindWatch<T: Watched = Object> {
     pub(crate) cache: Cache<T>,
     /// When the latest list was requested.
     pub(crate) list_started_ms: u64,
-    /// Which of the kind's versions is asked for.
+    /// An index into `kind.versions`.
     served: usize,
     streaming: Streaming,
-    /// What is wanted, with its name.
+    /// The request that should be in flight.
     wanted: Option<(RequestId, Request)>,
     last_id: RequestId,
-    /// From where to watch.
+    /// The resourceVersion from which to resume.
     version: Version,
     listed: bool,
     failures: u32,
     refusals: u32,
-    /// No server answered the last time.
     unreachable: bool,
-    /// Everything was listed anew at once since a watch last did well.
+    /// Whether the one immediate relist since the last healthy watch has been used.
     relisted: bool,
-    /// Why it waits.
     last_error: Option<Failure>,
-    /// The newest ticket, the newest that was answered, and the newest when the present list began.
+    /// The latest ticket requested, the latest completed, and the latest when the current list started.
     requested_ticket: u64,
     synced_ticket: u64,
     list_ticket: u64,
-    /// The newest ticket for which a wait was cut short.
+    /// The latest ticket for which a backoff was skipped.
     expedited_ticket: u64,
     verification: Option<Verification>,
     verify_at_ms: u64,
@@ -85,7 +82,7 @@ pub struct KindWatch<T: Watched = Object> {
 }
 
 impl<T: Watched> KindWatch<T> {
-    /// Of a kind that nothing is known of. It wants a list at once.
+    /// Creates an empty watch that starts with a list.
     pub fn new(kind: &'static Kind, timing: Timing, moment: Moment) -> Self {
         let mut watch = KindWatch {
             kind,
@@ -117,23 +114,23 @@ impl<T: Watched> KindWatch<T> {
         watch
     }
 
-    /// The version of the API that is asked for.
+    /// Returns the `apiVersion` to request.
     pub fn api_version(&self) -> String {
         self.kind.api_version(self.kind.versions.get(self.served).copied().unwrap_or_default())
     }
 
-    /// The list or watch that is wanted, with its number.
+    /// Returns the list or watch request that should be in flight.
     pub fn request(&self) -> Option<(RequestId, &Request)> {
         self.wanted.as_ref().map(|(id, request)| (*id, request))
     }
 
-    /// The page of uids and versions that is wanted beside it: its number, and where it goes on.
+    /// Returns the ID and continue token of the metadata list that should be in flight.
     pub fn verification_request(&self) -> Option<(RequestId, Option<&str>)> {
         let (id, continue_token) = self.verification.as_ref()?.page.as_ref()?;
         Some((*id, continue_token.as_deref()))
     }
 
-    /// When [`KindWatch::tick`] has something to do.
+    /// Returns when [`KindWatch::tick`] is due.
     pub fn wake_at(&self) -> Option<u64> {
         let wait = match &self.phase {
             Phase::Waiting { until_ms, .. } => Some(*until_ms),
@@ -146,12 +143,12 @@ impl<T: Watched> KindWatch<T> {
         [wait, again, deadline, compare].into_iter().flatten().min()
     }
 
-    /// What came of it since the last call, in order.
+    /// Takes the pending outputs, in order.
     pub fn take(&mut self) -> Vec<Output<T::Change>> {
         std::mem::take(&mut self.outputs)
     }
 
-    /// Where it stands.
+    /// Returns the current state.
     pub fn state(&self) -> State {
         match self.phase {
             Phase::Listing { .. } => State::Listing,
@@ -161,22 +158,22 @@ impl<T: Watched> KindWatch<T> {
         }
     }
 
-    /// What failed last, while nothing has succeeded since.
+    /// Returns the last failure, unless a request has succeeded since.
     pub fn last_error(&self) -> Option<&Failure> {
         self.last_error.as_ref()
     }
 
-    /// Whether a list was read to its end.
+    /// Returns whether the initial list has completed.
     pub fn has_listed(&self) -> bool {
         self.listed
     }
 
-    /// How many objects there are.
+    /// Returns the number of cached objects.
     pub fn objects(&self) -> usize {
         self.cache.len()
     }
 
-    /// What is counted.
+    /// Returns the counters for metrics.
     pub fn counts(&self) -> &Counts {
         &self.counts
     }
@@ -222,25 +219,23 @@ impl<T: Watched> KindWatch<T> {
         self.phase = Phase::Waiting { until_ms: moment.now_ms.saturating_add(wait), then, absent: false };
     }
 
-    /// The server has begun to answer a watch.
+    /// Handles the response headers of a watch.
     pub fn opened(&mut self) {
         self.last_error = None;
         self.mark_reachable();
     }
 
-    /// Whatever fails from now on has nothing to do with what failed before.
     fn reset_backoff(&mut self) {
         (self.failures, self.relisted) = (0, false);
     }
 
-    /// There is a server, whatever it says.
     fn mark_reachable(&mut self) {
         if std::mem::take(&mut self.unreachable) {
             self.failures = self.failures.min(FAILURES_AFTER_OUTAGE);
         }
     }
 
-    /// A page of a list came. `continues` is where the next one begins.
+    /// Handles a page of a list.
     pub fn page(&mut self, moment: Moment, items: Vec<Item<T>>, version: Version, continue_token: Option<String>) {
         let Phase::Listing { streaming: false } = self.phase else { return };
         items.into_iter().for_each(|item| self.cache.list_put(item));
@@ -254,7 +249,7 @@ impl<T: Watched> KindWatch<T> {
         self.serve_tickets(moment);
     }
 
-    /// Events of a watch came.
+    /// Handles watch events.
     pub fn events(&mut self, moment: Moment, events: Vec<Event<T>>) {
         for event in events {
             match &mut self.phase {
@@ -273,14 +268,14 @@ impl<T: Watched> KindWatch<T> {
         self.serve_tickets(moment);
     }
 
-    /// An event of a list that comes as a stream.
+    /// Handles an event of a streaming list.
     fn initial(&mut self, moment: Moment, event: Event<T>) {
         match event {
             Event::Put(item) => self.cache.list_put(item),
             Event::Deleted(end) => self.cache.list_remove(&end),
             Event::Bookmark { version, initial_end: true } => {
                 self.listed(moment, version);
-                // The stream goes on as a watch.
+                // The stream continues as a watch.
                 self.phase = Phase::Watching { since_ms: moment.now_ms, had_events: false };
             }
             Event::Bookmark { .. } => {}
@@ -300,7 +295,7 @@ impl<T: Watched> KindWatch<T> {
                 (Some(key), version)
             }
             Event::Bookmark { version, .. } => {
-                // A comparison needs to know what ended while it goes on.
+                // A verification in progress needs the tombstones.
                 if self.verification.is_none() {
                     self.cache.raise_floor(&version);
                 }
@@ -315,7 +310,6 @@ impl<T: Watched> KindWatch<T> {
         }
     }
 
-    /// A list is complete.
     fn listed(&mut self, moment: Moment, version: Version) {
         let changes = self.cache.end_list(&version);
         self.version = version;
@@ -326,7 +320,6 @@ impl<T: Watched> KindWatch<T> {
         self.emit_list(moment, changes, false);
     }
 
-    /// All that there is, is known.
     fn emit_list(&mut self, moment: Moment, changes: Vec<T::Change>, missing: bool) {
         self.listed = true;
         self.last_error = None;
@@ -358,7 +351,7 @@ impl<T: Watched> KindWatch<T> {
         }
     }
 
-    /// A watch ended properly.
+    /// Handles the normal end of a watch.
     pub fn ended(&mut self, moment: Moment) {
         match self.phase {
             Phase::Watching { since_ms, had_events } => {
@@ -379,7 +372,7 @@ impl<T: Watched> KindWatch<T> {
         }
     }
 
-    /// A list or a watch failed.
+    /// Handles a failed list or watch.
     pub fn failed(&mut self, moment: Moment, failure: Failure) {
         *self.counts.restarts.entry(failure.class.as_str()).or_default() += 1;
         match failure.class {
@@ -402,7 +395,7 @@ impl<T: Watched> KindWatch<T> {
     fn list_failed(&mut self, moment: Moment, failure: Failure, streaming: bool) {
         self.cache.begin_list();
         match failure.class {
-            // Of a version that is not served another one may be.
+            // Fall back to the next API version.
             FailureKind::NotServed if self.served + 1 < self.kind.versions.len() => {
                 self.served += 1;
                 return self.list(moment);
@@ -439,7 +432,7 @@ impl<T: Watched> KindWatch<T> {
             self.served = 0;
         }
         let at_least = failure.retry_after_ms;
-        // Once, so that a server whose lists are too old for its own watches is not asked without a pause.
+        // Only once, to avoid a busy loop when lists are already too old to watch from.
         if then == Resume::List && at_least == 0 && !std::mem::replace(&mut self.relisted, true) {
             return self.list(moment);
         }
@@ -447,7 +440,7 @@ impl<T: Watched> KindWatch<T> {
         self.wait(moment, then, at_least);
     }
 
-    /// The server serves no version of the kind: there are no objects of it.
+    /// Treats a kind that is not served in any version as empty.
     fn absent(&mut self, moment: Moment) {
         self.failures = 0;
         let changed = !self.listed || !self.cache.is_empty() || self.list_ticket > self.synced_ticket;
@@ -468,7 +461,7 @@ impl<T: Watched> KindWatch<T> {
         }
     }
 
-    /// Time has passed.
+    /// Runs the timers that are due.
     pub fn tick(&mut self, moment: Moment) {
         let due = |at: Option<u64>| at.is_some_and(|at| at <= moment.now_ms);
         if let Phase::Waiting { until_ms, then, .. } = self.phase

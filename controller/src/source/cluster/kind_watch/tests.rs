@@ -1,4 +1,4 @@
-//! The watch of one kind against a server made for it: whatever is cut, lost, repeated or late, in the end it holds what is there.
+//! Tests that the cache converges despite aborted streams and dropped, repeated or late events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,6 @@ fn kind(name: &str) -> &'static Kind {
     KINDS.iter().find(|kind| kind.name == name).unwrap()
 }
 
-/// A state of an object on the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ObjectState {
     uid: u64,
@@ -26,16 +25,16 @@ struct ObjectState {
     readable: bool,
 }
 
-/// A server with one kind, and the history of it.
+/// A model API server with one kind.
 #[derive(Default)]
 struct Api {
     objects: BTreeMap<u8, ObjectState>,
-    /// Version, name, and what it became.
+    /// The version, name and new state of each write.
     history: Vec<(u64, u8, Option<ObjectState>)>,
     version: u64,
     oldest: u64,
     streaming: bool,
-    /// Every so many objects there is another page.
+    /// The page size.
     page: usize,
 }
 
@@ -85,13 +84,13 @@ impl Api {
     }
 }
 
-/// What a request of the watch has got so far.
+/// The progress of the request in flight.
 #[derive(Default)]
 struct Open {
     id: RequestId,
-    /// Of a list in pages: what it shows, and its version.
+    /// The remainder of a paginated list.
     pages: Option<Listed>,
-    /// Of a stream: up to here it has told.
+    /// The version up to which the stream has sent events.
     reported: Option<u64>,
 }
 
@@ -104,7 +103,7 @@ struct Harness {
     now_ms: u64,
     open: Open,
     verification_page: Option<Listed>,
-    /// What the changes that came out come to.
+    /// The result of applying all emitted changes.
     cached: BTreeMap<String, Arc<Object>>,
     first: bool,
     synced_ticket: u64,
@@ -172,7 +171,7 @@ impl Harness {
         }
     }
 
-    /// One step of whatever request is open.
+    /// Advances the request in flight by one step.
     fn response(&mut self, repeat: bool) {
         let moment = self.moment();
         let Some((id, request)) = self.watch.request().map(|(id, request)| (id, request.clone())) else { return };
@@ -182,7 +181,7 @@ impl Harness {
                     self.api.objects.iter().map(|(name, state)| (*name, state.clone())).collect(),
                     self.api.version,
                 )),
-                // A page that goes on is of the list that began.
+                // Later pages come from the same snapshot.
                 Request::Page { .. } => self.open.pages.take(),
                 Request::Watch { .. } => None,
             };
@@ -214,7 +213,7 @@ impl Harness {
                 if reported < self.api.oldest {
                     return self.watch.failed(moment, Failure::new(FailureKind::Expired, "an old version"));
                 }
-                // Events that were told before may come again.
+                // Events may be replayed.
                 let begin = if repeat { reported.saturating_sub(3).max(self.api.oldest) } else { reported };
                 let mut events = Vec::new();
                 for (version, name, state) in self.api.history.iter().filter(|(version, _, _)| *version > begin).take(3)
@@ -238,7 +237,7 @@ impl Harness {
         }
     }
 
-    /// One step of a comparison.
+    /// Advances the verification by one step.
     fn list_versions(&mut self) {
         let moment = self.moment();
         let Some(continue_token) =
@@ -277,7 +276,7 @@ impl Harness {
         }
     }
 
-    /// What there is now is what is held, once a ticket is answered and nothing changes any more.
+    /// Requests a sync and runs until it completes.
     fn settle(&mut self) {
         let moment = self.moment();
         let ticket = self.synced_ticket.max(1_000) + 1;
@@ -321,7 +320,6 @@ impl Harness {
     }
 }
 
-/// What happens.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Write(u8, u8),
@@ -330,7 +328,7 @@ enum Step {
     Fail(u8),
     Ended,
     Forget,
-    /// An event that nobody is told.
+    /// Drops an event.
     Lose,
     Pass(u16),
     Ask,
@@ -392,7 +390,7 @@ proptest! {
             harness.take();
         }
         harness.settle();
-        // And once more from there.
+        // Check that it keeps working afterwards.
         harness.api.write(1, 0);
         harness.settle();
     }
@@ -402,7 +400,7 @@ fn put(version: u64) -> Event {
     Event::Put(item(1, &ObjectState { uid: 1, version, readable: true }))
 }
 
-/// A watch that has listed nothing, from version 10.
+/// Returns a watch after an empty list at version 10.
 fn watching() -> KindWatch {
     let mut watch: KindWatch = KindWatch::new(kind("ConfigMap"), Timing::default(), Moment::default());
     let end = Event::Bookmark { version: Version::Number(10), initial_end: true };
@@ -514,7 +512,7 @@ fn a_server_that_lost_its_history_is_relisted_immediately_only_once() {
     assert!(matches!(watch.request(), Some((_, Request::Watch { from: None, .. }))), "{watch:?}");
     watch.failed(Moment { now_ms, jitter: u16::MAX }, Failure::from_status(500, None, "not yet"));
     assert_eq!(watch.wake_at(), Some(now_ms + 800), "the outage does not lengthen the backoff");
-    // A server whose lists are too old for its own watches is not asked without a pause.
+    // A second 410 in a row must back off.
     now_ms += 800;
     watch.tick(Moment { now_ms, jitter: 0 });
     watch.page(Moment { now_ms, jitter: 0 }, Vec::new(), Version::Number(90), None);

@@ -1,4 +1,4 @@
-//! Proof that nothing was missed: a comparison with a list of uids and versions, beside the watch.
+//! Detects missed events by comparing the cache with a metadata-only list while the watch runs.
 
 use super::super::cache::{ObjectVersion, Watched};
 use super::super::comparison::Comparison;
@@ -7,29 +7,29 @@ use super::super::types::{Moment, Output, RequestId};
 use super::super::version::Version;
 use super::{KindWatch, Phase};
 
-/// A comparison that is under way.
+/// A verification in progress.
 #[derive(Debug)]
 pub(super) struct Verification {
-    /// What it answers.
+    /// The ticket that it completes.
     pub(super) ticket: u64,
     pub(super) comparison: Comparison,
-    /// The page that is wanted; none while none is.
+    /// The page request that should be in flight.
     pub(super) page: Option<(RequestId, Option<String>)>,
-    /// When the list is tried again.
     pub(super) retry_at_ms: Option<u64>,
-    /// When everything is listed anew.
+    /// When to relist if differences remain.
     pub(super) deadline_ms: Option<u64>,
     pub(super) failures: u32,
 }
 
 impl<T: Watched> KindWatch<T> {
-    /// Asks for proof that everything that the API server has now has come out. Tickets grow.
+    /// Requests an [`Output::Synced`] once the cache has caught up with the server's current state. Tickets must
+    /// increase.
     pub fn verify(&mut self, moment: Moment, ticket: u64) {
         self.requested_ticket = self.requested_ticket.max(ticket);
         self.serve_tickets(moment);
     }
 
-    /// Does what a ticket wants that is not answered.
+    /// Starts the work for an outstanding ticket.
     pub(super) fn serve_tickets(&mut self, moment: Moment) {
         if self.requested_ticket <= self.synced_ticket || self.verification.is_some() {
             return;
@@ -40,7 +40,7 @@ impl<T: Watched> KindWatch<T> {
             self.expedited_ticket = self.requested_ticket;
             self.resume(moment, then);
         }
-        // The end of a list answers it, or comes here again.
+        // A list in progress either completes the ticket or calls this again.
         if self.is_watching() {
             self.begin_verification();
         }
@@ -58,7 +58,7 @@ impl<T: Watched> KindWatch<T> {
         });
     }
 
-    /// A page of uids and versions came.
+    /// Handles a page of the metadata list.
     pub fn verification_page(
         &mut self,
         moment: Moment,
@@ -80,7 +80,7 @@ impl<T: Watched> KindWatch<T> {
         self.serve_tickets(moment);
     }
 
-    /// A page of uids and versions failed.
+    /// Handles a failure of the metadata list.
     pub fn verification_failed(&mut self, moment: Moment, failure: &Failure) {
         let Some(verification) = &mut self.verification else { return };
         if failure.class == FailureKind::NotServed {
@@ -94,11 +94,11 @@ impl<T: Watched> KindWatch<T> {
         verification.retry_at_ms = Some(moment.now_ms.saturating_add(wait));
     }
 
-    /// Ends a comparison that agrees.
+    /// Completes the verification if no differences remain.
     pub(super) fn finish_verification(&mut self, moment: Moment) {
         if let Some(verification) = self.verification.take_if(|verification| verification.comparison.agrees()) {
             self.counts.verifications += 1;
-            // Watches that end soon get no bookmarks, which say it otherwise.
+            // Short watches get no bookmarks, so tombstones are pruned here.
             self.cache.raise_floor(verification.comparison.version());
             self.verify_at_ms = moment.now_ms.saturating_add(moment.jittered(self.timing.verify_interval_ms));
             self.outputs.push(Output::Listed { changes: Vec::new(), objects: self.cache.len(), missing: false });
