@@ -1,12 +1,12 @@
 fleet: {tenancy: {crossNamespacePaths: true}}
-services: {demo/a: [10.0.0.1], guest/g: [10.0.0.2], third/t: [10.0.0.3]}
-certificates: {guest/site: [h.x.io]}
-secrets: {guest/ca: {ca.crt: CERTIFICATE}}
+services: {demo/a: [10.0.0.1], hr/g: [10.0.0.2], third/t: [10.0.0.3]}
+certificates: {hr/site: [h.x.io]}
+secrets: {hr/ca: {ca.crt: CERTIFICATE}}
 stories:
   A non-owner adds paths, except the owner's, those below a protected path and those for ACME:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80]}
-    - name: guest/g
+    - name: hr/g
       created: 2
       annotations: &closed {allowlist-source-range: 10.0.0.0/8}
       rules: [h.x.io /admins Prefix g:80, h.x.io /admin Prefix g:80, h.x.io /%61dmin/login Exact g:80, h.x.io /.well-known Prefix g:80]
@@ -14,33 +14,33 @@ stories:
     - {name: third/t, created: 4, rules: [h.x.io /admins/x Prefix t:80]}
     expect:
       hosts:
-        h.x.io: {owner: demo, certificates: [], routes: [prefix /admins -> guest/g:80, prefix /admin -> demo/a:80, prefix / -> demo/a:80]}
+        h.x.io: {owner: demo, certificates: [], routes: [prefix /admins -> hr/g:80, prefix /admin -> demo/a:80, prefix / -> demo/a:80]}
       findings:
-      - "Ingress/guest/g Warning PathConflict: spec.rules[1] ... taken by Ingress demo/admin"
-      - "Ingress/guest/g Warning PathConflict: spec.rules[2] ... of Ingress demo/admin"
-      - "Ingress/guest/g Warning PathConflict: spec.rules[3] ... ACME"
-      - "Ingress/third/t Warning PathConflict: ... of Ingress guest/g"
+      - "Ingress/hr/g Warning PathConflict: spec.rules[1] ... taken by Ingress demo/admin"
+      - "Ingress/hr/g Warning PathConflict: spec.rules[2] ... of Ingress demo/admin"
+      - "Ingress/hr/g Warning PathConflict: spec.rules[3] ... ACME"
+      - "Ingress/third/t Warning PathConflict: ... of Ingress hr/g"
   A non-owner cannot change host settings:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io /a Prefix a:80]}
-    - {name: guest/g, created: 2, annotations: {app-root: /g, server-alias: g.x.io, use-regex: "true"}, tls: [{secretName: site}], rules: [h.x.io /ggg.* Prefix g:80]}
-    - {name: guest/m, created: 2, annotations: {auth-tls-secret: guest/ca}, rules: [h.x.io /m Prefix g:80]}
-    - {name: guest/p, created: 2, annotations: {ssl-passthrough: "true"}, rules: [h.x.io / Prefix g:80]}
+    - {name: hr/g, created: 2, annotations: {app-root: /g, server-alias: g.x.io, use-regex: "true"}, tls: [{secretName: site}], rules: [h.x.io /ggg.* Prefix g:80]}
+    - {name: hr/m, created: 2, annotations: {auth-tls-secret: hr/ca}, rules: [h.x.io /m Prefix g:80]}
+    - {name: hr/p, created: 2, annotations: {ssl-passthrough: "true"}, rules: [h.x.io / Prefix g:80]}
     expect:
       hosts:
         h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/ggg -> 503", prefix /a -> demo/a:80, prefix /m -> disabled, prefix / -> disabled]}
       resources: {host/tcp/443/h.x.io: {tls: {terminate: {clientAuth: null}}}}
       findings:
-      - "Ingress/guest/g Warning PathConflict: ... regex mode"
-      - "Ingress/guest/g Warning PathConflict: ... app-root"
-      - "Ingress/guest/g Warning HostConflict: ... server-alias"
-      - "Ingress/guest/g Warning CertificateConflict: ... demo/a"
-      - "Ingress/guest/m Warning Rejected: ... demo/a"
-      - "Ingress/guest/p Warning Rejected: ... demo/a"
+      - "Ingress/hr/g Warning PathConflict: ... regex mode"
+      - "Ingress/hr/g Warning PathConflict: ... app-root"
+      - "Ingress/hr/g Warning HostConflict: ... server-alias"
+      - "Ingress/hr/g Warning CertificateConflict: ... demo/a"
+      - "Ingress/hr/m Warning Rejected: ... demo/a"
+      - "Ingress/hr/p Warning Rejected: ... demo/a"
   A long regex does not rank a non-owner above the owner:
     ingresses:
     - {name: demo/a, created: 1, annotations: &regex {use-regex: "true"}, rules: [h.x.io / Prefix a:80, h.x.io /api Prefix a:80]}
-    - {name: guest/g, created: 2, annotations: *regex, rules: [h.x.io /.*.*.*.* Prefix g:80, h.x.io /api/.* Prefix g:80, h.x.io /g/.* Prefix g:80, h.x.io /g/.*/x Prefix g:80]}
+    - {name: hr/g, created: 2, annotations: *regex, rules: [h.x.io /.*.*.*.* Prefix g:80, h.x.io /api/.* Prefix g:80, h.x.io /g/.* Prefix g:80, h.x.io /g/.*/x Prefix g:80]}
     expect:
       hosts:
         h.x.io:
@@ -48,15 +48,15 @@ stories:
           certificates: []
           routes:
           - regex (?i)/api -> demo/a:80
-          - regex (?i)/api/.* -> guest/g:80
-          - regex (?i)/g/.*/x -> guest/g:80
-          - regex (?i)/g/.* -> guest/g:80
+          - regex (?i)/api/.* -> hr/g:80
+          - regex (?i)/g/.*/x -> hr/g:80
+          - regex (?i)/g/.* -> hr/g:80
           - regex (?i)/ -> demo/a:80
-          - regex (?i)/.*.*.*.* -> guest/g:80
+          - regex (?i)/.*.*.*.* -> hr/g:80
   A non-owner cannot shadow a wildcard:
     ingresses:
     - {name: demo/a, created: 1, rules: ["*.x.io / Prefix a:80"]}
-    - {name: guest/g, created: 2, rules: [h.x.io /g Prefix g:80]}
+    - {name: hr/g, created: 2, rules: [h.x.io /g Prefix g:80]}
     expect:
       hosts: {"*.x.io": {owner: demo, certificates: [], routes: [prefix / -> demo/a:80]}}
-      findings: [Ingress/guest/g Warning HostConflict]
+      findings: [Ingress/hr/g Warning HostConflict]
