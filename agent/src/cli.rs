@@ -1,4 +1,4 @@
-//! What people type, and the process around the driver.
+//! Parses the command line and runs the agent process.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -16,57 +16,58 @@ use crate::driver::{Driver, End, Options};
 use crate::status::Status;
 use crate::{connection, crash_check, status, volume};
 
-/// How log lines look.
+/// The log format.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Log {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// The agent beside a scalwsd: takes pushes from a ScalWS controller, applies them and says whether they took.
+/// The scalwsd sidecar: receives pushes from a ScalWS controller, applies them and reports the result.
 #[derive(Debug, Parser)]
 #[command(name = "scalws-agent", version, after_help = EXAMPLES)]
 struct Arguments {
     /// Remove the TLS keys from the volume and exit when the parent process dies or standard input closes.
     #[arg(long)]
     supervised: bool,
-    /// A replica of the controller: an IP address, or a DNS name that stands for all its addresses. May be repeated.
+    /// IP address or DNS name of the controller. All addresses of a name are used. May be repeated.
     #[arg(long, value_name = "HOST", required = true)]
     controller: Vec<String>,
-    /// The port that every replica takes enrollments on.
+    /// Enrollment port of the controller.
     #[arg(long, value_name = "PORT", default_value_t = 9443, value_parser = clap::value_parser!(u16).range(1..))]
     enroll_port: u16,
-    /// The port that every replica pushes on.
+    /// Push port of the controller.
     #[arg(long, value_name = "PORT", default_value_t = 9444, value_parser = clap::value_parser!(u16).range(1..))]
     push_port: u16,
-    /// The certificates of the controllers' authority, PEM (its ca.crt). Read anew at each enrollment.
+    /// CA bundle in PEM format (ca.crt) for verifying the controller. Read at each enrollment.
     #[arg(long, value_name = "FILE")]
     ca_file: PathBuf,
-    /// What proves this agent: the ServiceAccount token that its pod has for the audience scalws.io/agent, or what
-    /// `scalwsctl join-token` printed. Read anew at each enrollment.
+    /// File with a ServiceAccount token for the audience scalws.io/agent, or the output of `scalwsctl join-token`. Read
+    /// at each enrollment.
     #[arg(long, value_name = "FILE")]
     token: PathBuf,
-    /// The folder that this agent shares with its scalwsd. It must be memory-backed: it holds private keys.
+    /// Directory shared with scalwsd. It must be memory-backed because it contains private keys.
     #[arg(long, value_name = "DIR")]
     volume: PathBuf,
-    /// The unix socket of scalwsd's admin API.
+    /// Unix socket of the scalwsd admin API.
     #[arg(long, value_name = "SOCKET")]
     admin: PathBuf,
-    /// The name of this replica in log lines.
+    /// Name of this proxy in the log.
     #[arg(long, default_value = "agent")]
     name: String,
-    /// Serve /healthz, /readyz and /metrics on this unix socket.
+    /// Serve /healthz, /readyz and /metrics on this Unix socket.
     #[arg(long, value_name = "SOCKET")]
     status_socket: Option<PathBuf>,
-    /// Serve the same on this address, with the metrics of scalwsd too, for probes and Prometheus. Nobody is asked who they are.
+    /// Serve /healthz, /readyz and /metrics, including the metrics of scalwsd, on this address. This endpoint is
+    /// unauthenticated.
     #[arg(long, value_name = "IP:PORT")]
     metrics_listen: Option<SocketAddr>,
-    /// The scalwsd executable, to find out what it died on [default: the one beside this executable].
+    /// The scalwsd binary, used to diagnose crashes [default: scalwsd in the directory of this binary].
     #[arg(long, value_name = "FILE")]
     scalwsd: Option<PathBuf>,
-    /// How log lines look. What is logged is set by SCALWS_LOG.
+    /// Log format. SCALWS_LOG sets the level.
     #[arg(long, value_enum, default_value = "text")]
     log: Log,
 }
@@ -79,7 +80,7 @@ Examples:
       --ca-file ca/ca.crt --token replica-0.token --volume DIR --admin DIR/admin.sock --status-socket DIR/agent.sock
     curl --unix-socket DIR/agent.sock http://agent/metrics";
 
-/// The whole program.
+/// Runs `scalws-agent`.
 pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let format = match arguments.log {
@@ -119,10 +120,10 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
             .context("cannot find the scalwsd executable; name it with --scalwsd")?,
     };
     let options = Options { volume: folder.clone(), admin: arguments.admin.clone(), scalwsd };
-    // One thread: every hop of an apply stays on one core.
+    // A single thread avoids cross-core handoffs while a push is applied.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let end = runtime.block_on(serve(arguments, &options))?;
-    // The reader of stdin has a thread of its own that cannot be woken.
+    // The blocking read of stdin cannot be canceled.
     runtime.shutdown_background();
     match end {
         Some(End::ForgetEpoch) => {
@@ -181,7 +182,7 @@ fn supervisor_exit() -> anyhow::Result<impl Future<Output = &'static str>> {
     })
 }
 
-/// Runs driver and link until one of them ends, or there is a reason to.
+/// Runs the driver and the connection until either exits or `reason` completes.
 async fn until_ended(
     driver: Driver,
     opened: mpsc::Receiver<connection::Opened>,

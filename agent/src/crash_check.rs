@@ -1,4 +1,4 @@
-//! Runs `scalwsd check` as a child to find the resources on which it dies.
+//! Runs `scalwsd check` in child processes to find the resources that crash `scalwsd`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,12 +10,12 @@ use proxy_api::admin::CheckLine;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-/// How long a child may say nothing. Each resource has less time in it, so that it ends by itself.
+/// Timeout for each line of output. The child's own watchdog fires earlier.
 const LIMIT: Duration = Duration::from_secs(30);
-/// So many are started at most for one commit. Each resource that is found takes two.
+/// Maximum child processes per commit. Confirming one resource takes two.
 const CHILDREN: usize = 128;
 
-/// Where `scalwsd` is and what it reads.
+/// The paths needed to run `scalwsd check`.
 #[derive(Clone, Debug)]
 pub struct Checker {
     /// The executable.
@@ -25,8 +25,7 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// The resources of a commit on which `scalwsd` dies: two children in a row died on each, by their own fault. Each
-    /// child leaves out those that were found before it.
+    /// Returns the resources of a commit that crashed two consecutive children. Each child skips those already found.
     pub async fn find_deadly(&self, journal: &str, commit: u64) -> Vec<Key> {
         let mut dead: BTreeSet<Key> = BTreeSet::new();
         let mut suspect = None;
@@ -48,7 +47,7 @@ impl Checker {
         dead.into_iter().collect()
     }
 
-    /// One child: the resource on which it died by its own fault, if it did.
+    /// Runs one child and returns the resource on which it crashed, if any.
     async fn run(&self, journal: &str, commit: u64, skip: &BTreeSet<Key>) -> std::io::Result<Option<Key>> {
         let mut command = Command::new(&self.scalwsd);
         command.arg("check").arg("--volume").arg(&self.volume);
@@ -79,8 +78,7 @@ impl Checker {
     }
 }
 
-/// Ended by a signal that no process sends itself: for want of memory, or by a person. That proves nothing. Whatever else
-/// ends a child before it said that it is done was its own doing, a panic too.
+/// Returns whether the child was killed externally, for example by the OOM killer. That does not implicate a resource.
 fn from_outside(status: std::process::ExitStatus) -> bool {
     use rustix::process::Signal;
     use std::os::unix::process::ExitStatusExt;
@@ -88,10 +86,7 @@ fn from_outside(status: std::process::ExitStatus) -> bool {
     status.signal().is_some_and(|signal| OUTSIDE.iter().any(|outside| outside.as_raw() == signal))
 }
 
-/// The `scalwsd` beside this executable.
-///
-/// # Errors
-/// When this executable's own path is not known.
+/// Returns the path of `scalwsd` in the directory of this executable. Fails if that directory is unknown.
 pub fn beside_this_executable() -> std::io::Result<PathBuf> {
     Ok(std::env::current_exe()?
         .parent()

@@ -1,4 +1,4 @@
-//! The `scalws-agent` executable.
+//! Starts the `scalws-agent` binary.
 
 fn main() -> std::process::ExitCode {
     agent::cli::main()

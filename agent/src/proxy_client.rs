@@ -1,4 +1,4 @@
-//! The connections to `scalwsd`: one for configuration, one for members, so that neither waits for the other.
+//! Calls the admin API of `scalwsd` over two connections, so that reloads and member updates do not block each other.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,56 +12,49 @@ use tokio::sync::{mpsc, watch};
 use crate::core::{CallError, Effect, Input};
 use push::agent_session::Timings;
 
-/// How often a socket that nobody listens on is tried.
+/// Interval between connection attempts.
 const RETRY: Duration = Duration::from_millis(20);
-/// How long a call other than a reload may take. Longer means that `scalwsd` hangs: the connection is given up.
+/// Timeout for calls other than a reload. The connection is closed when it expires.
 const CALL: Duration = Duration::from_secs(10);
-/// How long a reload may take. `scalwsd` ends itself before that when it hangs.
+/// Timeout for a reload. The watchdog of `scalwsd` fires earlier.
 const RELOAD: Duration = Duration::from_secs(120);
-/// The pause before a process is asked again for a load that broke off and that it survived, at first and at most.
+/// Initial and maximum backoff before an aborted reload is retried on the same process.
 const AGAIN: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
 
-/// A call, with the number of the connection that it was meant for.
+/// A call to make on a specific connection.
 #[derive(Debug)]
 pub(crate) struct Call {
     /// From [`Event::Up`].
     pub(crate) connection: u64,
-    /// A call of the lane.
     pub(crate) effect: Effect,
-    /// What writing to the volume took before it, in microseconds.
+    /// Time spent writing to the volume before the call.
     pub(crate) journal_us: u64,
 }
 
-/// What a lane says.
+/// A notification from a client task.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// The configuration connection stands.
+    /// The configuration connection is established.
     Up {
-        /// Counts connections.
         connection: u64,
-        /// What runs.
         answer: ConfigResponse,
     },
-    /// It dropped.
+    /// The configuration connection closed.
     Down {
-        /// Which one.
         connection: u64,
     },
-    /// The answer to a call.
+    /// A call completed.
     Answer {
-        /// The connection of the call.
         connection: u64,
-        /// For the core.
         input: Input,
     },
-    /// The members connection broke during a call: look whether `scalwsd` is still the same.
+    /// The member connection failed during a call, so `scalwsd` may have restarted.
     MembersGone {
-        /// The connection of the call.
         connection: u64,
     },
 }
 
-/// Keeps the configuration connection: connects, says what runs, does calls. Ends when nobody listens any more.
+/// Maintains the configuration connection and makes its calls until the driver exits.
 pub(crate) async fn configuration_lane(
     socket: PathBuf,
     mut calls: mpsc::Receiver<Call>,
@@ -86,7 +79,7 @@ pub(crate) async fn configuration_lane(
             };
             let Some(call) = call else { return };
             if call.connection != connection {
-                // It was meant for a connection that dropped; whoever asked was told so.
+                // The call was for a previous connection, whose closing was already reported.
                 continue;
             }
             let pause = if matches!(call.effect, Effect::Reload { .. }) { broken.pause() } else { Duration::ZERO };
@@ -120,7 +113,7 @@ pub(crate) async fn configuration_lane(
     }
 }
 
-/// Loads that broke off, as told by the process that still runs.
+/// Counts consecutive aborted reloads of one `scalwsd` process.
 #[derive(Debug, Default)]
 struct Broken {
     start: String,
@@ -128,7 +121,7 @@ struct Broken {
 }
 
 impl Broken {
-    /// Another process starts without a past: what killed the last one is found in another way.
+    /// Resets the count for a new process. Crashes are handled by the core.
     fn now_runs(&mut self, start: &str) {
         if self.start != start {
             (self.start, self.times) = (start.to_owned(), 0);
@@ -147,7 +140,7 @@ impl Broken {
     }
 }
 
-/// Does the calls of the members lane, on a connection of its own.
+/// Makes member calls on a separate connection.
 pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call>, events: mpsc::Sender<Event>) {
     let mut kept: Option<(u64, AdminClient)> = None;
     while let Some(call) = calls.recv().await {
@@ -212,7 +205,7 @@ async fn configuration_call(client: &mut AdminClient, call: Call) -> Input {
     }
 }
 
-/// `None` when the connection broke.
+/// Returns `None` if the connection failed.
 async fn members_call(client: &mut AdminClient, effect: Effect) -> Option<Input> {
     let texts = |list: &[Arc<str>]| list.iter().map(|text| text.to_string()).collect::<Vec<_>>();
     let result: Result<Option<Digest>, CallError> = match effect {

@@ -1,4 +1,4 @@
-//! What an agent says about itself: `/healthz`, `/readyz` and `/metrics`, on a unix socket or on TCP.
+//! Serves `/healthz`, `/readyz` and `/metrics` on a Unix socket or over TCP.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -29,14 +29,14 @@ use tokio::task::JoinHandle;
 use tokio_stream::wrappers::{TcpListenerStream, UnixListenerStream};
 use tokio_stream::{Stream, StreamExt as _};
 
-/// Connections at a time; more wait.
+/// Maximum concurrent connections. Further ones wait.
 const CONNECTIONS: usize = 64;
-/// How long a request's head may take.
+/// Timeout for reading request headers.
 const HEAD: Duration = Duration::from_secs(10);
-/// How long a scrape waits for `scalwsd`. The agent's own metrics matter most when that hangs.
+/// Timeout for fetching the metrics of `scalwsd`, so that a hang does not hide the agent's own.
 const PROXY_METRICS: Duration = Duration::from_secs(1);
 
-/// Figures and readiness. Cheap to update.
+/// The agent's metrics and readiness.
 #[derive(Debug)]
 pub struct Status {
     ready: AtomicBool,
@@ -52,15 +52,15 @@ pub struct Status {
     pub not_live: Gauge,
     /// Configurations applied.
     pub applied: Counter,
-    /// Configurations refused.
+    /// Configurations rejected.
     pub refused: Counter,
-    /// Member changes done.
+    /// Member updates processed.
     pub members: Counter,
     /// Streams opened.
     pub streams: Counter,
-    /// When the newest certificate ends, in seconds since 1970; 0 without one.
+    /// The certificate's expiration in Unix seconds, or 0 without a certificate.
     pub certificate_ends: Gauge,
-    /// From the transfer to the verdict, in seconds.
+    /// Time from a complete transfer to its ACK.
     pub apply_seconds: Histogram,
     registry: Registry,
 }
@@ -109,17 +109,17 @@ impl Default for Status {
 }
 
 impl Status {
-    /// Says whether the proxy may get traffic.
+    /// Sets whether the proxy is ready for traffic.
     pub fn set_ready(&self, ready: bool) {
         self.ready.store(ready, Ordering::Relaxed);
     }
 
-    /// Whether it may.
+    /// Returns whether the proxy is ready for traffic.
     pub fn is_ready(&self) -> bool {
         self.ready.load(Ordering::Relaxed)
     }
 
-    /// The figures in the OpenMetrics text format, unless they cannot be written.
+    /// Returns the metrics in the OpenMetrics text format, or `None` if encoding fails.
     pub fn metrics(&self) -> Option<String> {
         let mut text = String::new();
         encode(&mut text, &self.registry).ok().map(|()| text)
@@ -153,10 +153,7 @@ async fn metrics(status: Arc<Status>, admin: Option<Arc<Path>>) -> impl IntoResp
     Ok(([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text))
 }
 
-/// Serves the status on a unix socket with mode 0600.
-///
-/// # Errors
-/// When the socket cannot be made.
+/// Serves the endpoints on a Unix socket with mode 0600. Fails if the socket cannot be created.
 pub fn serve(path: &Path, status: Arc<Status>) -> io::Result<JoinHandle<()>> {
     match std::fs::remove_file(path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
@@ -167,8 +164,7 @@ pub fn serve(path: &Path, status: Arc<Status>) -> io::Result<JoinHandle<()>> {
     Ok(tokio::spawn(accept_all(UnixListenerStream::new(listener), router(status, None))))
 }
 
-/// Serves the status to whoever connects here: probes and Prometheus. The metrics of `scalwsd`, which has no port for them, are
-/// fetched from its socket `admin` and follow those of the agent.
+/// Serves the endpoints without authentication. `/metrics` includes those of `scalwsd`, fetched from `admin`.
 pub fn serve_on(listener: TcpListener, status: Arc<Status>, admin: &Path) -> JoinHandle<()> {
     tokio::spawn(accept_all(TcpListenerStream::new(listener), router(status, Some(admin.into()))))
 }
@@ -194,14 +190,14 @@ where
             }
             Some(Err(error)) => {
                 tracing::warn!(%error, repeats = true, "a connection for the status could not be accepted");
-                // Out of descriptors, most likely: give others a moment to end.
+                // Probably out of file descriptors. Wait for other connections to close.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
     }
 }
 
-/// On a connection of its own, so that a scrape never stands before a reload.
+/// Uses a separate connection so that a scrape never delays a reload.
 async fn proxy_metrics(admin: &Path) -> Option<String> {
     let asked = async { AdminClient::connect(admin).await?.metrics().await };
     tokio::time::timeout(PROXY_METRICS, asked).await.ok()?.ok()

@@ -1,27 +1,27 @@
-//! How long to wait before the next attempt to reach a controller.
+//! Computes the delay between attempts to reach a controller.
 
 use std::time::Duration;
 
 use rand::Rng;
 
-/// The first wait after a stream that served well: a restarted controller is found at once, and not by all at once.
+/// Range of the first delay: short to find a restarted controller quickly, jittered to spread the load.
 const FIRST_MS: (u64, u64) = (50, 200);
-/// The shortest and the longest wait after that.
+/// Range of later delays.
 const NEXT_MS: (u64, u64) = (200, 10_000);
 
-/// Full jitter: every wait is drawn between the shortest and a bound that doubles.
+/// Exponential backoff with full jitter.
 #[derive(Debug, Default)]
 pub struct Backoff {
     failures: u32,
 }
 
 impl Backoff {
-    /// A stream served well: start over.
+    /// Resets the backoff after a successful stream.
     pub fn reset(&mut self) {
         self.failures = 0;
     }
 
-    /// The next wait.
+    /// Returns the next delay.
     pub fn next_wait(&mut self, rng: &mut impl Rng) -> Duration {
         let wait = wait_ms(self.failures, NEXT_MS.1, rng.random());
         self.failures = self.failures.saturating_add(1);
@@ -29,7 +29,7 @@ impl Backoff {
     }
 }
 
-/// The wait after so many failures, in milliseconds, not above `longest`; `rng` is any number.
+/// Returns the delay after `failures` failures, up to the given maximum. `rng` is a random number.
 pub fn wait_ms(failures: u32, longest: u64, rng: u64) -> u64 {
     let (low, high) = match failures {
         0 => FIRST_MS,
@@ -38,7 +38,7 @@ pub fn wait_ms(failures: u32, longest: u64, rng: u64) -> u64 {
     low + rng % (high.saturating_sub(low) + 1)
 }
 
-/// A wait that the controller asked for, in milliseconds, up to a fifth longer, so that not all come back at once.
+/// Caps a delay requested by the controller at one minute and adds up to 20% jitter.
 pub fn asked_for_ms(ms: u64, rng: u64) -> u64 {
     let ms = ms.min(NEXT_MS.1 * 6);
     ms + rng % (ms / 5 + 1)

@@ -1,26 +1,26 @@
-//! Where an agent gets its tokens and the controllers' addresses from.
+//! Defines the source of an agent's token, CA bundle and controller addresses.
 
 use std::path::PathBuf;
 
 use rustls_pki_types::CertificateDer;
 use zeroize::Zeroizing;
 
-/// Both listeners of a controller, `host:port`.
+/// The `host:port` addresses of a controller replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// The host as it was given, for hints that name it.
+    /// The configured host name, for matching leader hints.
     pub host: String,
-    /// Enrollment.
+    /// The enrollment listener.
     pub enroll: String,
-    /// The stream.
+    /// The push listener.
     pub push: String,
 }
 
-/// What an agent enrolls with.
+/// The inputs for enrollment.
 pub struct Bootstrapped {
-    /// Proves once, or for a short time, which pod this is.
+    /// The token that authenticates the agent.
     pub token: Zeroizing<String>,
-    /// Authorities of the controller's certificate.
+    /// The CA bundle for verifying the controller.
     pub trust_bundle: Vec<CertificateDer<'static>>,
 }
 
@@ -42,9 +42,8 @@ pub struct BootstrapError {
 
 /// A source of tokens and controller addresses.
 pub trait Bootstrap: Send {
-    /// A fresh token with what goes with it.
+    /// Returns the current token and CA bundle.
     fn credentials(&mut self) -> impl Future<Output = Result<Bootstrapped, BootstrapError>> + Send;
-    /// Where controllers may be now; none while they are down. `anew`: all that are known failed, so what was looked up
-    /// before is not to be relied on.
+    /// Returns the controller addresses. `refresh` bypasses any cache, because all known addresses have failed.
     fn candidates(&mut self, anew: bool) -> impl Future<Output = Vec<Addresses>> + Send;
 }

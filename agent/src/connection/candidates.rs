@@ -1,72 +1,71 @@
-//! Which controller is tried next, and when. No I/O, no clock, no randomness: time comes in as milliseconds of any clock that
-//! never goes back, randomness as a number.
+//! Chooses which controller replica to try next, and when.
 //!
-//! A *round* is one attempt at each candidate. Within a round the next one follows at once; only a whole round without
-//! success makes the wait before the next round longer.
+//! A *round* is one attempt at each candidate. Attempts within a round follow each other immediately, and only a failed
+//! round increases the backoff. The caller supplies random numbers and monotonic time in milliseconds.
 
 use std::collections::VecDeque;
 
 use super::backoff::{asked_for_ms, wait_ms};
 use super::bootstrap::Addresses;
 
-/// The most candidates that are kept. More is not a set of replicas.
+/// Maximum number of candidates.
 pub const MOST: usize = 64;
-/// So many attempts within a second at most, or one for each candidate where there are more.
+/// Maximum attempts per second, raised to the number of candidates if that is higher.
 pub const ATTEMPTS_PER_SECOND: usize = 10;
-/// The longest pause between two candidates of one round, in milliseconds: not all agents come to the next one at once.
+/// Maximum delay between attempts within a round.
 const JITTER_MS: u64 = 100;
-/// The longest wait between two rounds, in milliseconds, while some replica answers: one of them is about to lead.
+/// Maximum delay between rounds while any replica responds, because one of them will soon be the leader.
 const LONGEST_ANSWERED_MS: u64 = 2_000;
-/// The longest wait between two rounds otherwise.
+/// Maximum delay between rounds otherwise.
 const LONGEST_MS: u64 = 10_000;
-/// A candidate that failed is not gone to by hint for so long, in milliseconds: who gave the hint has not noticed yet. One that was
-/// silent has no turn either while another one answers: waiting for it keeps from those that are about to lead.
+/// How long hints to a failed candidate are ignored as stale. A candidate that timed out is also skipped for this long
+/// while others respond.
 const RECENT_MS: u64 = 2_000;
-/// An agent turns from a leader that is not sure at most so often, in milliseconds: another one may still send it back.
+/// Minimum interval between attempts to leave an unsure leader, since other replicas may redirect back to it.
 const TURN_MS: u64 = 1_000;
-/// The shortest wait after an answer without a way to go on, in milliseconds.
+/// Minimum delay after a NotLeader without a usable hint.
 const LEAST_RETRY_MS: u64 = 50;
-/// How long to wait after a newer session of this identity took over, in milliseconds.
+/// Delay after a newer session with the same identity took over.
 const SUPERSEDED_MS: u64 = 5_000;
-/// So many times in a row an agent comes back to a candidate that asks for it.
+/// Maximum consecutive retries of one candidate at its request.
 const COME_BACK: u32 = 8;
-/// The first limits of an attempt among several candidates, in milliseconds; they double with each round that failed.
+/// Initial timeouts with several candidates. They double with each failed round.
 const CONNECT_MS: u64 = 1_000;
 const ANSWER_MS: u64 = 2_000;
-/// The longest limits, and those of an only candidate.
+/// Maximum timeouts, which also apply to a single candidate.
 const LONGEST_CONNECT_MS: u64 = 10_000;
 const LONGEST_ANSWER_MS: u64 = 15_000;
 
-/// What to do now.
+/// A connection attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
-    /// Whom to connect to.
+    /// The controller replica to connect to.
     pub address: Addresses,
-    /// How long TCP, TLS and the opening of the stream may take together, in milliseconds.
+    /// Timeout for TCP, TLS and opening the stream together.
     pub connect_ms: u64,
-    /// How long the first answer to Hello may take, in milliseconds.
+    /// Timeout for the first response to Hello.
     pub answer_ms: u64,
 }
 
-/// How an attempt, or the stream that came of it, ended.
+/// How an attempt or its stream ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It could not be reached, or said nothing that can be used.
+    /// The candidate was unreachable or sent no usable response.
     Failed,
-    /// It said nothing for as long as it may.
+    /// The candidate timed out.
     Silent,
-    /// It had answered, and then the stream was lost.
+    /// The candidate responded, and the connection dropped later.
     Lost,
-    /// It does not lead.
+    /// The candidate is not the leader.
     NotLeader {
-        /// Who does, if it knows.
+        /// The leader's address, if known.
         leader_address: Option<String>,
-        /// How long it asks to wait, in milliseconds.
+        /// The requested delay.
         retry_ms: u64,
     },
-    /// It leads, and has no place at the moment.
+    /// The candidate is the leader but is busy.
     RetryAfter {
-        /// How long it asks to wait, in milliseconds.
+        /// The requested delay.
         ms: u64,
     },
     /// A newer session of this identity took over.
@@ -77,11 +76,11 @@ pub enum Answer {
 struct Candidate {
     address: Addresses,
     failed_at: Option<u64>,
-    /// It failed by saying nothing.
+    /// Whether the failure was a timeout.
     silent: bool,
-    /// In this round.
+    /// Whether it was tried in this round.
     tried: bool,
-    /// It sent the agent elsewhere, and no other kind of answer came since.
+    /// Whether it is part of the current chain of redirects.
     hinted: bool,
 }
 
@@ -91,31 +90,31 @@ impl Candidate {
     }
 }
 
-/// See the module.
+/// The controller replicas and the schedule for trying them.
 #[derive(Debug, Default)]
 pub struct Candidates {
     list: Vec<Candidate>,
-    /// The one that was tried last.
+    /// The index of the last attempt.
     current: usize,
-    /// The one that is next, and the earliest time for it.
+    /// The index of the next attempt, which may start at `due`.
     planned: usize,
     due: u64,
-    /// Rounds that failed since the last service.
+    /// Failed rounds since the agent was last served.
     rounds: u32,
-    /// Whether any candidate answered in this round.
+    /// Whether any candidate responded in this round.
     answered: bool,
     came_back: u32,
-    /// Its stream stays while another candidate is looked for, so it is not tried meanwhile.
+    /// The unsure leader whose stream stays open, and which is skipped meanwhile.
     beside: Option<usize>,
-    /// When it last turned from a leader that was not sure.
+    /// When the agent last tried to leave an unsure leader.
     turned_at: Option<u64>,
     /// The times of the last attempts.
     recent: VecDeque<u64>,
 }
 
 impl Candidates {
-    /// Takes these instead of those before; what is known of the ones that stay is kept. The first of all is drawn, so that
-    /// agents that start together do not all come to one controller.
+    /// Replaces the candidates, keeping the state of those that remain. The very first attempt goes to a random
+    /// candidate to spread the load.
     pub fn replace(&mut self, addresses: Vec<Addresses>, rng: u64) {
         if addresses.len() == self.list.len() && self.list.iter().zip(&addresses).all(|(old, new)| old.address == *new)
         {
@@ -146,34 +145,34 @@ impl Candidates {
         (self.current, self.planned) = (find(current).unwrap_or(planned), planned);
     }
 
-    /// How many there are.
+    /// Returns the number of candidates.
     pub fn len(&self) -> usize {
         self.list.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no candidates.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
 
-    /// Whether a whole round just failed: it is time to look whether the names stand for other addresses now.
+    /// Returns whether a round has just failed, in which case host names should be resolved again.
     pub fn all_failed(&self) -> bool {
         self.rounds > 0 && self.list.iter().all(|candidate| !candidate.tried)
     }
 
-    /// The one that was tried last.
+    /// Returns the candidate of the last attempt.
     pub fn current(&self) -> Option<&Addresses> {
         self.list.get(self.current).map(|candidate| &candidate.address)
     }
 
-    /// The earliest time for [`Candidates::next`].
+    /// Returns the earliest time to call [`Candidates::next`].
     pub fn due(&self) -> u64 {
         let most = ATTEMPTS_PER_SECOND.max(self.list.len());
         let pace = self.recent.len().checked_sub(most).and_then(|at| self.recent.get(at));
         self.due.max(pace.map_or(0, |at| at.saturating_add(1_000)))
     }
 
-    /// Begins the next attempt; none without candidates. Its end has to be told to [`Candidates::ended`].
+    /// Starts the next attempt, if there is a candidate. Report its outcome to [`Candidates::ended`].
     pub fn next(&mut self, now: u64) -> Option<Attempt> {
         let candidate = self.list.get(self.planned)?;
         self.current = self.planned;
@@ -192,7 +191,7 @@ impl Candidates {
         })
     }
 
-    /// The attempt, or the stream that came of it, is over. `served`: the candidate had served this agent.
+    /// Records the outcome of an attempt. `served` is whether the candidate had sent Welcome.
     pub fn ended(&mut self, now: u64, rng: u64, served: bool, answer: &Answer) {
         self.beside = None;
         self.settle(now, rng, served, answer);
@@ -229,8 +228,8 @@ impl Candidates {
         }
     }
 
-    /// The candidate that serves, or served, is not sure to lead: plans an attempt at another one. False when there is none.
-    /// Its stream stays until another candidate can be reached.
+    /// Schedules an attempt at another candidate while the stream to an unsure leader stays open. Returns `false` if
+    /// there is no other candidate.
     pub fn turn_from_current(&mut self, now: u64, rng: u64) -> bool {
         if self.list.len() < 2 {
             return false;
@@ -239,19 +238,19 @@ impl Candidates {
         self.rounds = 0;
         (self.answered, self.beside) = (true, Some(self.current));
         self.list[self.current].tried = true;
-        // Nobody may be sure for a while: the agent does not run in circles meanwhile.
+        // Avoid a tight loop while there is no leader.
         let wait = self.turned_at.map_or(0, |at| at.saturating_add(TURN_MS).saturating_sub(now));
         self.turned_at = Some(now.saturating_add(wait));
         self.go_on(now, rng, wait);
         true
     }
 
-    /// A candidate could not be reached while another one's stream, which is not sure, stays.
+    /// Records a failed attempt made while the stream to an unsure leader stays open.
     pub fn ended_beside(&mut self, now: u64, rng: u64, answer: &Answer) {
         self.settle(now, rng, false, answer);
     }
 
-    /// The look around is over: this candidate's stream is what the next end is about.
+    /// Stops the search and makes this candidate the current one again.
     pub fn stay_with(&mut self, address: &Addresses) {
         if let Some(at) = self.list.iter().position(|known| known.address == *address) {
             self.current = at;
@@ -269,7 +268,7 @@ impl Candidates {
         self.came_back = 0;
     }
 
-    /// To the same one again, unless it has asked for that too often.
+    /// Retries the same candidate, unless it has requested that too often.
     fn come_back(&mut self, now: u64, rng: u64, wait: u64) {
         let came_back = self.came_back + 1;
         if came_back > COME_BACK && self.list.len() > 1 {
@@ -279,7 +278,7 @@ impl Candidates {
         self.came_back = came_back;
     }
 
-    /// To the next one of this round, or to the next round.
+    /// Schedules the next candidate in this round, or starts a new round.
     fn go_on(&mut self, now: u64, rng: u64, wait: u64) {
         let count = self.list.len();
         let following = || (1..=count).map(|step| (self.current + step) % count).filter(|at| Some(*at) != self.beside);
@@ -291,13 +290,13 @@ impl Candidates {
         let longest = if self.answered { LONGEST_ANSWERED_MS } else { LONGEST_MS };
         let pause = wait_ms(self.rounds, longest, rng);
         self.begin_round();
-        // While a stream stays, a replica is there, and one of them is about to be sure.
+        // An open stream counts as a response.
         self.answered = self.beside.is_some();
         self.rounds = self.rounds.saturating_add(1);
         self.plan(first, now, wait.max(pause));
     }
 
-    /// The candidate that a hint means, if it is one to go to now.
+    /// Resolves a leader hint to a candidate, unless that one failed recently or the hints form a loop.
     fn leader(&self, hint: &str, now: u64) -> Option<usize> {
         let exact = self.list.iter().position(|known| known.address.push == hint);
         let host = host_of(hint);
@@ -309,7 +308,7 @@ impl Candidates {
     }
 }
 
-/// The host of `host:port`, `[v6]:port`, or of an address without a port.
+/// Returns the host of `host:port`, `[v6]:port` or an address without a port.
 pub fn host_of(address: &str) -> &str {
     let address = address.trim();
     if let Some((host, _)) = address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {

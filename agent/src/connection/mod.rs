@@ -1,4 +1,4 @@
-//! Keeps a stream to a controller: enrolls, connects, waits, and comes again.
+//! Maintains a stream to the leading controller: enrolls, connects, renews the certificate and reconnects.
 
 pub mod backoff;
 pub mod bootstrap;
@@ -21,41 +21,40 @@ use crate::status::Status;
 use bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
 use candidates::{Answer, Attempt, Candidates};
 
-/// How long to wait when the source of addresses says that no controller is there. Asking it costs nothing.
+/// Polling interval while there is no controller address.
 const NOBODY: Duration = Duration::from_millis(100);
-/// How long to wait before another attempt to renew a certificate that still serves.
+/// Delay after a failed certificate renewal.
 const RENEW_RETRY: Duration = Duration::from_secs(30);
-/// How long enrollment may take when a certificate is renewed beside a stream that serves.
+/// Timeout for a renewal while a stream is open.
 const RENEW: Duration = Duration::from_secs(10);
-/// After so many connections in a row, to each candidate, that failed, the certificate is suspected: enroll anew.
+/// After this many consecutive failures per candidate, the agent discards its certificate and enrolls again.
 const SUSPECT: usize = 3;
 
-/// An open stream, handed to the driver. It takes the place of the one before.
+/// An open stream for the driver. It replaces the previous stream.
 #[derive(Debug)]
 pub struct Opened {
-    /// The stream.
+    /// The push listener.
     pub link: Link,
-    /// How long the first answer to Hello may take, in milliseconds.
+    /// Timeout for the first response to Hello.
     pub answer_ms: u64,
-    /// To be told how it ended.
+    /// Reports how the stream ended.
     pub ended: oneshot::Sender<Ended>,
-    /// To be told whether the leader at the other end is unsure to lead.
+    /// Reports whether the leader has failed to renew its Lease.
     pub unsure: watch::Sender<bool>,
 }
 
 /// How a stream ended.
 #[derive(Debug)]
 pub struct Ended {
-    /// Whether the controller had served it.
+    /// Whether the controller sent Welcome.
     pub served: bool,
-    /// Whether anything had come from the controller.
+    /// Whether the controller sent any message.
     pub answered: bool,
-    /// Why the session closed it; `None` when the connection was lost.
+    /// Why the session closed the stream, or `None` if the connection dropped.
     pub close: Option<Close>,
 }
 
 impl Ended {
-    /// What it means for the choice of the next controller.
     fn answer(&self) -> Answer {
         match &self.close {
             Some(Close::RetryAfter { ms }) => Answer::RetryAfter { ms: *ms },
@@ -75,18 +74,17 @@ struct Identity {
     renew_at: Instant,
 }
 
-/// The certificate of this agent, in memory only, and the way to a new one.
+/// Obtains and renews the agent's certificate, which is kept only in memory.
 struct Enrollment<B> {
     bootstrap: B,
     status: Arc<Status>,
     identity: Option<Identity>,
-    /// The authorities of the last answer. They outlive the certificate: a file that was copied once knows less of an authority that
-    /// was replaced since.
+    /// The CA bundle from the last enrollment. It outlives the certificate because the CA file may predate a rotation.
     trust: Option<Vec<CertificateDer<'static>>>,
 }
 
 impl<B: Bootstrap> Enrollment<B> {
-    /// A certificate that is not due for renewal; the old one when renewing fails and there is one.
+    /// Returns the certificate, renewing it if due. Falls back to the old one if renewal fails.
     async fn current(&mut self, address: &Addresses, limit: Duration) -> Result<Credentials, LinkError> {
         let due = self.identity.as_ref().is_none_or(|identity| identity.renew_at <= Instant::now());
         if due && let Err(e) = self.enroll(&address.enroll, limit).await {
@@ -143,22 +141,22 @@ impl<B: Bootstrap> Enrollment<B> {
         let opened =
             opened.map_err(|_| LinkError::TooSlow { what: "the stream", address: attempt.address.push.clone() })?;
         if let (Err(ClientError::Untrusted { .. }), Some(identity)) = (&opened, &mut self.identity) {
-            // The authority was replaced without us: the next attempt asks for the authorities that are trusted now. This
-            // certificate stays for the case that only this address is wrong.
+            // The CA may have been replaced, so enroll again at the next attempt. Keep the certificate in case only
+            // this address is wrong.
             identity.renew_at = Instant::now();
         }
         Ok(opened?)
     }
 }
 
-/// When the certificate ends, in seconds since 1970; 0 when it does not say.
+/// Returns the certificate's expiration in Unix seconds, or 0 if it is unknown.
 fn end_of(credentials: &Credentials) -> i64 {
     let since = credentials.not_after().and_then(|not_after| not_after.duration_since(SystemTime::UNIX_EPOCH).ok());
     since.and_then(|since| i64::try_from(since.as_secs()).ok()).unwrap_or_default()
 }
 
-/// Enrolls with whoever the last answer vouches for, or else the source of tokens, which is read anew each time: it knows of an
-/// authority that took the other one's place without an overlap, as when a Secret was restored.
+/// Enrolls with the cached CA bundle, then falls back to the configured one. The fallback covers a CA that was replaced
+/// without overlap, for example by restoring its Secret.
 async fn enroll_trusting(
     address: &str,
     learnt: Option<&[CertificateDer<'static>]>,
@@ -181,7 +179,7 @@ async fn enroll_trusting(
     client::enroll(address, given, token).await
 }
 
-/// Why there is no stream now.
+/// An error from enrolling or connecting.
 #[derive(Debug, thiserror::Error)]
 enum LinkError {
     #[error(transparent)]
@@ -193,28 +191,27 @@ enum LinkError {
 }
 
 impl LinkError {
-    /// What it means for the choice of the next controller.
     fn answer(&self) -> Answer {
         if matches!(self, LinkError::TooSlow { .. }) { Answer::Silent } else { Answer::Failed }
     }
 }
 
-/// What came of a stream that was handed over.
+/// The result of monitoring a stream.
 enum Next {
     Ended(Ended),
-    /// The leader is not sure, and another replica could be reached.
+    /// The leader is unsure, and a stream to another controller replica is open.
     Elsewhere(Link, u64),
 }
 
-/// Looks for the leader, one candidate after the other.
+/// Finds the leader by trying the candidates in turn.
 struct Seeker<B> {
     enrollment: Enrollment<B>,
     candidates: Candidates,
-    /// Addresses as they were named last, for renewals.
+    /// The last resolved addresses, used for renewals.
     named: Vec<Addresses>,
     rng: StdRng,
     began: Instant,
-    /// Connections that failed since a controller served us: one may take a certificate that the leader refuses.
+    /// Failed connections since the last Welcome. A follower may accept a certificate that the leader rejects.
     failures: usize,
 }
 
@@ -256,7 +253,7 @@ impl<B: Bootstrap> Seeker<B> {
         tokio::time::sleep_until(self.began + Duration::from_millis(self.candidates.due())).await;
     }
 
-    /// One attempt when it is due: a stream, or none.
+    /// Waits until the next attempt is due and makes it.
     async fn attempt(&mut self) -> Option<(Link, u64)> {
         self.sleep_until_due().await;
         self.named = self.enrollment.bootstrap.candidates(self.candidates.all_failed()).await;
@@ -275,7 +272,7 @@ impl<B: Bootstrap> Seeker<B> {
         }
     }
 
-    /// Opens a stream; counts when that fails, and says how.
+    /// Opens a stream, counting and logging a failure.
     async fn open(&mut self, attempt: &Attempt) -> Result<Link, Answer> {
         match self.enrollment.open(attempt).await {
             Ok(link) => Ok(link),
@@ -290,7 +287,7 @@ impl<B: Bootstrap> Seeker<B> {
         }
     }
 
-    /// Stays with a stream until it ends, or until its leader is unsure and another replica could be reached.
+    /// Waits until the stream ends, or until its leader is unsure and another controller replica is reachable.
     async fn attend(&mut self, mut end: oneshot::Receiver<Ended>, mut doubt: watch::Receiver<bool>) -> Next {
         let lost = Ended { served: false, answered: false, close: None };
         let Some(here) = self.candidates.current().cloned() else { return Next::Ended(lost) };
@@ -306,7 +303,7 @@ impl<B: Bootstrap> Seeker<B> {
             let several = self.candidates.turn_from_current(now, rng);
             tokio::select! {
                 end = &mut end => {
-                    // Back to what it was before the look around.
+                    // Attribute the outcome to the original candidate.
                     self.candidates.stay_with(&here);
                     return Next::Ended(end.unwrap_or(lost));
                 }
@@ -319,7 +316,7 @@ impl<B: Bootstrap> Seeker<B> {
         }
     }
 
-    /// A stream to any replica but the one that the candidates were turned from.
+    /// Opens a stream to any candidate other than the unsure leader.
     async fn other(&mut self) -> (Link, u64) {
         loop {
             self.sleep_until_due().await;
@@ -360,7 +357,7 @@ impl<B: Bootstrap> Seeker<B> {
     }
 }
 
-/// Waits until the leader is unsure, or sure again; for ever when the stream is gone, whose end says so elsewhere.
+/// Waits until the unsure flag equals `to`. Never completes if the stream has closed.
 async fn turns(doubt: &mut watch::Receiver<bool>, to: bool) {
     if doubt.wait_for(|unsure| *unsure == to).await.is_err() {
         std::future::pending().await

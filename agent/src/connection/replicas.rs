@@ -1,4 +1,4 @@
-//! Replicas of a controller that were named on the command line, with a join token from a file.
+//! Resolves the controller hosts and reads the token and CA files given on the command line.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,25 +12,25 @@ use zeroize::Zeroizing;
 
 use super::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
 
-/// How long the addresses of a name are believed.
+/// How long resolved addresses are cached.
 const BELIEVED: Duration = Duration::from_secs(60);
-/// How long a name may take to be looked up. What was known of it stays when it takes longer.
+/// Timeout for a DNS lookup. On failure the previous addresses are kept.
 const LOOK_UP: Duration = Duration::from_secs(2);
-/// The longest token or bundle that is read, in bytes.
+/// Maximum size of the token or CA file, in bytes.
 const LONGEST: u64 = 64 * 1024;
 
-/// What the command line says.
+/// The connection settings from the command line.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Addresses, or names that stand for all their addresses.
+    /// IP addresses or DNS names of the controller.
     pub hosts: Vec<String>,
-    /// The port of enrollment, of all of them.
+    /// The enrollment port.
     pub enroll_port: u16,
-    /// The port of the stream, of all of them.
+    /// The push port.
     pub push_port: u16,
-    /// The authorities, PEM.
+    /// The CA bundle file, in PEM format.
     pub trust: PathBuf,
-    /// The join token.
+    /// The token file.
     pub token: PathBuf,
 }
 
@@ -38,22 +38,19 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Replicas {
     options: Options,
-    /// By host.
+    /// The resolved addresses of each host.
     known: Vec<Vec<SocketAddr>>,
     looked_up: Option<Instant>,
 }
 
 impl Replicas {
-    /// Nothing is read or looked up yet.
+    /// Creates the source without reading or resolving anything.
     pub fn new(options: Options) -> Replicas {
         let known = vec![Vec::new(); options.hosts.len()];
         Replicas { options, known, looked_up: None }
     }
 
-    /// Whether the files can be used now: whoever mistyped a path hears of it at once.
-    ///
-    /// # Errors
-    /// When one of them cannot be.
+    /// Checks that both files are usable, so that a wrong path fails at startup.
     pub async fn check(&self) -> Result<(), BootstrapError> {
         self.files().await.map(drop)
     }
@@ -79,7 +76,7 @@ impl Replicas {
             match looked.await {
                 Ok(Ok(addresses)) => {
                     *known = addresses.collect();
-                    // A resolver turns the order from time to time, which changes nothing.
+                    // Ignore round-robin reordering by the resolver.
                     known.sort();
                 }
                 Ok(Err(e)) => tracing::warn!(%host, error = %e, repeats = true, "cannot look up the controller"),
@@ -115,10 +112,10 @@ fn file(path: &Path, what: impl std::fmt::Display) -> BootstrapError {
     BootstrapError { path: path.to_owned(), what: what.to_string() }
 }
 
-/// A short text file, wiped when it is dropped.
+/// Reads a small text file into a buffer that is zeroized on drop.
 async fn read(path: &Path) -> Result<Zeroizing<String>, BootstrapError> {
     let opened = tokio::fs::File::open(path).await.map_err(|e| file(path, e))?;
-    // With room for all of it from the start: text that moves leaves a copy behind.
+    // Allocate up front so that no reallocation leaves an unzeroized copy.
     let mut text = Zeroizing::new(String::with_capacity(LONGEST as usize + 1));
     opened.take(LONGEST + 1).read_to_string(&mut text).await.map_err(|e| file(path, e))?;
     if text.len() as u64 > LONGEST {

@@ -1,4 +1,4 @@
-//! When a journal is written anew, and as what.
+//! Decides when to compact a journal and estimates record sizes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,15 +6,15 @@ use std::sync::Arc;
 use proxy_api::members::MemberSet;
 use proxy_api::{Key, Record, Stored};
 
-/// A journal shorter than this is not worth writing anew, in bytes.
+/// Minimum journal size for compaction, in bytes.
 pub(super) const FLOOR: u64 = 64 * 1024;
 
-/// Whether a journal of this length is due: it is longer than `floor` and twice what is live in it.
+/// Returns whether a journal is larger than both `floor` and twice its live data.
 pub(super) fn is_due(len: u64, live: u64, floor: u64) -> bool {
     len > floor && len > live.saturating_mul(2)
 }
 
-/// A members journal that names every set once.
+/// Returns a member journal with one record per set.
 pub(super) fn members_journal(id: &str, sets: &BTreeMap<Arc<str>, MemberSet>) -> Vec<u8> {
     let mut out = Vec::new();
     Record::Journal { id: id.to_owned() }.encode_into(&mut out);
@@ -24,13 +24,13 @@ pub(super) fn members_journal(id: &str, sets: &BTreeMap<Arc<str>, MemberSet>) ->
     out
 }
 
-/// About how many bytes the line of a put takes.
+/// Returns the approximate size of a put record.
 pub(super) fn put_len(key: &Key, stored: &Stored) -> u64 {
     let digest = 67;
     (key.kind.len() + key.name.len() + stored.body.len() + stored.secrets.len() * digest + 40) as u64
 }
 
-/// About how many bytes the line of a set takes.
+/// Returns the approximate size of a set record.
 pub(super) fn set_len(name: &str, set: &MemberSet) -> u64 {
     let quotes = 3;
     set.members.iter().map(|m| (m.len() + quotes) as u64).sum::<u64>() + name.len() as u64 + 110

@@ -1,4 +1,4 @@
-//! Member sets, one after the other: `scalwsd` first, then the journal.
+//! Applies member updates in order, first to `scalwsd` and then to the journal.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use push::rejection;
 use super::compaction;
 use super::types::{CallError, Effect, File, MemberChange, Report};
 
-/// A set on which `scalwsd` died so often is not tried again.
+/// A set is rejected after crashing `scalwsd` this many times.
 const DEATHS: u32 = 2;
 
-/// What is being waited for.
+/// The operation in progress.
 #[derive(Debug)]
 enum Busy {
     Idle,
     Listing,
     /// A change from the stream; `None` drops the set.
     Change(MemberChange, Option<MemberSet>),
-    /// A set that `scalwsd` has otherwise, or should not have.
+    /// A correction of a set that differs in `scalwsd`.
     Repair(Arc<str>, Option<MemberSet>),
     Compacting,
 }
@@ -37,19 +37,19 @@ pub struct MemberLane {
     len: u64,
     live: u64,
     compact_from: u64,
-    /// A journal shorter than this is not written anew.
+    /// Minimum journal size for compaction.
     pub(super) floor: u64,
     lens_before: Option<(u64, u64)>,
     /// The start id of the connected `scalwsd`.
     up: Option<Arc<str>>,
-    /// Whether its sets were compared with ours.
+    /// Whether the sets in `scalwsd` were compared with the journal.
     compared: bool,
     queue: VecDeque<MemberChange>,
     repairs: VecDeque<Arc<str>>,
     busy: Busy,
-    /// The call that was under way when the connection dropped, and to which start of `scalwsd`.
+    /// The `scalwsd` start ID and the set digest of the call that a disconnect interrupted.
     cut_off: Option<(Arc<str>, Digest)>,
-    /// How often `scalwsd` died on a set with this digest.
+    /// The number of `scalwsd` crashes per set digest.
     deaths: BTreeMap<Digest, u32>,
 }
 
@@ -104,7 +104,7 @@ impl MemberLane {
     }
 
     pub(super) fn stream_ended(&mut self) {
-        // Numbers count one stream. A change under way is done and not acknowledged: the next Hello says the root.
+        // Sequence numbers are per stream, so finish a pending update without an ACK. The next Hello reports the root.
         self.queue.clear();
         if let Busy::Change(change, result) = &self.busy {
             self.busy = Busy::Repair(change.set.clone(), result.clone());
@@ -122,14 +122,14 @@ impl MemberLane {
         self.pump(out);
     }
 
-    /// The connection of a call ended before its answer came.
+    /// Handles a connection that closed before the response arrived.
     pub(super) fn cut_off(&mut self, loading: bool) {
         if matches!(self.busy, Busy::Change(..) | Busy::Repair(..)) {
             self.down(loading);
         }
     }
 
-    /// A configuration that was `loading` is what a death is laid at, not the set.
+    /// A crash during a reload (`loading`) is not blamed on a concurrent member update.
     pub(super) fn down(&mut self, loading: bool) {
         let Some(start) = self.up.take() else { return };
         let cut_off = |result: Option<MemberSet>| result.filter(|_| !loading).map(|set| (start, set.digest));
@@ -174,7 +174,7 @@ impl MemberLane {
     fn repair(&mut self, name: Arc<str>, out: &mut Vec<Effect>) {
         let set = self.sets.get(&name).cloned();
         match &set {
-            // A set that it took once and dies on now: left as it is there.
+            // This set now crashes scalwsd, so do not resend it.
             Some(set) if self.is_deadly(&set.digest) => return,
             Some(set) => out.push(Effect::PutMembers { set: name.clone(), members: set.members.clone() }),
             None => out.push(Effect::DeleteMembers { set: name.clone() }),
@@ -249,7 +249,7 @@ impl MemberLane {
             }
             (Ok(_), Some(_)) => {
                 let message = "scalwsd has another digest after it took the set".to_owned();
-                // It may have changed there: compared and put right before the next change.
+                // The set in scalwsd may have changed. Reconcile before the next update.
                 self.compared = false;
                 self.refused(change, rejection::READ_BACK, message, out);
             }
@@ -261,7 +261,7 @@ impl MemberLane {
             (Err(CallError::Conflict(_)), None) => {
                 self.refused(change, rejection::READ_BACK, "scalwsd did not drop the set".to_owned(), out);
             }
-            // See [`MemberLane::cut_off`].
+            // Handled by [`MemberLane::cut_off`].
             (Err(CallError::Gone), _) => {}
         }
     }
@@ -275,13 +275,13 @@ impl MemberLane {
     ) {
         match result {
             Ok(_) => {
-                // A change whose stream ended is recorded here, too.
+                // This also records an update whose stream has closed.
                 if self.sets.get(&name) != wanted.as_ref() {
                     self.record(&name, wanted, out);
                     out.push(Effect::Report(Report::LocalStateChanged));
                 }
             }
-            // What cannot be put right now is found again by the next comparison.
+            // The next comparison retries the repair.
             Err(CallError::Refused(_) | CallError::Conflict(_) | CallError::Gone) => {}
         }
     }
@@ -302,13 +302,13 @@ impl MemberLane {
                 self.repairs = differ.into_iter().collect();
             }
             Err(CallError::Gone) => self.down(false),
-            // An older scalwsd without the call: what the journal says is what it read.
+            // An older scalwsd lacks this endpoint. Assume that it matches the journal.
             Err(CallError::Refused(_) | CallError::Conflict(_)) => self.compared = true,
         }
         self.pump(out);
     }
 
-    /// Asks for a comparison with what `scalwsd` has, when nothing else is to do.
+    /// Starts a comparison with `scalwsd` if the lane is idle.
     pub(super) fn poll(&mut self, out: &mut Vec<Effect>) {
         if matches!(self.busy, Busy::Idle) && self.queue.is_empty() {
             self.compared = false;
@@ -367,7 +367,7 @@ impl MemberLane {
     }
 
     pub(super) fn volume_failed(&mut self, message: &str, out: &mut Vec<Effect>) {
-        // scalwsd has the set and the journal has not: a new start compares both again.
+        // scalwsd has the set but the journal does not. A restart reconciles them.
         out.push(Effect::Fatal(format!("cannot write the members journal: {message}")));
     }
 }

@@ -1,8 +1,8 @@
-//! The agent without sockets, files or a clock: what was heard goes in, what must be done comes out.
+//! Decides how pushes are applied to the volume and `scalwsd`, without I/O or a clock.
 //!
-//! Two lanes that never wait for each other: [`ConfigLane`] takes one configuration at a time through the journal and
-//! `scalwsd`, [`MemberLane`] takes member sets. Whoever drives the core does the effects in their order, each exactly
-//! once, and hands the answers back in. It may die between any two of them: [`AgentCore::open`] finds the way on.
+//! [`ConfigLane`] applies configurations and [`MemberLane`] applies member sets, independently of each other. The
+//! caller performs each effect once, in order, and passes the results back. The process may crash between any two
+//! effects; [`AgentCore::open`] recovers.
 
 mod compaction;
 mod config_lane;
@@ -23,19 +23,19 @@ pub use member_lane::MemberLane;
 pub use types::{CallError, Effect, Facts, File, Input, MemberChange, Report, ScalwsdState, VolumeImage};
 pub use validate::{TransferError, plan};
 
-/// The whole state of an agent.
+/// The state of an agent's volume and of its `scalwsd`.
 #[derive(Debug)]
 pub struct AgentCore {
     config: ConfigLane,
     members: MemberLane,
-    /// The `scalwsd` that is not connected any more went while it was loading a configuration.
+    /// Whether `scalwsd` disconnected during a reload.
     went_loading: bool,
 }
 
 impl AgentCore {
-    /// Starts from what a volume holds. `boot_id` must be random: journals that this agent starts are named after it.
+    /// Restores the core from a volume. `boot_id` must be random because journal IDs derive from it.
     ///
-    /// The effects put the volume in order; do them before anything else.
+    /// The returned effects repair the volume and must be performed first.
     pub fn open(image: VolumeImage, boot_id: &str) -> (AgentCore, Vec<Effect>) {
         let mut effects = Vec::new();
         let config = ConfigLane::open(&image.config, image.keys, boot_id, &mut effects);
@@ -43,14 +43,13 @@ impl AgentCore {
         (AgentCore { config, members, went_loading: false }, effects)
     }
 
-    /// From how many bytes on a journal is written anew once it is twice what is live in it: for simulations, whose
-    /// journals are small.
+    /// Sets the minimum journal size for compaction, so that simulations can compact small journals.
     pub fn set_journal_floor(&mut self, bytes: u64) {
         self.config.floor = bytes;
         self.members.floor = bytes;
     }
 
-    /// Takes one input; gives what must be done, in order.
+    /// Processes one input and returns the effects to perform, in order.
     pub fn step(&mut self, input: Input) -> Vec<Effect> {
         let mut effects = Vec::new();
         let out = &mut effects;
@@ -82,7 +81,7 @@ impl AgentCore {
             }
             Input::ReadBack { result, took_us } => self.config.read_back(result, took_us, out),
             Input::Checked { dead } => self.config.checked(&dead, out),
-            // Each call has a connection of its own: which of them ends first says nothing.
+            // The lanes use separate connections, which can close in either order.
             Input::MembersAnswered(Err(CallError::Gone)) => {
                 self.members.cut_off(self.went_loading || self.config.is_loading());
             }
@@ -93,13 +92,13 @@ impl AgentCore {
             Input::VolumeFailed { file: File::Config, message } => self.config.volume_failed(&message, out),
             Input::VolumeFailed { file: File::Members, message } => self.members.volume_failed(&message, out),
         }
-        // Whoever only looks at the trees finds their roots settled.
+        // Cache both roots for read-only users of the trees.
         self.config.tree().root();
         self.members.tree().root();
         effects
     }
 
-    /// What a Hello says, from the volume and `scalwsd` as they are now.
+    /// Returns the current state to report in Hello.
     pub fn facts(&mut self) -> Facts {
         Facts {
             highest_epoch: self.config.highest_epoch(),
@@ -111,38 +110,37 @@ impl AgentCore {
         }
     }
 
-    /// Names and digests of the member sets that it holds.
+    /// Iterates over the names and digests of the member sets.
     pub fn member_sets(&self) -> impl Iterator<Item = (&Arc<str>, Digest)> {
         self.members.sets().iter().map(|(name, set)| (name, set.digest))
     }
 
-    /// The members of one set.
+    /// Returns a member set.
     pub fn member_set(&self, name: &str) -> Option<&proxy_api::members::MemberSet> {
         self.members.sets().get(name)
     }
 
-    /// The secrets whose files are on the volume.
+    /// Returns the digests of the secrets on the volume.
     pub fn secrets(&self) -> &BTreeSet<Digest> {
         self.config.keys()
     }
 
-    /// The configuration lane, to look at.
+    /// Returns the configuration lane.
     pub fn config(&self) -> &ConfigLane {
         &self.config
     }
 
-    /// What `scalwsd` last said is not live.
+    /// Returns the resources that `scalwsd` last reported as not live.
     pub fn not_live(&self) -> &[NotLive] {
         self.config.not_live()
     }
 
-    /// Whether no configuration is between the volume and `scalwsd`: a good moment for a Hello.
+    /// Returns whether no transfer is queued or in progress.
     pub fn is_settled(&self) -> bool {
         self.config.is_settled()
     }
 }
 
-/// For the session, which only looks. Roots are settled after every step.
 impl LocalState for AgentCore {
     fn tree(&self) -> &Tree {
         self.config.held()

@@ -1,4 +1,4 @@
-//! What goes into the core and what comes out of it.
+//! Defines the inputs and effects of the core.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,38 +9,38 @@ use proxy_api::{Digest, Key};
 use push::agent_session::{MembersChange, Timings, Transfer};
 use push::{Prefix, Secret, Version};
 
-/// What a volume held when the agent started.
+/// The contents of the volume at startup.
 #[derive(Debug, Default)]
 pub struct VolumeImage {
     /// The bytes of `config.jsonl`; empty when there is none.
     pub config: Vec<u8>,
     /// The bytes of `members.jsonl`; empty when there is none.
     pub members: Vec<u8>,
-    /// The secret files whose content has the digest that their name says.
+    /// The secret files whose content matches the digest in their name.
     pub keys: BTreeSet<Digest>,
 }
 
 /// A change of one member set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberChange {
-    /// Its number on the stream.
+    /// The sequence number on the stream.
     pub seq: u64,
-    /// The set.
+    /// The name of the set.
     pub set: Arc<str>,
-    /// What changes.
+    /// The update.
     pub change: MembersChange,
-    /// The beginning of the digest afterwards; not looked at for a drop.
+    /// The digest prefix of the resulting set. Ignored for a drop.
     pub digest: Prefix,
 }
 
-/// Why a call to `scalwsd` gave no result.
+/// An error from a call to `scalwsd`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallError {
-    /// The connection dropped: it may have been done or not.
+    /// The connection closed. The call may or may not have taken effect.
     Gone,
-    /// It was refused and nothing changed.
+    /// The call was rejected and changed nothing.
     Refused(String),
-    /// A member set has another digest there.
+    /// The member set in `scalwsd` has this digest instead of the expected base.
     Conflict(Digest),
 }
 
@@ -53,102 +53,102 @@ pub enum File {
     Members,
 }
 
-/// What the core hears.
+/// An event for the core.
 #[derive(Debug)]
 pub enum Input {
     /// A transfer is complete.
     Transfer(Box<Transfer>),
-    /// The root that is held is also that of another version.
+    /// The current root has a new version.
     Adopt {
-        /// That version.
+        /// The new version.
         version: Version,
         /// The root.
         root: Digest,
     },
-    /// A leader of this epoch was heard.
+    /// A leader with this epoch was seen.
     Epoch(u64),
     /// A member set changes.
     Members(MemberChange),
-    /// The stream that the last transfers and member changes came on is gone.
+    /// The stream to the controller closed.
     StreamEnded,
-    /// A connection to `scalwsd` stands, and this is what it runs.
+    /// `scalwsd` is connected and reports this state.
     Up(ConfigResponse),
-    /// The connection dropped.
+    /// The connection to `scalwsd` closed.
     Down,
     /// Time to read back what `scalwsd` runs.
     Poll,
     /// Time to compare the member sets with those of `scalwsd`.
     Compare,
-    /// The answer to [`Effect::Reload`].
+    /// The result of [`Effect::Reload`].
     Reloaded {
-        /// What it said.
+        /// The response.
         result: Result<ReloadResponse, CallError>,
         /// `journal_us` and `reload_us` are filled in.
         timings: Timings,
     },
-    /// The answer to [`Effect::ReadBack`].
+    /// The result of [`Effect::ReadBack`].
     ReadBack {
-        /// What it runs.
+        /// The response.
         result: Result<ConfigResponse, CallError>,
-        /// Microseconds.
+        /// The duration of the call.
         took_us: u64,
     },
-    /// The answer to [`Effect::Check`]: resources that proved deadly.
+    /// The result of [`Effect::Check`].
     Checked {
-        /// Empty when no child died by its own fault, or none could be started.
+        /// The resources that crash `scalwsd`. Empty if none was found or the check could not run.
         dead: Vec<Key>,
     },
-    /// The answer to [`Effect::PutMembers`] and the other member calls: the digest that the set has then.
+    /// The result of a member update: the new digest of the set, or `None` after a deletion.
     MembersAnswered(Result<Option<Digest>, CallError>),
-    /// The answer to [`Effect::ListUpstreams`].
+    /// The result of [`Effect::ListUpstreams`].
     Upstreams(Result<Vec<(Arc<str>, Digest)>, CallError>),
-    /// The answer to [`Effect::Replace`] and [`Effect::Compact`].
+    /// The result of [`Effect::Replace`] or [`Effect::Compact`].
     Replaced {
-        /// Which file.
+        /// The journal.
         file: File,
-        /// The length of the new one; nothing if the old one stays.
+        /// The new length, or `None` if the old journal was kept.
         len: Option<u64>,
     },
-    /// A write failed. Effects behind it for the same file, calls included, were not done.
+    /// A write failed. All later effects of that step for the same file, including calls, were skipped.
     VolumeFailed {
-        /// Which file.
+        /// The journal.
         file: File,
-        /// Why.
+        /// The error message.
         message: String,
     },
 }
 
-/// What the core wants done.
+/// An action for the caller to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Write a secret file: a temporary one with mode 0600, then the rename.
+    /// Write a secret file atomically, with mode 0600.
     WriteKey {
-        /// Names the file.
+        /// The file name.
         digest: Digest,
-        /// Its content.
+        /// The content.
         bytes: Secret,
     },
     /// Unlink secret files.
     UnlinkKeys(Vec<Digest>),
     /// Append whole lines.
     Append {
-        /// To which journal.
+        /// The journal.
         file: File,
         /// The lines.
         lines: Bytes,
     },
-    /// Cut everything behind an offset.
+    /// Truncate a journal.
     Cut {
-        /// Of which journal.
+        /// The journal.
         file: File,
-        /// The offset.
+        /// The new length.
         len: u64,
     },
-    /// Put a new journal in the place of the old one. Answer with [`Input::Replaced`].
+    /// Replace a journal atomically, then report [`Input::Replaced`].
     Replace {
-        /// Which one.
+        /// The journal.
         file: File,
-        /// Its content.
+        /// The content.
         content: Bytes,
     },
     /// Write the configuration journal anew as [`proxy_api::Anew`], beside everything else, however long it takes, and put it
@@ -156,58 +156,58 @@ pub enum Effect {
     Compact {
         /// The id of the new journal.
         journal: Arc<str>,
-        /// The old one counts up to this offset.
+        /// The length of the old journal's valid part.
         settled: u64,
     },
-    /// `POST /v1/reload`. Answer with [`Input::Reloaded`].
+    /// Call `POST /v1/reload`, then report [`Input::Reloaded`].
     Reload {
-        /// The journal.
+        /// The journal ID.
         journal: Arc<str>,
-        /// The commit.
+        /// The commit ID.
         commit: u64,
     },
-    /// `GET /v1/config`. Answer with [`Input::ReadBack`].
+    /// Call `GET /v1/config`, then report [`Input::ReadBack`].
     ReadBack,
-    /// Run `scalwsd check` on a commit. Answer with [`Input::Checked`].
+    /// Run `scalwsd check` on a commit, then report [`Input::Checked`].
     Check {
-        /// The journal.
+        /// The journal ID.
         journal: Arc<str>,
-        /// The commit.
+        /// The commit ID.
         commit: u64,
     },
-    /// `GET /v1/upstreams`. Answer with [`Input::Upstreams`].
+    /// Call `GET /v1/upstreams`, then report [`Input::Upstreams`].
     ListUpstreams,
-    /// `PUT /v1/upstreams/{set}`. Answer with [`Input::MembersAnswered`].
+    /// Call `PUT /v1/upstreams/{set}`, then report [`Input::MembersAnswered`].
     PutMembers {
-        /// The set.
+        /// The name of the set.
         set: Arc<str>,
         /// All members.
         members: Arc<[Arc<str>]>,
     },
-    /// `PATCH /v1/upstreams/{set}`. Answer with [`Input::MembersAnswered`].
+    /// Call `PATCH /v1/upstreams/{set}`, then report [`Input::MembersAnswered`].
     PatchMembers {
-        /// The set.
+        /// The name of the set.
         set: Arc<str>,
-        /// The digest of what it changes.
+        /// The expected current digest.
         base: Digest,
-        /// New members.
+        /// Members to add.
         add: Vec<Arc<str>>,
-        /// Members that go.
+        /// Members to remove.
         remove: Vec<Arc<str>>,
     },
-    /// `DELETE /v1/upstreams/{set}`. Answer with [`Input::MembersAnswered`].
+    /// Call `DELETE /v1/upstreams/{set}`, then report [`Input::MembersAnswered`].
     DeleteMembers {
-        /// The set.
+        /// The name of the set.
         set: Arc<str>,
     },
-    /// Say this to the controller.
+    /// Report a result to the controller.
     Report(Report),
-    /// The volume is broken in a way that only a new start can mend: end the process.
+    /// Exit the process, because only a restart can repair the volume.
     Fatal(String),
 }
 
 impl Effect {
-    /// The journal that an effect belongs to; a failed write drops the later effects of the same one.
+    /// Returns the journal that the effect depends on. A failed write cancels later effects for that journal.
     pub fn file(&self) -> Option<File> {
         match self {
             Effect::Append { file, .. } | Effect::Cut { file, .. } | Effect::Replace { file, .. } => Some(*file),
@@ -227,60 +227,60 @@ impl Effect {
     }
 }
 
-/// What the controller must hear.
+/// A result for the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
-    /// `scalwsd` runs it, and it was read back.
+    /// `scalwsd` runs the configuration, as confirmed by a read-back.
     Applied {
-        /// The version.
+        /// The version of the push.
         version: Version,
-        /// Its root.
+        /// The root of that version.
         root: Digest,
-        /// How long it took.
+        /// The duration of each step.
         timings: Timings,
-        /// What is not live.
+        /// Every resource that is not live.
         not_live: Vec<NotLive>,
     },
-    /// Nothing of it could be used. What ran before runs on.
+    /// The push was rejected. The previous configuration stays active.
     Refused {
-        /// The version.
+        /// The version of the push.
         version: Version,
-        /// Its root.
+        /// The root of that version.
         root: Digest,
-        /// A stable word.
+        /// A [`push::rejection`] code.
         code: &'static str,
-        /// A sentence.
+        /// A human-readable explanation.
         message: String,
-        /// The leaves to blame, if they are known.
+        /// The leaves that caused the failure, if known.
         leaves: Vec<Digest>,
-        /// Whether it may work later as it is.
+        /// Whether a retry of the same root may succeed.
         transient: bool,
     },
-    /// The list of what is not live changed without a reload.
+    /// The list of resources that are not live changed without a reload.
     NotLiveChanged(Vec<NotLive>),
-    /// What is held changed, and not by what this stream asked for.
+    /// The local state changed for a reason other than a push on this stream.
     LocalStateChanged,
-    /// A member change is done: applied and journaled, or one of the two below came before.
+    /// A member update is complete. It succeeded unless one of the next two reports preceded this one.
     MembersApplied {
-        /// Its number.
+        /// The sequence number.
         seq: u64,
-        /// The member root now.
+        /// The member root.
         root: Digest,
     },
-    /// A member change is based on a set that is not held: the whole set is needed.
+    /// A delta does not match the local set, so the full set is needed.
     MembersBaseUnknown {
-        /// The set.
+        /// The name of the set.
         set: Arc<str>,
     },
-    /// A member change is refused; the old set stays.
+    /// A member update was rejected. The old members stay active.
     MembersRefused {
-        /// Its number.
+        /// The sequence number.
         seq: u64,
-        /// The set.
+        /// The name of the set.
         set: Arc<str>,
-        /// A stable word.
+        /// A [`push::rejection`] code.
         code: &'static str,
-        /// A sentence.
+        /// A human-readable explanation.
         message: String,
     },
 }
@@ -296,19 +296,19 @@ impl Report {
     }
 }
 
-/// How `scalwsd` is, for a Hello.
+/// The state of `scalwsd`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScalwsdState {
-    /// No connection.
+    /// Not connected.
     Down,
-    /// Connected; it does not run what was accepted yet.
+    /// Connected, but not running an accepted configuration yet.
     Starting,
-    /// It runs what was accepted.
+    /// Running the accepted configuration.
     Ready,
 }
 
 impl ScalwsdState {
-    /// As it travels in a Hello.
+    /// Returns the value for Hello.
     pub fn as_str(self) -> &'static str {
         match self {
             ScalwsdState::Down => "down",
@@ -318,19 +318,19 @@ impl ScalwsdState {
     }
 }
 
-/// What a Hello says.
+/// The state to report in Hello.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// The highest epoch seen.
     pub highest_epoch: u64,
-    /// What was applied last, with the root that was accepted; `None` on an empty volume.
+    /// The last accepted version and root, or `None` on an empty volume.
     pub applied: Option<(Version, Digest)>,
-    /// The root of what is held now: differs from the accepted one when a key file is missing.
+    /// The current root, which differs from the accepted root if a key file is missing.
     pub root: Digest,
-    /// The member root.
+    /// Returns the member root.
     pub member_root: Digest,
-    /// Leaves on which `scalwsd` died.
+    /// Leaves that crashed `scalwsd`.
     pub quarantined: Vec<Digest>,
-    /// How `scalwsd` is.
+    /// The state of `scalwsd`.
     pub scalwsd: ScalwsdState,
 }

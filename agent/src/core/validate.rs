@@ -1,4 +1,4 @@
-//! From a transfer and what is held to the changes that a journal transaction must make.
+//! Validates a transfer against the local state and derives the journal transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,26 +6,23 @@ use proxy_api::record::{RecordError, check_body};
 use proxy_api::{Digest, Key, Stored, Tree, digest};
 use push::agent_session::Transfer;
 
-/// Why a transfer cannot be used on what is held.
+/// The reason for which a transfer does not apply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    /// It is based on something else, or does not lead to its root.
+    /// The base or the resulting root does not match.
     #[error("it does not lead to its root from what is held")]
     BaseLost,
-    /// It names secrets that are neither on the volume nor in it.
+    /// Referenced secrets are in neither the volume nor the transfer.
     #[error("{} secrets that it names are not there", .0.len())]
     SecretsMissing(Vec<Digest>),
-    /// A body may not stand in a journal.
+    /// A body cannot be stored in the journal.
     #[error(transparent)]
     Body(RecordError),
 }
 
-/// The changes of a transfer, by key; `None` removes. What would change nothing is left out.
+/// Returns the effective changes of a transfer by key, where `None` is a removal, or the reason to reject it.
 ///
-/// `tree` is put back as it was before this returns. `absent` are keys that the journal holds and the tree does not.
-///
-/// # Errors
-/// When it cannot be used.
+/// `tree` is restored before returning. `absent` lists the keys that are in the journal but not in the tree.
 pub fn plan(
     transfer: &Transfer,
     resources: &BTreeMap<Key, Stored>,
@@ -37,7 +34,7 @@ pub fn plan(
         return Err(TransferError::BaseLost);
     }
     let mut changes: BTreeMap<Key, Option<Stored>> = BTreeMap::new();
-    // What is absent is in the journal; unless it is put again, it must go from there.
+    // Remove absent resources from the journal unless the transfer puts them again.
     changes.extend(absent.iter().map(|key| (key.clone(), None)));
     changes.extend(transfer.removes.iter().map(|key| (key.clone(), None)));
     let came: BTreeSet<Digest> = transfer.blobs.iter().map(|(digest, _)| *digest).collect();
@@ -67,7 +64,6 @@ pub fn plan(
     Ok(changes)
 }
 
-/// Puts changes into a tree.
 pub(super) fn plant(tree: &mut Tree, changes: &BTreeMap<Key, Option<Stored>>) {
     for (key, change) in changes {
         match change {

@@ -1,4 +1,4 @@
-//! Has the configuration journal written anew without making anything wait for it.
+//! Compacts the configuration journal in the background.
 
 use std::io;
 
@@ -8,8 +8,7 @@ use super::Driver;
 use crate::core::{File, Input};
 
 impl Driver {
-    /// Writes it beside the old one: at the start at once, later on a thread of its own, since it takes as long as the
-    /// journal is large.
+    /// Writes the new journal, synchronously at startup and on a blocking thread afterward.
     pub(super) fn compact(&mut self, journal: &str, settled: u64) {
         let work = self.volume.compaction(journal, settled);
         if !self.started {
@@ -18,15 +17,14 @@ impl Driver {
         let done = self.compacted.0.clone();
         tokio::spawn(async move {
             let work = tokio::task::spawn_blocking(move || work.run());
-            // Even a panic in there has an answer: the configuration waits for one.
+            // Report even a panic, because the configuration lane waits for the result.
             let result = work.await.unwrap_or_else(|e| Err(io::Error::other(e)));
-            // A driver that ended needs none.
             let _gone = done.send(result).await;
         });
     }
 
-    /// Puts it in the place of the old one. Here and not on the thread: whoever ends this driver and empties the volume
-    /// must not find the journal back in it.
+    /// Renames the new journal into place. This runs on the driver's task so that a leftover thread cannot recreate the
+    /// journal after the driver has stopped.
     pub(super) fn compacted(&mut self, result: io::Result<Compacted>) {
         #[cfg(all(feature = "faults", debug_assertions))]
         self.faults.before_effect();
@@ -36,7 +34,7 @@ impl Driver {
         });
         let len = match adopted {
             Ok((len, old)) => {
-                // Who closes it last gives back as much memory as it has.
+                // Closing the old file frees its memory, which can be slow.
                 drop(tokio::task::spawn_blocking(move || drop(old)));
                 Some(len)
             }

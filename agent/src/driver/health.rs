@@ -1,4 +1,4 @@
-//! Whether `scalwsd` serves, for probes, metrics and the controller.
+//! Monitors the health of `scalwsd` and updates readiness and metrics.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,18 +9,18 @@ use tokio::sync::watch;
 use super::Driver;
 use crate::core::ScalwsdState;
 
-/// How often `scalwsd` is asked for a sign of life.
+/// Interval between health checks.
 const EVERY: Duration = Duration::from_secs(1);
-/// How long that may take.
+/// Timeout for a health check.
 const LIMIT: Duration = Duration::from_secs(1);
 
-/// Tells whether `scalwsd` hangs: a process that is stopped keeps its connections, so the lanes notice nothing.
+/// Reports whether `scalwsd` hangs. A stopped process keeps its connections open, so nothing else detects this.
 pub(super) fn watch_for_hangs(socket: PathBuf) -> watch::Receiver<bool> {
     let (hangs, told) = watch::channel(false);
     tokio::spawn(async move {
         while !hangs.is_closed() {
             tokio::time::sleep(EVERY).await;
-            // Any end of the call will do: the death of the process is heard by the lanes.
+            // An error also counts as a response. The client tasks detect a crash.
             let mut call = std::pin::pin!(async { AdminClient::connect(&socket).await?.ready().await });
             if tokio::time::timeout(LIMIT, &mut call).await.is_err() {
                 tracing::warn!("scalwsd hangs");
@@ -35,8 +35,8 @@ pub(super) fn watch_for_hangs(socket: PathBuf) -> watch::Receiver<bool> {
 }
 
 impl Driver {
-    /// Readiness and figures. Being behind, or without a controller, never makes a proxy unready. Nor does hanging: one that is only
-    /// overloaded would pass its load on to the others.
+    /// Updates readiness and gauges. A proxy stays ready when it lags or has no controller. It also stays ready when it
+    /// hangs, because removing an overloaded proxy would overload the others.
     pub(super) fn update_status(&mut self) {
         let facts = self.agent.core.facts();
         self.status.set_ready(facts.scalwsd == ScalwsdState::Ready);

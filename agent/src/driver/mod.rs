@@ -1,4 +1,4 @@
-//! Joins the core, the session, the volume, `scalwsd` and the link. One task, which never waits for a disk or a peer.
+//! Runs the state machine and performs its I/O, on one task that never waits for a disk or a peer.
 
 mod compaction;
 #[cfg(all(feature = "faults", debug_assertions))]
@@ -24,19 +24,19 @@ use crate::state_machine::{Agent, HELLO_WAIT_MS, Input, Output};
 use crate::status::Status;
 use crate::volume::Volume;
 
-/// Messages that wait for a stream that does not take them. More is a peer that does not read.
+/// Maximum queued outgoing messages. Beyond this, the controller is considered unresponsive.
 const OUTBOX: usize = 1_024;
 
-/// Why the driver ended.
+/// The reason for which the driver exited.
 #[derive(Debug, PartialEq, Eq)]
 pub enum End {
-    /// The controller does not believe the epoch of this volume: it has to be forgotten.
+    /// The controller rejected the volume's epoch, which must be reset.
     ForgetEpoch,
-    /// Only a new start can go on.
+    /// The process must restart.
     Restart(String),
 }
 
-/// A stream with its session.
+/// The transport state of a stream to a controller.
 struct Stream {
     link: Link,
     outbox: VecDeque<AgentMessage>,
@@ -47,7 +47,7 @@ struct Stream {
     close: Option<Close>,
 }
 
-/// See the module.
+/// Connects an [`Agent`] to the volume, `scalwsd` and the controller.
 pub struct Driver {
     agent: Agent,
     volume: Volume,
@@ -57,7 +57,7 @@ pub struct Driver {
     status: Arc<Status>,
     began: Instant,
     stream: Option<Stream>,
-    /// A stream whose Hello waits.
+    /// A new stream, and the latest time to send its Hello.
     opening: Option<(Opened, Instant)>,
     connection: Option<u64>,
     journal_us: u64,
@@ -73,10 +73,10 @@ pub struct Driver {
     end: Option<End>,
 }
 
-/// What a driver needs to know.
+/// The paths that a driver uses.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The folder of the volume.
+    /// The volume directory.
     pub volume: PathBuf,
     /// The unix socket of the admin API.
     pub admin: PathBuf,
@@ -85,10 +85,7 @@ pub struct Options {
 }
 
 impl Driver {
-    /// Opens the volume, puts it in order and starts the lanes to `scalwsd`. Needs a tokio runtime.
-    ///
-    /// # Errors
-    /// When the volume cannot be read or written.
+    /// Opens and repairs the volume, and spawns the `scalwsd` client tasks. Fails if the volume is inaccessible.
     pub fn start(options: &Options, status: Arc<Status>) -> std::io::Result<Driver> {
         let boot_id = format!("{:032x}", rand::random::<u128>());
         let (volume, image) = Volume::open(&options.volume)?;
@@ -131,7 +128,7 @@ impl Driver {
         Ok(driver)
     }
 
-    /// Runs until only a new start helps, or nobody hands over streams any more.
+    /// Runs until a restart is required or `opened` closes.
     pub async fn run(mut self, mut opened: mpsc::Receiver<Opened>) -> End {
         loop {
             if let Some(end) = self.end.take() {
@@ -272,8 +269,7 @@ impl Driver {
         }
     }
 
-    /// One call is under way in each lane, so that its queue has room. Without a connection the core hears that it is
-    /// down, and asks again.
+    /// Queues a call. Each lane has one call in flight, so there is room. The core repeats it after a reconnect.
     fn call(&mut self, configuration: bool, effect: Effect, journal_us: u64) {
         let Some(connection) = self.connection else { return };
         let lane = if configuration { &self.config_calls } else { &self.member_calls };
@@ -287,7 +283,6 @@ impl Driver {
         let (checker, checked) = (self.checker.clone(), self.checked.0.clone());
         tokio::spawn(async move {
             let dead = checker.find_deadly(&journal, commit).await;
-            // A driver that ended needs no answer.
             let _gone = checked.send(dead).await;
         });
     }

@@ -1,4 +1,4 @@
-//! The volume as files: reads it at start, and does the core's effects on it.
+//! Reads the volume at startup and performs the core's file effects.
 
 pub(crate) mod swap;
 
@@ -13,11 +13,11 @@ use zeroize::Zeroizing;
 
 use crate::core::{Effect, File, VolumeImage};
 
-/// `statfs(2)`: file systems that live in memory.
+/// Magic numbers of memory-backed file systems, from `statfs(2)`.
 const TMPFS_MAGIC: u64 = 0x0102_1994;
 const RAMFS_MAGIC: u64 = 0x8584_58f6;
 
-/// A volume that this agent alone writes.
+/// A volume for which this agent is the only writer.
 #[derive(Debug)]
 pub struct Volume {
     keys: PathBuf,
@@ -26,14 +26,11 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// Opens a folder as a volume and reads what it holds. What is no secret file in `keys/` is removed.
-    ///
-    /// # Errors
-    /// When the folder cannot be read or written.
+    /// Opens a volume and reads its contents. Removes invalid files from `keys/`.
     pub fn open(folder: &Path) -> io::Result<(Volume, VolumeImage)> {
         let keys = folder.join(KEYS_DIR);
         match DirBuilder::new().mode(0o700).create(&keys) {
-            // Whoever made it: it is ours, and for nobody else.
+            // Restrict an existing directory too.
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
                 fs::set_permissions(&keys, Permissions::from_mode(0o700))?
             }
@@ -46,10 +43,7 @@ impl Volume {
         Ok((volume, image))
     }
 
-    /// Does one effect, if it is one on files: `None` when it is not.
-    ///
-    /// # Errors
-    /// When the volume is full, for example.
+    /// Performs a file effect, or returns `None` for any other effect.
     pub fn perform(&mut self, effect: &Effect) -> Option<io::Result<()>> {
         Some(match effect {
             Effect::WriteKey { digest, bytes } => self.write_key(digest, bytes.bytes()),
@@ -61,16 +55,13 @@ impl Volume {
         })
     }
 
-    /// The work of [`Effect::Compact`], to be done on a thread of its own.
+    /// Returns the blocking work for [`Effect::Compact`].
     pub fn compaction(&self, journal: &str, settled: u64) -> Compaction {
         self.config.compaction(journal, settled)
     }
 
-    /// Puts the configuration journal that was written anew in its place, and goes on in it. Gives the old one, which is
-    /// best closed elsewhere.
-    ///
-    /// # Errors
-    /// When that fails; the old one stays.
+    /// Switches to the compacted journal and returns the old file, which is slow to close. On error, the old journal
+    /// stays.
     pub fn adopt(&mut self, compacted: Compacted) -> io::Result<fs::File> {
         self.config.adopt(compacted)
     }
@@ -86,7 +77,7 @@ impl Volume {
         if Digest::of(bytes) != *digest {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a secret does not have the digest that names it"));
         }
-        // A digest is 64 hexadecimal digits: no text from outside becomes a file name.
+        // The file name is a hex digest, never untrusted text.
         let path = self.keys.join(digest.to_string());
         let temporary = self.keys.join(format!("{digest}.new"));
         let written = OpenOptions::new()
@@ -98,7 +89,7 @@ impl Volume {
             .and_then(|mut file| file.write_all(bytes))
             .and_then(|()| fs::rename(&temporary, &path));
         if written.is_err() {
-            // The first error is the one that counts; the next start removes what may be left.
+            // Best effort. The next start removes any leftover.
             let _ignored = fs::remove_file(&temporary);
         }
         written
@@ -115,11 +106,8 @@ impl Volume {
     }
 }
 
-/// Writes the configuration journal anew as of no epoch, so that the next start takes what any controller gives and until then goes on
-/// with what is there. Member sets and keys belong to no epoch.
-///
-/// # Errors
-/// When the journal cannot be read or written, or is damaged. It stays as it was.
+/// Rewrites the configuration journal without its epoch, so that the agent keeps its configuration and accepts any
+/// controller. On error, including a corrupt journal, the file is unchanged.
 pub fn forget_epoch(folder: &Path) -> io::Result<()> {
     let path = folder.join(CONFIG_FILE);
     let text = read_or_empty(&path)?;
@@ -128,10 +116,7 @@ pub fn forget_epoch(folder: &Path) -> io::Result<()> {
     JournalFile::open(&path)?.replace(&anew)
 }
 
-/// Removes all keys from a volume that no `scalwsd` will load again.
-///
-/// # Errors
-/// When they cannot be removed.
+/// Removes all keys from a volume that will not be used again.
 pub fn remove_keys(folder: &Path) -> io::Result<()> {
     match fs::remove_dir_all(folder.join(KEYS_DIR)) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
@@ -139,10 +124,7 @@ pub fn remove_keys(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether a folder lives in memory only.
-///
-/// # Errors
-/// When it cannot be looked at.
+/// Returns whether a directory is on tmpfs or ramfs.
 pub fn is_in_memory(folder: &Path) -> io::Result<bool> {
     let kind = rustix::fs::statfs(folder)?.f_type;
     // The type of the field differs between architectures; the magic numbers have 32 bits.
@@ -158,7 +140,7 @@ fn read_or_empty(path: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
-/// The secrets whose files are right. Others are removed: they are left-overs of a write that was cut short, or damaged.
+/// Returns the digests of the valid secret files, and removes partial or corrupt files.
 fn read_keys(folder: &Path) -> io::Result<BTreeSet<Digest>> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(folder)? {

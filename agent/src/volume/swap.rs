@@ -1,21 +1,21 @@
-//! Whether the kernel may write a volume to a disk when memory is short: tmpfs can be swapped.
+//! Detects whether the kernel may swap a tmpfs volume to disk.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// What the kernel says of swap, as text.
+/// The kernel's swap settings.
 #[derive(Debug, Default)]
 struct Facts {
-    /// `/proc/swaps`: a heading, and a line for each place to swap to. Missing where the kernel cannot swap.
+    /// `/proc/swaps`: a header and one line per swap area. Missing if the kernel has no swap support.
     swaps: String,
     /// `/proc/self/mountinfo` (proc_pid_mountinfo(5)).
     mounts: String,
-    /// `memory.swap.max` of the control group that this process writes for; a kubelet sets it to 0.
+    /// `memory.swap.max` of this process's cgroup. The kubelet sets it to 0.
     most: String,
 }
 
-/// Whether anything of this folder, which is in memory, may come to a disk. Process memory may then, too.
+/// Returns whether a memory-backed directory may be swapped to disk.
 pub(crate) fn may_reach(folder: &Path) -> bool {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let group = read("/proc/self/cgroup");
@@ -30,10 +30,10 @@ pub(crate) fn may_reach(folder: &Path) -> bool {
 }
 
 impl Facts {
-    /// Whether the file system of this device (`major:minor`) may be swapped.
+    /// Returns whether the file system on this device (`major:minor`) may be swapped.
     fn swap(&self, device: &str) -> bool {
         let is_never = |line: &str| {
-            // The options of the file system are the last field behind the dash.
+            // The superblock options are the last field after the separator.
             let (mount, system) = line.split_once(" - ").unwrap_or_default();
             let mut options = system.split_whitespace().next_back().unwrap_or_default().split(',');
             mount.split_whitespace().nth(2) == Some(device)

@@ -1,4 +1,4 @@
-//! The `scalws-agent` executable.
+//! Starts the `scalws-agent` binary.
 
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant, SystemTime};

@@ -111,7 +111,7 @@ fn read_file(path: &Path, secret: bool) -> Result<Zeroizing<String>, CaDirError>
     if about.len() > LONGEST {
         return Err(CaDirError::TooLong { path: path.to_owned() });
     }
-    // With room for all of it from the start: text that moves leaves a copy behind.
+    // Allocate up front so that no reallocation leaves an unzeroized copy.
     let mut text = Zeroizing::new(String::with_capacity(LONGEST as usize + 1));
     file.take(LONGEST + 1).read_to_string(&mut text).map_err(io)?;
     if text.len() as u64 > LONGEST { Err(CaDirError::TooLong { path: path.to_owned() }) } else { Ok(text) }

@@ -36,7 +36,7 @@ impl fmt::Display for FleetId {
 /// every replica can tell people.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AgentIdentity {
-    /// Its fleet.
+    /// The agent's fleet.
     pub fleet: FleetId,
     /// The pod's name, or empty.
     pub pod: String,

@@ -1,32 +1,31 @@
-//! The beginning of a digest, where the whole of it would be most of a message.
+//! Truncates digests to keep small messages small.
 
 use proxy_api::Digest;
 
 /// The first 16 bytes of a digest.
 ///
-/// 128 bits tell apart what errors of the two ends, or lost messages, can confuse. Nobody gains from two things with the
-/// same beginning: what is compared was also sent, over a connection that is authenticated, and the roots that
-/// configurations and heartbeats compare are whole.
+/// 128 bits are enough to detect bugs and dropped messages. A deliberate collision gains nothing: the content arrives
+/// over an authenticated connection, and transfers and heartbeats verify full roots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Prefix(pub(crate) [u8; 16]);
 
 impl Prefix {
-    /// How many bytes it has.
+    /// The length in bytes.
     pub const LEN: usize = 16;
 
-    /// The beginning of this digest.
+    /// Returns the prefix of a digest.
     pub fn of(digest: &Digest) -> Prefix {
         let mut prefix = [0; Prefix::LEN];
         prefix.copy_from_slice(&digest.0[..Prefix::LEN]);
         Prefix(prefix)
     }
 
-    /// Whether the digest begins so.
+    /// Returns whether `digest` starts with this prefix.
     pub fn fits(&self, digest: &Digest) -> bool {
         Prefix::of(digest) == *self
     }
 
-    /// Its bytes.
+    /// Returns the bytes.
     pub fn bytes(&self) -> &[u8; 16] {
         &self.0
     }

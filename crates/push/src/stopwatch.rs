@@ -1,25 +1,25 @@
-//! An agent's part of a trace: how long a push with a trace context took it, told in its answer. Pure.
+//! Measures the agent's processing time for traced pushes and reports it in the response.
 
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as FromController;
 use proto::v1::{AgentMessage, ControllerMessage, Drop, Members, Version};
 
-/// Of one stream. Time is microseconds of any clock that never goes back.
+/// Times the traced pushes of one stream. Times are microseconds of a monotonic clock.
 #[derive(Debug, Default)]
 pub struct Stopwatch {
-    /// The traced transfer that is under way: its version, since when, and the trace id.
+    /// The version, start time and trace ID of the traced transfer in progress.
     transfer: Option<(Option<Version>, u64, String)>,
-    /// The newest traced member message that is not acknowledged, and when the oldest one came.
+    /// The latest unacknowledged traced member message, and the arrival time of the oldest.
     members: Option<(u64, u64)>,
 }
 
-/// The trace id of a `traceparent` (W3C Trace Context, section 3.2).
+/// Returns the trace ID of a `traceparent` (W3C Trace Context, section 3.2).
 fn trace_id(traceparent: &str) -> Option<&str> {
     traceparent.split('-').nth(1).filter(|id| id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 impl Stopwatch {
-    /// Looks at a message that came.
+    /// Starts timing if the message begins a traced push.
     pub fn received(&mut self, message: &ControllerMessage, now_us: u64) {
         match (&message.message, trace_id(&message.traceparent)) {
             (Some(FromController::Begin(begin)), id) => {
@@ -32,12 +32,12 @@ impl Stopwatch {
         }
     }
 
-    /// The trace id of the transfer that is under way, for the log.
+    /// Returns the trace ID of the transfer in progress.
     pub fn trace_id(&self) -> Option<&str> {
         self.transfer.as_ref().map(|(.., id)| id.as_str())
     }
 
-    /// Writes the time into a message that answers a traced push; any other stays as it is.
+    /// Sets `took_us` if the message is the response to a traced push.
     pub fn stamp(&mut self, message: &mut AgentMessage, now_us: u64) {
         let mut verdict = |on| self.transfer.take_if(|(version, ..)| *version == on).map(|(_, since, _)| since);
         let since = match &message.message {

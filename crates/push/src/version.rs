@@ -1,9 +1,8 @@
-//! The pair that orders everything an agent may run.
+//! Defines the version that orders configurations.
 
 use std::fmt;
 
-/// `(epoch, generation)`: compared from the left, only as a pair. Generations count one fleet's roots within one epoch,
-/// from 1.
+/// An `(epoch, generation)` pair, ordered lexicographically. Generations count a fleet's roots in one epoch, from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     /// The leader's epoch.
@@ -13,12 +12,12 @@ pub struct Version {
 }
 
 impl Version {
-    /// Of these two.
+    /// Creates a version.
     pub fn new(epoch: u64, generation: u64) -> Version {
         Version { epoch, generation }
     }
 
-    /// As it travels.
+    /// Converts to the protobuf type.
     pub fn to_wire(self) -> proto::v1::Version {
         proto::v1::Version { epoch: self.epoch, generation: self.generation }
     }

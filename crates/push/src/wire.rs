@@ -1,4 +1,4 @@
-//! Between messages and the types of this crate, with every bound checked.
+//! Converts and validates the fields of protobuf messages.
 
 use bytes::Bytes;
 use proto::v1;
@@ -8,11 +8,10 @@ use crate::Prefix;
 #[cfg(feature = "server")]
 use {crate::limits, proxy_api::admin::NotLive};
 
-/// A peer broke the protocol; what it did.
+/// A description of a peer's protocol violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Broken(pub(crate) &'static str);
 
-/// 32 bytes.
 pub(crate) fn digest(bytes: &[u8]) -> Result<Digest, Broken> {
     Digest::from_slice(bytes).ok_or(Broken("a digest is not 32 bytes long"))
 }
@@ -22,7 +21,6 @@ pub(crate) fn prefix(bytes: &[u8]) -> Result<Prefix, Broken> {
     bytes.try_into().map(Prefix).map_err(|_| Broken("digest prefix is not 16 bytes long"))
 }
 
-/// At most so many digests.
 pub(crate) fn digests(list: &[Bytes], most: usize) -> Result<Vec<Digest>, Broken> {
     if list.len() > most {
         return Err(Broken("too many digests"));
@@ -30,7 +28,7 @@ pub(crate) fn digests(list: &[Bytes], most: usize) -> Result<Vec<Digest>, Broken
     list.iter().map(|bytes| digest(bytes)).collect()
 }
 
-/// The digests of all 256 buckets.
+/// Parses the concatenated digests of all 256 buckets.
 #[cfg(feature = "server")]
 pub(crate) fn buckets(bytes: &[u8]) -> Result<Vec<Digest>, Broken> {
     if bytes.len() != 256 * 32 {
@@ -39,17 +37,17 @@ pub(crate) fn buckets(bytes: &[u8]) -> Result<Vec<Digest>, Broken> {
     bytes.chunks_exact(32).map(digest).collect()
 }
 
-/// Bucket numbers, ascending, each once.
+/// Checks that bucket numbers are strictly ascending.
 pub(crate) fn bucket_numbers(bytes: &[u8]) -> Result<&[u8], Broken> {
     if bytes.is_sorted_by(|a, b| a < b) { Ok(bytes) } else { Err(Broken("bucket numbers are not ascending")) }
 }
 
-/// A name: not empty, not too long.
+/// Checks that a name is neither empty nor too long.
 pub(crate) fn name(text: &str, longest: usize) -> Result<(), Broken> {
     if text.is_empty() || text.len() > longest { Err(Broken("a name is empty or too long")) } else { Ok(()) }
 }
 
-/// The beginning of a text, cut at a character.
+/// Truncates text at a character boundary.
 pub(crate) fn cut(mut text: String, longest: usize) -> String {
     if text.len() > longest {
         let end = (0..=longest).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
@@ -58,23 +56,21 @@ pub(crate) fn cut(mut text: String, longest: usize) -> String {
     text
 }
 
-/// A digest as it travels.
 pub(crate) fn raw(digest: &Digest) -> Bytes {
     Bytes::copy_from_slice(&digest.0)
 }
 
-/// The beginning of a digest as it travels.
 #[cfg(feature = "server")]
 pub(crate) fn beginning(digest: &Digest) -> Bytes {
     Bytes::copy_from_slice(Prefix::of(digest).bytes())
 }
 
-/// Digests one after the other.
+/// Concatenates digests.
 pub(crate) fn raw_all(digests: &[Digest]) -> Bytes {
     digests.iter().flat_map(|digest| digest.0).collect()
 }
 
-/// A not_live list from the wire; texts are cut.
+/// Converts a not-live list, truncating long strings.
 #[cfg(feature = "server")]
 pub(crate) fn not_live(list: Vec<v1::NotLive>) -> Result<Vec<NotLive>, Broken> {
     if list.len() > limits::NOT_LIVE {
@@ -88,13 +84,11 @@ pub(crate) fn not_live(list: Vec<v1::NotLive>) -> Result<Vec<NotLive>, Broken> {
     Ok(list.into_iter().map(entry).collect())
 }
 
-/// Wraps a message of the controller.
 #[cfg(feature = "server")]
 pub(crate) fn to_agent(message: v1::controller_message::Message) -> v1::ControllerMessage {
     v1::ControllerMessage { message: Some(message), ..Default::default() }
 }
 
-/// Wraps a message of an agent.
 pub(crate) fn to_controller(message: v1::agent_message::Message) -> v1::AgentMessage {
     v1::AgentMessage { message: Some(message), ..Default::default() }
 }

@@ -1,4 +1,4 @@
-//! The choice of the next controller: single answers, and any sequence of them.
+//! Tests candidate selection with single outcomes and with random sequences.
 
 use proptest::prelude::*;
 
@@ -15,7 +15,7 @@ fn three() -> Candidates {
     candidates
 }
 
-/// Begins the next attempt when it is due; who it is, and the time.
+/// Starts the next attempt when it is due, and returns its host and time.
 fn go(candidates: &mut Candidates, now: u64) -> (String, u64) {
     let at = now.max(candidates.due());
     (candidates.next(at).unwrap().address.host, at)
@@ -65,7 +65,7 @@ fn a_hint_to_whoever_just_failed_is_not_followed_until_it_may_be_there_again() {
     }
 }
 
-/// When an agent whose leader ended its stream like this comes to it again, while the others say that they do not lead.
+/// Returns when the agent retries a leader that failed in this way, while the other replicas send NotLeader.
 fn back_after(answer: &Answer) -> u64 {
     let mut candidates = three();
     go(&mut candidates, 0);
@@ -85,7 +85,7 @@ fn back_after(answer: &Answer) -> u64 {
 #[test]
 fn whoever_fell_silent_is_left_out_of_the_rounds_for_a_while_and_whoever_can_be_asked_is_not() {
     assert!(back_after(&Answer::Silent) >= RECENT_MS, "an attempt at whoever is silent");
-    // It may have been replaced, and be the one that leads next: asking costs nothing.
+    // It may have restarted and become the leader, and a retry fails fast.
     for answer in [Answer::Lost, Answer::Failed] {
         assert!(back_after(&answer) < RECENT_MS, "{answer:?}: it is shunned");
     }
@@ -186,7 +186,7 @@ fn beside_a_stream_that_is_not_sure_only_the_others_are_tried_again_and_again() 
             now = at + 100;
             candidates.ended_beside(now, n, &answer);
         }
-        // It is sure again, and lost later: then the others come first, unless they were silent just now.
+        // The leader recovers and later disconnects. The others are tried first unless they just timed out.
         candidates.stay_with(&address(0));
         candidates.ended(now, 0, true, &Answer::Lost);
         assert_eq!(go(&mut candidates, now).0, then, "{answer:?}");
@@ -236,7 +236,7 @@ fn hosts_are_read_from_every_form_of_an_address() {
     }
 }
 
-/// An answer that is no service, with who is hinted at.
+/// Generates the outcome of an attempt that was not served.
 fn answers() -> impl Strategy<Value = (Answer, bool)> {
     let hint = prop::option::of(0..7usize);
     prop_oneof![
@@ -252,7 +252,7 @@ fn answers() -> impl Strategy<Value = (Answer, bool)> {
 }
 
 proptest! {
-    /// Whatever they answer: as long as nobody serves, every candidate gets its turn.
+    /// While no candidate serves the agent, each is tried eventually.
     #[test]
     fn no_sequence_of_answers_keeps_an_agent_from_any_candidate_or_leads_it_elsewhere_or_makes_it_spin(
         count in 1..6usize,
@@ -271,7 +271,7 @@ proptest! {
             };
             at_all.push(now);
             seen[which] = now;
-            // Everybody's last turn: a wait of any kind, for each candidate, as often as somebody may ask to come back.
+            // Upper bound: the longest delay for every allowed retry of every candidate.
             let longest = (count as u64 + 1) * u64::from(COME_BACK + 2) * 12_000;
             for (n, last) in seen.iter().enumerate() {
                 prop_assert!(now - last <= longest, "{n} had no turn for {} ms", now - last);

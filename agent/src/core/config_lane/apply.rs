@@ -1,4 +1,4 @@
-//! The way of one configuration: planned, journaled, tried, read back, accepted.
+//! Applies a transfer: validates, journals, reloads, reads back and accepts it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,7 @@ impl ConfigLane {
         self.begin_work(version, transfer.root, changes, out);
     }
 
-    /// Journals the changes and tries them.
+    /// Journals the changes and starts the reload.
     fn begin_work(
         &mut self,
         version: Version,
@@ -86,11 +86,11 @@ impl ConfigLane {
         self.attempt(out);
     }
 
-    /// One try of the open commit.
+    /// Requests a reload of the open commit.
     pub(super) fn attempt(&mut self, out: &mut Vec<Effect>) {
         let (Some(up), Some(work)) = (&self.up, &mut self.work) else { return };
         let start = up.start.clone();
-        // One process is named once, however often it is asked: only its end says something.
+        // Record each process once, because the records are used to count crashes.
         let new = !work.tries.contains(&start);
         if new {
             work.tries.push(start.clone());
@@ -181,7 +181,7 @@ impl ConfigLane {
         }
     }
 
-    /// The open commit runs: it becomes the accepted state.
+    /// Accepts the open commit, which `scalwsd` now runs.
     pub(super) fn accept(&mut self, out: &mut Vec<Effect>) {
         let Some(work) = self.work.take() else { return };
         self.cut_to(work.end, out);
@@ -230,7 +230,7 @@ impl ConfigLane {
         }
     }
 
-    /// A list that differs without a reload: the verdict for what is applied is said again.
+    /// Updates the not-live list and reports it if it changed without a reload.
     pub(super) fn take_not_live(&mut self, mut list: Vec<NotLive>, out: &mut Vec<Effect>) {
         list.sort_unstable();
         if list == self.not_live {
@@ -252,7 +252,7 @@ impl ConfigLane {
             return self.refuse(version, root, rejection::FENCED, fenced, true, out);
         }
         if self.head.is_none() && self.tree.root() == root {
-            // An empty configuration on an empty volume: loaded once, so that scalwsd has accepted something.
+            // Load even an empty first configuration, so that scalwsd becomes ready.
             self.cut_to(self.settled, out);
             return self.begin_work(version, root, BTreeMap::new(), out);
         }

@@ -1,4 +1,4 @@
-//! What the configuration lane writes, and how long its journal is after that.
+//! Emits the configuration lane's writes and tracks the length of its journal.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::{ConfigLane, Phase};
 use crate::core::types::{Effect, File};
 
 impl ConfigLane {
-    /// Secret files that neither the accepted state nor an open commit names.
+    /// Deletes secret files that neither the accepted state nor the open commit references.
     pub(super) fn unlink_unnamed(&mut self, out: &mut Vec<Effect>) {
         let open = self.work.iter().flat_map(|work| work.changes.values().flatten());
         let named: BTreeSet<Digest> =
@@ -27,7 +27,7 @@ impl ConfigLane {
         out.push(Effect::Append { file: File::Config, lines: Bytes::from(lines) });
     }
 
-    /// Records outside of a transaction. They count at once.
+    /// Appends records that take effect without a transaction.
     pub(super) fn append_settled(&mut self, records: &[Record], out: &mut Vec<Effect>) {
         self.cut_to(self.settled, out);
         let mut lines = Vec::new();
@@ -59,12 +59,12 @@ impl ConfigLane {
                 self.journal = journal;
                 (self.len, self.settled, self.live) = (len, len, len);
             }
-            // There is no old one.
+            // There is no old journal to fall back to.
             None if self.journal.is_empty() => {
                 out.push(Effect::Fatal("cannot write a configuration journal".to_owned()));
                 return;
             }
-            // The old file stays. Not again before it has grown once more.
+            // Keep the old journal and retry when it has doubled in size.
             None => self.compact_from = self.len.saturating_mul(2),
         }
         self.pump(out);

@@ -1,4 +1,4 @@
-//! One configuration at a time: journal, reload, read-back, accepted; and what to do when that was cut short.
+//! Applies one configuration at a time and recovers from interrupted transactions.
 
 mod apply;
 mod journal;
@@ -16,28 +16,28 @@ use push::agent_session::{Timings, Transfer};
 use super::compaction;
 use super::types::{Effect, ScalwsdState};
 
-/// Leaves that are remembered as quarantined.
+/// Maximum number of quarantined leaves.
 const QUARANTINED: usize = 64;
 
-/// A commit that is written and not accepted.
+/// A commit that is journaled but not yet accepted.
 #[derive(Debug)]
 struct Work {
     head: Head,
     changes: BTreeMap<Key, Option<Stored>>,
-    /// Start ids of the `scalwsd`s that were asked to load it, in order.
+    /// Start IDs of the `scalwsd` processes that tried to load it, in order.
     tries: Vec<String>,
-    /// For how many deaths `scalwsd check` was asked already.
+    /// The number of crashes for which `scalwsd check` has run.
     checked_for: usize,
-    /// What it said last.
+    /// The result of the last check.
     dead: Vec<Key>,
-    /// Offset behind its last complete record.
+    /// The offset after its last complete record.
     end: u64,
     timings: Timings,
-    /// The stream that asked for it.
+    /// The stream that pushed it.
     stream: u64,
 }
 
-/// What is being waited for.
+/// The operation in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Idle,
@@ -46,19 +46,19 @@ enum Phase {
     Checking,
     /// The accepted state is being loaded again.
     Repairing,
-    /// A read-back that nothing waits for.
+    /// A periodic read-back.
     Polling,
     Compacting,
 }
 
-/// What `scalwsd` runs, as it said itself.
+/// The state that `scalwsd` last reported.
 #[derive(Clone, Debug)]
 struct Running {
     start: String,
     journal: Option<String>,
     commit: u64,
     root: Digest,
-    /// The accepted state was loaded again and that did not help: wait for the next poll.
+    /// Whether reloading the accepted state failed. It is retried after the next poll.
     repair_failed: bool,
 }
 
@@ -70,27 +70,27 @@ pub struct ConfigLane {
     journal: Arc<str>,
     head: Option<Head>,
     resources: BTreeMap<Key, Stored>,
-    /// Digests of the resources whose secrets are all there.
+    /// Digests of the resources whose secrets are all present.
     tree: Tree,
     /// Resources in the journal that are not in the tree.
     absent: BTreeSet<Key>,
     keys: BTreeSet<Digest>,
-    /// Leaves that proved deadly, the newest first.
+    /// Leaves that crashed `scalwsd`, newest first.
     quarantined: Vec<Digest>,
-    /// They are not on the volume as they are here.
+    /// Whether `quarantined` must still be journaled.
     quarantined_unwritten: bool,
     highest_epoch: u64,
     recorded_epoch: u64,
     last_commit: u64,
-    /// Everything behind this offset is leftovers, or belongs to `work`.
+    /// Data after this offset belongs to the open commit or is garbage.
     settled: u64,
     len: u64,
     live: u64,
-    /// Not before the journal is this long is it written anew; raised when that failed.
+    /// The journal size at which a failed compaction is retried.
     compact_from: u64,
-    /// A journal shorter than this is not written anew.
+    /// Minimum journal size for compaction.
     pub(super) floor: u64,
-    /// The journal that is being written.
+    /// The ID of the journal that a compaction is writing.
     next_journal: Option<Arc<str>>,
     up: Option<Running>,
     phase: Phase,
@@ -98,7 +98,7 @@ pub struct ConfigLane {
     waiting: Option<Transfer>,
     adoption: Option<(Version, Digest)>,
     not_live: Vec<NotLive>,
-    /// Counts streams; 0 is what was before the first.
+    /// The current stream number. A commit recovered from the volume has number 0.
     stream: u64,
 }
 
@@ -135,7 +135,7 @@ impl ConfigLane {
             stream: 1,
         };
         if replay.journal.is_none() || replay.corrupt.is_some() {
-            // Damage, or no journal yet: a new one that says what could be read.
+            // The journal is missing or corrupt. Write a new one from the readable part.
             lane.compact(out);
         } else if let Some(open) = replay.open {
             let stored = |put: proxy_api::Put| Stored { body: put.body(text), secrets: put.secrets };
@@ -162,7 +162,7 @@ impl ConfigLane {
         lane
     }
 
-    /// Looks at these resources and at those that were absent: a leaf whose secret is missing counts as absent.
+    /// Updates the tree for changed and previously absent resources. One with a missing secret counts as absent.
     fn find_absent(&mut self, changed: Vec<Key>) {
         for key in std::mem::take(&mut self.absent).into_iter().chain(changed) {
             let Some(stored) = self.resources.get(&key) else {
@@ -190,7 +190,7 @@ impl ConfigLane {
         &mut self.tree
     }
 
-    /// Digests of what is held: a leaf whose key file is missing is not in it.
+    /// Returns the digest tree, which omits leaves with a missing key file.
     pub(super) fn held(&self) -> &Tree {
         &self.tree
     }
@@ -211,12 +211,12 @@ impl ConfigLane {
         self.work.is_none() && self.waiting.is_none()
     }
 
-    /// Every resource that was accepted.
+    /// Returns the accepted resources.
     pub fn resources(&self) -> &BTreeMap<Key, Stored> {
         &self.resources
     }
 
-    /// Whether `scalwsd` runs what was accepted.
+    /// Returns whether `scalwsd` runs the accepted configuration.
     pub(super) fn scalwsd_state(&self) -> ScalwsdState {
         match (&self.up, self.head) {
             (None, _) => ScalwsdState::Down,
@@ -248,7 +248,7 @@ impl ConfigLane {
     }
 
     pub(super) fn stream_ended(&mut self) {
-        // What is journaled goes on: the next stream's Hello says how it ended.
+        // An open commit continues. The next Hello reports its result.
         self.waiting = None;
         self.adoption = None;
         self.stream += 1;
@@ -261,7 +261,7 @@ impl ConfigLane {
         self.pump(out);
     }
 
-    /// Whether `scalwsd` is loading something now: then that may be what it dies on.
+    /// Returns whether a reload is in progress and could be the cause of a crash.
     pub(super) fn is_loading(&self) -> bool {
         matches!(self.phase, Phase::Reloading | Phase::Repairing)
     }
@@ -271,7 +271,7 @@ impl ConfigLane {
         self.forget_calls();
     }
 
-    /// Answers of a connection that dropped do not come. What goes on without it does.
+    /// Stops waiting for responses on a closed connection. Checks and compactions continue.
     fn forget_calls(&mut self) {
         if !matches!(self.phase, Phase::Checking | Phase::Compacting) {
             self.phase = Phase::Idle;
@@ -295,7 +295,7 @@ impl ConfigLane {
         });
     }
 
-    /// Starts the next thing when nothing is under way.
+    /// Starts the next operation if the lane is idle.
     fn pump(&mut self, out: &mut Vec<Effect>) {
         if self.phase != Phase::Idle {
             return;
@@ -335,7 +335,7 @@ impl ConfigLane {
     }
 }
 
-/// The leaves of everything that is put.
+/// Returns the leaves of all puts.
 fn leaves(changes: &BTreeMap<Key, Option<Stored>>) -> impl Iterator<Item = Digest> {
     changes.iter().filter_map(|(key, change)| change.as_ref().map(|stored| digest::leaf(key, &stored.body)))
 }

@@ -1,4 +1,4 @@
-//! The ways on from a commit that was cut short: accept it, try it again, or find what killed `scalwsd`.
+//! Recovers an interrupted commit by accepting it, retrying it or finding the resource that crashed `scalwsd`.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::{ConfigLane, Phase, QUARANTINED, leaves};
 use crate::core::types::{CallError, Effect};
 
 impl ConfigLane {
-    /// Finds out what became of the open commit. `scalwsd` has said what it runs.
+    /// Decides what to do with the open commit, based on the state that `scalwsd` reported.
     pub(super) fn settle(&mut self, out: &mut Vec<Effect>) {
         let (Some(up), Some(work)) = (&self.up, &self.work) else { return };
         let runs = up.root == work.head.root
@@ -34,7 +34,7 @@ impl ConfigLane {
             n => format!("scalwsd died {n} times while it loaded it"),
         };
         if !work.dead.is_empty() {
-            // A resource that was accepted before may be it too: a new process loads it for the first time.
+            // The cause can also be an accepted resource, since a new process loads everything.
             let body = |key: &Key| match work.changes.get(key) {
                 Some(change) => change.as_ref().map(|stored| &stored.body),
                 None => self.resources.get(key).map(|stored| &stored.body),
@@ -47,8 +47,8 @@ impl ConfigLane {
         if deaths.len() < 2 {
             return self.attempt(out);
         }
-        // Nothing is proven: the deaths may have come from outside. The controller knows what others have live and
-        // blames the rest, so this agent remembers nothing. So many that it would be a guess are not named at all.
+        // The crashes may have an external cause, so quarantine nothing locally. The controller decides, based on what
+        // is live on other proxies. Too many suspects are not reported at all.
         let suspects: Vec<Digest> = leaves(&work.changes).collect();
         if suspects.is_empty() || suspects.len() > QUARANTINED {
             let message = format!("{message}, and no single resource is to blame");
@@ -57,7 +57,7 @@ impl ConfigLane {
         self.abandon(rejection::CRASHED, message, suspects, false, out);
     }
 
-    /// Remembers leaves that proved deadly. Written with the end of the work under way.
+    /// Quarantines leaves. They are journaled when the open commit is rolled back.
     fn quarantine(&mut self, leaves: &[Digest]) {
         let new: BTreeSet<Digest> = leaves.iter().copied().collect();
         self.quarantined.retain(|leaf| !new.contains(leaf));
@@ -102,11 +102,11 @@ impl ConfigLane {
         self.pump(out);
     }
 
-    /// Whether it was the work under way that could not be written. Anything else leaves file and core apart, and only
-    /// a new start brings them together.
+    /// Handles a failed write. An open commit is rolled back. Any other failure leaves the journal and the core
+    /// inconsistent and requires a restart.
     pub(in crate::core) fn volume_failed(&mut self, message: &str, out: &mut Vec<Effect>) {
         if self.phase == Phase::Reloading && self.work.is_some() {
-            // What was written of it is not known: the next write cuts it away.
+            // The file length is now unknown, so force a truncation.
             self.len = u64::MAX;
             return self.abandon(rejection::VOLUME, message.to_owned(), Vec::new(), true, out);
         }

@@ -1,4 +1,4 @@
-//! What the configuration lane tells the controller.
+//! Rejects pushes and rolls back their commits; [`push::rejection`] lists all reasons.
 
 use proxy_api::{Digest, Record};
 use push::Version;
@@ -7,7 +7,7 @@ use super::{ConfigLane, Phase, version_of};
 use crate::core::types::{Effect, Report};
 
 impl ConfigLane {
-    /// Why a version must not be applied, if it must not.
+    /// Returns the reason if a version is outdated or conflicts with the applied one.
     pub(super) fn fence(&self, version: Version, root: Digest) -> Option<String> {
         if version.epoch < self.highest_epoch {
             return Some(format!("epoch {} is below {}, which was seen", version.epoch, self.highest_epoch));
@@ -20,7 +20,7 @@ impl ConfigLane {
         (version == applied && root != head.root).then(|| format!("{version} was applied with another root"))
     }
 
-    /// The open commit never happened.
+    /// Rolls back the open commit and rejects its push.
     pub(super) fn abandon(
         &mut self,
         code: &'static str,

@@ -1,4 +1,4 @@
-//! The configuration lane as the agent sees it: fencing, staging, one application at a time, verdicts.
+//! Receives configuration transfers: fences old epochs, applies one transfer at a time and sends the ACK or NACK.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,35 +14,35 @@ use crate::Version;
 use crate::wire::{self, Broken};
 use crate::{limits, rejection};
 
-/// Refused roots that a difference is not asked for again.
+/// Number of rejected roots to remember, so that no resync is requested for them.
 const REFUSED: usize = 64;
 
-/// See the module.
+/// The controller replicas and the schedule for trying them.
 #[derive(Debug, Default)]
 pub(super) struct ConfigLane {
     staging_limit: u64,
     /// The highest epoch seen.
     epoch: u64,
-    /// What was applied, and its root if this stream saw it.
+    /// The applied version, with its root if it was applied on this stream.
     applied: Option<(Version, Option<Digest>)>,
-    /// The newest transfer that began.
+    /// The number of the latest transfer.
     transfer: u64,
     staging: Option<Staging>,
-    /// What `Apply` or `Adopt` is under way for.
+    /// The target of the pending `Apply` or `Adopt` effect.
     working: Option<(Version, Digest)>,
-    /// To be adopted when nothing is under way.
+    /// The target to adopt once the lane is idle.
     adopt: Option<(Version, Digest)>,
-    /// The controller wants the digests; for this transfer, or 0.
+    /// A pending Resync, with the number of the transfer that caused it or 0.
     send_buckets: Option<u64>,
-    /// What the controller wants, as it last said.
+    /// The desired state that the controller last announced.
     target: Option<(Version, Digest)>,
-    /// Since when that has differed while nothing was under way.
+    /// Since when the idle lane has differed from `target`.
     differs_since: Option<u64>,
     refused: VecDeque<Digest>,
     verdict: Option<(Version, Digest, Timings)>,
 }
 
-/// A broken protocol, or a sender that is not to be followed any more.
+/// A reason to close the stream.
 pub(super) enum Stop {
     Broken(Broken),
     Close(Close),
@@ -72,7 +72,7 @@ impl ConfigLane {
         self.applied.map(|(version, _)| version)
     }
 
-    /// An epoch below the highest seen is refused; a higher one is recorded before anything of it is done.
+    /// Rejects an epoch below the highest seen. Records a higher epoch before any of its messages take effect.
     pub(super) fn fence(&mut self, epoch: u64, out: &mut Vec<Effect>) -> Result<(), Stop> {
         if epoch < self.epoch {
             let seen = Version::new(self.epoch, self.applied().map_or(0, |version| version.generation));
@@ -81,7 +81,7 @@ impl ConfigLane {
         if epoch > self.epoch {
             self.epoch = epoch;
             out.push(Effect::RecordEpoch(epoch));
-            // It was begun by a leader of the past.
+            // The staged transfer came from a previous leader.
             self.staging = None;
         }
         Ok(())
@@ -94,7 +94,7 @@ impl ConfigLane {
         holdings: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
-        // A second copy of what began before.
+        // Ignore a duplicate.
         if begin.transfer <= self.transfer {
             return Ok(());
         }
@@ -114,12 +114,12 @@ impl ConfigLane {
                 return Err(Stop::Close(Close::Fenced { got: version, seen: applied }));
             }
             if version == applied && self.working.is_none() && staging.root == root(holdings) {
-                // Sent again: the same answer again.
+                // Acknowledge a repeated push again.
                 self.adopt = Some((version, staging.root));
                 return Ok(());
             }
         }
-        // What is held changes when the work under way is done; then Commit finds out.
+        // A pending apply will change the root. In that case the base is checked at Commit.
         if self.working.is_none() && !staging.base_root.fits(&root(holdings)) {
             self.send_buckets = Some(staging.transfer);
             return Ok(());
@@ -133,7 +133,7 @@ impl ConfigLane {
     pub(super) fn chunk(&mut self, chunk: &Chunk) -> Result<(), Stop> {
         match &mut self.staging {
             Some(staging) if staging.transfer == chunk.transfer => Ok(staging.chunk(&chunk.data, chunk.offset)?),
-            // The rest of a transfer that was answered already.
+            // Ignore the rest of a transfer that already got a response.
             _ => Ok(()),
         }
     }
@@ -149,7 +149,7 @@ impl ConfigLane {
             return Ok(());
         };
         if !staging.may_commit() {
-            // A chunk is missing, or this is a second copy of a Commit: only the first of the two matters.
+            // A duplicate Commit is harmless, but a missing chunk is not.
             return if staging.complete.is_some() || staging.asked {
                 Ok(())
             } else {
@@ -192,7 +192,7 @@ impl ConfigLane {
         self.send_buckets.get_or_insert(0);
     }
 
-    /// What the controller wants. Welcome says it at the start: what is held already is adopted at once.
+    /// Records the desired state. On Welcome, a root that the agent already has is adopted immediately.
     pub(super) fn target(
         &mut self,
         version: Version,
@@ -208,7 +208,7 @@ impl ConfigLane {
         self.watch(now, holdings);
     }
 
-    /// Keeps an eye on how long what is held has differed from what is wanted.
+    /// Tracks how long the local state has differed from the desired state.
     fn watch(&mut self, now: u64, holdings: &dyn LocalState) {
         let under_way = self.working.is_some() || self.staging.is_some() || self.adopt.is_some();
         let differs = match self.target {
@@ -220,7 +220,7 @@ impl ConfigLane {
         self.differs_since = if differs { self.differs_since.or(Some(now)) } else { None };
     }
 
-    /// What is held changed behind the session's back.
+    /// Requests a resync if the local state changed outside the session and no longer matches the target.
     pub(super) fn compare(&mut self, now: u64, holdings: &dyn LocalState) {
         if let Some((_, target)) = self.target
             && self.working.is_none()
@@ -233,7 +233,7 @@ impl ConfigLane {
         self.watch(now, holdings);
     }
 
-    /// Starts whatever may start now. `members`: the member messages that are done.
+    /// Starts any work that is ready. `members` is the sequence number of the last completed member message.
     pub(super) fn proceed(&mut self, now: u64, members: u64, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
         if self.working.is_some() {
             return;
@@ -275,7 +275,7 @@ impl ConfigLane {
             Ok(Outcome::Apply(update)) => self.work(version, root, Effect::Apply(update), out),
             Ok(Outcome::Held) => self.work(version, root, Effect::Adopt { version, root }, out),
             Ok(Outcome::NoBase) => self.send_buckets = Some(transfer),
-            // Whatever went wrong with the difference, whole buckets put it right.
+            // A bucket resync recovers from any bad delta.
             Err(Unusable(rejection::ROOT_MISMATCH, _)) if !replaces => self.send_buckets = Some(transfer),
             Err(unusable) => self.refuse(version, root, unusable, out),
         }
@@ -289,12 +289,12 @@ impl ConfigLane {
 
     fn refuse(&mut self, version: Version, root: Digest, Unusable(code, message): Unusable, out: &mut Vec<Effect>) {
         let message = message.to_owned();
-        // A controller that does not have it ends the transfer. So it got lost, and may come the next time.
+        // The controller aborts the transfer if it lacks a secret, so this one was dropped and a retry may succeed.
         let transient = code == rejection::SECRET_MISSING;
         self.refused(Refused { code: code.to_owned(), message, transient, ..Refused::default() }, version, root, out);
     }
 
-    /// The agent could use nothing of it.
+    /// Sends a NACK and remembers the rejected root.
     pub(super) fn refused(&mut self, refused: Refused, version: Version, root: Digest, out: &mut Vec<Effect>) {
         self.working.take_if(|(working, _)| *working == version);
         if !self.refused.contains(&root) {
@@ -307,7 +307,7 @@ impl ConfigLane {
         out.push(Effect::Send(wire::to_controller(Message::Refused(refused))));
     }
 
-    /// The agent runs it.
+    /// Records a version as applied and sends the ACK.
     pub(super) fn done(
         &mut self,
         version: Version,
@@ -325,7 +325,7 @@ impl ConfigLane {
         self.say(not_live, out);
     }
 
-    /// Says the verdict, or says it again with another list.
+    /// Sends the latest ACK with the given not-live list.
     pub(super) fn say(&self, not_live: &[NotLive], out: &mut Vec<Effect>) {
         let Some((version, root, timings)) = &self.verdict else { return };
         let entry = |entry: &NotLive| proto::v1::NotLive {
@@ -333,7 +333,7 @@ impl ConfigLane {
             code: wire::cut(entry.code.clone(), 64),
             message: wire::cut(entry.message.clone(), limits::TEXT),
         };
-        // What does not fit into one message is left out: the verdict itself must arrive.
+        // Truncate the list so that the ACK always fits into one message.
         let mut room = limits::CONTENT;
         let fits = |entry: &proto::v1::NotLive| {
             let length = entry.encoded_len() + 8;
@@ -350,7 +350,7 @@ impl ConfigLane {
         out.push(Effect::Send(wire::to_controller(Message::Applied(applied))));
     }
 
-    /// When the lane wants to be asked without anything having happened.
+    /// Returns when the lane's next timer expires.
     pub(super) fn deadline(&self) -> Option<u64> {
         let swap = self
             .staging

@@ -1,4 +1,4 @@
-//! The member lane as the agent sees it: numbers without gaps, ids to names, and what was acknowledged.
+//! Receives member updates: checks sequence numbers, resolves set IDs and tracks acknowledgments.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::Prefix;
 use crate::limits;
 use crate::wire::{self, Broken};
 
-/// A message that is to be carried out.
+/// A validated member update.
 #[derive(Debug)]
 pub(super) struct Change {
     pub(super) seq: u64,
@@ -22,37 +22,36 @@ pub(super) struct Change {
     pub(super) digest: Prefix,
 }
 
-/// What becomes of a message.
+/// The result of decoding a member message.
 #[derive(Debug)]
 pub(super) enum Taken {
-    /// A second copy.
+    /// A duplicate.
     Nothing,
-    /// To be carried out.
     Change(Change),
-    /// Its content cannot be used; the set stays as it is.
+    /// The content is invalid, and the set stays unchanged.
     Unusable { seq: u64, set: Arc<str>, why: &'static str },
 }
 
-/// See the module.
+/// The controller replicas and the schedule for trying them.
 #[derive(Debug, Default)]
 pub(super) struct MemberLane {
     received: u64,
     applied: u64,
-    /// Of each id the name, and what the last message made of the set.
+    /// The name and latest digest for each set ID.
     names: BTreeMap<u32, (Arc<str>, Prefix)>,
-    /// Numbers that needed nothing from `scalwsd`, above `applied`.
+    /// Sequence numbers above `applied` that completed without a call to `scalwsd`.
     settled: BTreeSet<u64>,
-    /// What the controller expects after a number; compared when exactly that was applied.
+    /// The member root that the controller expects at a sequence number.
     expected: Option<(u64, Digest)>,
 }
 
 impl MemberLane {
-    /// Everything up to here is done.
+    /// Returns the sequence number up to which all messages are complete.
     pub(super) fn applied(&self) -> u64 {
         self.applied
     }
 
-    /// Whether the number is new; a gap is a lost message.
+    /// Returns whether the sequence number is new. A gap is a protocol error.
     fn next(&mut self, seq: u64) -> Result<bool, Broken> {
         if seq <= self.received {
             return Ok(false);
@@ -107,7 +106,7 @@ impl MemberLane {
         Ok(Taken::Change(Change { seq: message.seq, set, change: MembersChange::Drop, digest }))
     }
 
-    /// The first message for a set brings its name. Gives it, and what the message before made of the set.
+    /// Returns the set's name and previous digest. Only the first message for a set carries the name.
     fn name(&mut self, id: u32, name: &str, digest: Prefix) -> Result<(Arc<str>, Option<Prefix>), Broken> {
         if name.is_empty() {
             let (name, last) = self.names.get_mut(&id).ok_or(Broken("the id of a member set is not known"))?;
@@ -119,7 +118,7 @@ impl MemberLane {
         Ok((name, None))
     }
 
-    /// Everything up to this number is done; gives what can be acknowledged now, if that is news.
+    /// Marks messages up to `seq` as complete. Returns the number to acknowledge if it advanced.
     pub(super) fn done(&mut self, seq: u64) -> Option<u64> {
         let before = self.applied;
         self.applied = self.applied.max(seq.min(self.received));
@@ -131,13 +130,13 @@ impl MemberLane {
         (applied > before).then_some(applied)
     }
 
-    /// This one needs nothing from `scalwsd`.
+    /// Completes a message that needs no call to `scalwsd`.
     pub(super) fn settle(&mut self, seq: u64) -> Option<u64> {
         self.settled.insert(seq);
         self.done(0)
     }
 
-    /// A heartbeat names the root after a number.
+    /// Records the member root that a heartbeat announced for `seq`.
     pub(super) fn expect(&mut self, seq: u64, root: Option<Digest>) -> Result<(), Broken> {
         if seq > self.received {
             return Err(Broken("a member message is missing"));
@@ -146,7 +145,7 @@ impl MemberLane {
         Ok(())
     }
 
-    /// Whether the root differs from what is expected at exactly this point; told once.
+    /// Returns whether `root` differs from the root expected at this sequence number, at most once per heartbeat.
     pub(super) fn differs(&mut self, root: Digest) -> bool {
         match self.expected {
             Some((seq, expected)) if seq <= self.applied => {
@@ -158,10 +157,9 @@ impl MemberLane {
     }
 }
 
-/// Why a difference cannot be used.
 const POSITIONS: &str = "the positions of members are not ascending, or too many";
 
-/// Sorted, each once, within bounds.
+/// Checks that the members are sorted, unique and within the limits.
 fn sorted(members: Vec<String>) -> Result<Vec<Arc<str>>, &'static str> {
     if members.len() > limits::MEMBERS {
         return Err("too many members");

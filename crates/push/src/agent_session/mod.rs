@@ -1,6 +1,6 @@
-//! The agent's side of the conversation, without sockets, clock or tokio.
+//! Implements the agent's side of the protocol as a state machine without I/O or a clock.
 //!
-//! The agent's volume core owns what is held and does the work; the session decides what may be done, and answers.
+//! The session validates pushes and responds to the controller. The agent's core owns the local state and applies them.
 
 mod config_lane;
 mod member_lane;
@@ -25,42 +25,38 @@ use config_lane::{ConfigLane, Stop};
 use member_lane::{MemberLane, Taken};
 pub use types::*;
 
-/// What the stream is at.
 #[derive(Debug, PartialEq, Eq)]
 enum Phase {
-    /// Not open.
     New,
-    /// Hello was said; no Welcome yet.
+    /// Hello was sent, and Welcome has not arrived.
     Waiting,
-    /// Served.
+    /// Welcome was sent, and pushes are allowed.
     Live,
-    /// Over.
     Closed,
 }
 
-/// One stream as the agent sees it. Time is milliseconds of any clock that never goes back. A new stream gets a new
-/// session.
+/// The agent's state for one stream. Times are milliseconds of a monotonic clock.
 #[derive(Debug)]
 pub struct AgentSession {
     phase: Phase,
     heard: u64,
     heartbeat_ms: u64,
-    /// How long the first answer to Hello may take.
+    /// Timeout for the first response to Hello.
     answer_ms: u64,
-    /// Whether anything came on this stream.
+    /// Whether any message has arrived on this stream.
     answered: bool,
     config: ConfigLane,
     members: MemberLane,
-    /// What Hello said; what is held may have changed since.
+    /// The root reported in Hello, which may be stale by the time Welcome arrives.
     hello_root: Option<Digest>,
     proxy_down: bool,
 }
 
-/// The shortest and longest heartbeat interval that is believed, in milliseconds.
+/// Bounds for the heartbeat interval that a controller announces, in milliseconds.
 const HEARTBEAT_RANGE: (u64, u64) = (100, 60_000);
 
 impl AgentSession {
-    /// A session that stages at most so many bytes of one transfer (see [`crate::limits::STAGING`]).
+    /// Creates a session that buffers at most `staging_limit` bytes per transfer (see [`limits::STAGING`]).
     pub fn new(staging_limit: u64) -> AgentSession {
         AgentSession {
             phase: Phase::New,
@@ -75,19 +71,19 @@ impl AgentSession {
         }
     }
 
-    /// Waits for the first answer to Hello only so long, in milliseconds, and not for three heartbeats: for an agent that
-    /// knows of other controllers. What is stopped or overloaded takes connections, and answers nothing.
+    /// Shortens the timeout for the first response to Hello, which defaults to three heartbeats. This speeds up
+    /// failover from a stopped or overloaded controller that still accepts connections.
     pub fn with_response_timeout(mut self, ms: u64) -> AgentSession {
         self.answer_ms = ms.min(self.answer_ms);
         self
     }
 
-    /// Whether the controller serves this stream.
+    /// Returns whether the controller is serving this stream.
     pub fn is_live(&self) -> bool {
         self.phase == Phase::Live
     }
 
-    /// When [`Input::Tick`] is due at the latest.
+    /// Returns when the next [`Input::Tick`] is due.
     pub fn deadline(&self) -> Option<u64> {
         match self.phase {
             Phase::New | Phase::Closed => None,
@@ -103,7 +99,7 @@ impl AgentSession {
         self.heard.saturating_add(limit)
     }
 
-    /// One step: what happened, what is held, what to do.
+    /// Processes one input and returns the effects to perform, in order.
     pub fn step(&mut self, now: u64, input: Input, holdings: &dyn LocalState) -> Vec<Effect> {
         let mut out = Vec::new();
         if self.phase == Phase::Closed {
@@ -337,7 +333,7 @@ impl AgentSession {
         self.follow_heartbeat(welcome.heartbeat_ms);
         self.phase = Phase::Live;
         out.push(Effect::Welcomed { version, root });
-        // The controller works from what Hello said.
+        // The controller would otherwise compute its delta from the stale root in Hello.
         if self.hello_root.take().is_some_and(|hello| hello != holdings.tree().root_after(&BTreeMap::new())) {
             self.config.send_buckets();
         }
@@ -396,7 +392,7 @@ fn send_member_buckets(holdings: &dyn LocalState, out: &mut Vec<Effect>) {
     send(ToController::MemberBuckets(MemberBuckets { bucket_digests: wire::raw_all(&digests) }), out);
 }
 
-/// Every set of these buckets, in messages of bounded length; the last one says so.
+/// Lists the sets in these buckets, in messages of bounded size.
 fn send_member_sets(buckets: &[u8], holdings: &dyn LocalState, out: &mut Vec<Effect>) {
     let sets = buckets.iter().flat_map(|number| holdings.members().bucket(*number));
     let mut sets =

@@ -1,4 +1,4 @@
-//! A configuration transfer while it comes in: chunks in order, within bounds, then decoded and checked.
+//! Buffers the chunks of an incoming transfer, then decodes and verifies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,22 +15,20 @@ use crate::wire::{self, Broken};
 use crate::{Prefix, Version};
 use crate::{limits, rejection};
 
-/// Why a transfer cannot be used; a code for programs and a sentence for people.
+/// A [`rejection`] code and a human-readable message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Unusable(pub(super) &'static str, pub(super) &'static str);
 
-/// What became of a complete transfer.
+/// The result of verifying a complete transfer.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// It applies on another root than the one that is held.
+    /// The transfer's base is not the local root.
     NoBase,
-    /// The agent holds the result already.
+    /// The agent already has the resulting root.
     Held,
-    /// To be applied.
     Apply(Box<Transfer>),
 }
 
-/// See the module.
 pub(super) struct Staging {
     pub(super) transfer: u64,
     pub(super) version: Version,
@@ -41,16 +39,16 @@ pub(super) struct Staging {
     expected: u64,
     limit: u64,
     received: u64,
-    /// May hold keys: wiped when it goes. Its capacity is enough from the start, so that no copy is left behind.
+    /// May contain keys. Allocated up front so that no reallocation leaves an unzeroized copy.
     buffer: Zeroizing<Vec<u8>>,
     puts: BTreeMap<Key, TransferPut>,
-    /// Differences from bodies that are held; puts once it is known that the base is.
+    /// Patches, which become puts once the base is verified.
     patches: BTreeMap<Key, Patch>,
     removes: BTreeSet<Key>,
     blobs: BTreeMap<Digest, Secret>,
-    /// When it was complete, secrets included.
+    /// When the transfer and all its secrets had arrived.
     pub(super) complete: Option<u64>,
-    /// Secrets were asked for.
+    /// Whether missing secrets were requested.
     pub(super) asked: bool,
 }
 
@@ -65,7 +63,7 @@ impl std::fmt::Debug for Staging {
 }
 
 impl Staging {
-    /// Begins; a transfer above the limit is refused before a byte of it is kept.
+    /// Starts a transfer. One that exceeds `limit` is rejected before anything is buffered.
     pub(super) fn new(begin: &Begin, limit: u64) -> Result<Result<Staging, Unusable>, Broken> {
         let version = Version::from(begin.version.ok_or(Broken("Begin without a version"))?);
         let replaced = wire::bucket_numbers(&begin.replaced_buckets)?.to_vec();
@@ -98,7 +96,7 @@ impl Staging {
         }))
     }
 
-    /// Takes a chunk. One that came before is ignored; one that is missing breaks the stream.
+    /// Appends a chunk. A duplicate is ignored, and a gap is a protocol error.
     pub(super) fn chunk(&mut self, data: &[u8], offset: u64) -> Result<(), Broken> {
         if data.len() > limits::CHUNK {
             return Err(Broken("a chunk is too long"));
@@ -112,7 +110,7 @@ impl Staging {
             return Err(Broken("a chunk is missing, or there are too many"));
         }
         if self.buffer.capacity() - self.buffer.len() < data.len() {
-            // Only blobs that were asked for come beyond what Begin announced.
+            // Only requested secrets can exceed the size announced in Begin.
             let mut larger = Zeroizing::new(Vec::with_capacity((self.buffer.len() + data.len()).next_power_of_two()));
             larger.extend_from_slice(&self.buffer);
             self.buffer = larger;
@@ -122,12 +120,12 @@ impl Staging {
         Ok(())
     }
 
-    /// Whether this Commit is one that counts: all announced bytes are there, and it is not a second copy.
+    /// Returns whether all announced bytes have arrived and a Commit would not be a duplicate.
     pub(super) fn may_commit(&self) -> bool {
         self.complete.is_none() && self.received >= self.expected && (!self.asked || !self.buffer.is_empty())
     }
 
-    /// Decodes what came since the last Commit.
+    /// Decodes the bytes received since the last Commit.
     pub(super) fn decode(&mut self) -> Result<(), Unusable> {
         const BROKEN: Unusable = Unusable(rejection::MALFORMED, "the transfer does not decode");
         let mut bytes = Bytes::from_owner(std::mem::take(&mut self.buffer));
@@ -147,7 +145,7 @@ impl Staging {
                     let key = self.unnamed(&patch.kind, &patch.name)?;
                     wire::digests(&patch.secrets, limits::SECRETS)
                         .map_err(|Broken(what)| Unusable(rejection::MALFORMED, what))?;
-                    // Copies, so that they do not keep the whole transfer with its keys.
+                    // Copy, because a slice would keep the whole buffer and its keys alive.
                     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
                     let secrets = patch.secrets.iter().map(copy).collect();
                     self.patches.insert(key, Patch { middle: copy(&patch.middle), secrets, ..patch });
@@ -165,20 +163,20 @@ impl Staging {
         let key = self.unnamed(&put.kind, &put.name)?;
         let secrets = wire::digests(&put.secrets, limits::SECRETS)
             .map_err(|Broken(what)| Unusable(rejection::MALFORMED, what))?;
-        // A copy, so that a body does not keep the whole transfer with its keys.
+        // Copy, because a slice would keep the whole buffer and its keys alive.
         let put = checked(key, Bytes::copy_from_slice(&put.body), secrets)?;
         self.puts.insert(put.key.clone(), put);
         Ok(())
     }
 
-    /// The key of a change, which is the first of its resource.
+    /// Returns the key of a change, unless the transfer already contains it.
     fn unnamed(&self, kind: &str, name: &str) -> Result<Key, Unusable> {
         let key = key(kind, name)?;
         let named = self.puts.contains_key(&key) || self.patches.contains_key(&key) || self.removes.contains(&key);
         if named { Err(Unusable(rejection::MALFORMED, "a resource is named twice")) } else { Ok(key) }
     }
 
-    /// Makes puts of the differences. `None` when a body is not as they need it: whole buckets put that right.
+    /// Converts patches into puts. Returns `None` if one does not fit the local body, which requires a resync.
     fn patched(&mut self, holdings: &dyn LocalState) -> Option<()> {
         for (key, patch) in std::mem::take(&mut self.patches) {
             let held = holdings.tree().get(&key).and_then(|_| holdings.body(&key))?;
@@ -189,17 +187,17 @@ impl Staging {
         Some(())
     }
 
-    /// Secrets that a put needs and that are neither here nor on the volume.
+    /// Returns the referenced secrets that are in neither the transfer nor the volume.
     pub(super) fn missing(&self, holdings: &dyn LocalState) -> Vec<Digest> {
         let needed = self.puts.values().filter(|put| holdings.tree().get(&put.key) != Some(put.leaf));
         let mut needed: BTreeSet<Digest> = needed.flat_map(|put| put.secrets.iter().copied()).collect();
-        // What a difference names was counted when it was decoded.
+        // The digests in patches were validated during decoding.
         needed
             .extend(self.patches.values().flat_map(|patch| &patch.secrets).flat_map(|named| Digest::from_slice(named)));
         needed.into_iter().filter(|digest| !self.blobs.contains_key(digest) && !holdings.has_secret(digest)).collect()
     }
 
-    /// Works out what it means for what is held now, and checks the root.
+    /// Computes the changes to the local state and verifies the resulting root.
     pub(super) fn conclude(mut self, holdings: &dyn LocalState) -> Result<Outcome, Unusable> {
         let tree = holdings.tree();
         let base_root = tree.root_after(&BTreeMap::new());
@@ -233,7 +231,7 @@ impl Staging {
         })))
     }
 
-    /// Whether it replaces whole buckets.
+    /// Returns whether the transfer replaces whole buckets.
     pub(super) fn replaces(&self) -> bool {
         !self.replaced.is_empty()
     }
@@ -245,7 +243,7 @@ fn key(kind: &str, name: &str) -> Result<Key, Unusable> {
     Ok(Key::new(kind, name))
 }
 
-/// A put whose body may stand in a journal.
+/// Builds a put if the body can be stored in the journal.
 fn checked(key: Key, body: Bytes, secrets: Vec<Digest>) -> Result<TransferPut, Unusable> {
     if !is_one_json_line(&body) {
         return Err(Unusable(rejection::INVALID_BODY, "a body is not one JSON value on one line"));
@@ -254,14 +252,14 @@ fn checked(key: Key, body: Bytes, secrets: Vec<Digest>) -> Result<TransferPut, U
     Ok(TransferPut { key, body, leaf, secrets })
 }
 
-/// The body that a difference makes of the one that is held; `None` when that is too short for it.
+/// Applies a patch to a body. Returns `None` if the body is too short.
 fn spliced(held: &[u8], patch: &Patch) -> Option<Bytes> {
     let (head, tail) = (usize::try_from(patch.head).ok()?, usize::try_from(patch.tail).ok()?);
     let from = held.len().checked_sub(tail).filter(|from| head <= *from)?;
     Some([&held[..head], &patch.middle, &held[from..]].concat().into())
 }
 
-/// It becomes the end of a line of the journal as it is.
+/// The body is embedded verbatim in a journal line.
 fn is_one_json_line(body: &[u8]) -> bool {
     body.iter().all(|byte| *byte >= 0x20)
         && serde_json::from_slice::<&serde_json::value::RawValue>(body)

@@ -1,4 +1,4 @@
-//! What goes in and out of an agent's session.
+//! Defines the inputs and effects of the agent's session.
 
 use std::sync::Arc;
 
@@ -11,33 +11,32 @@ use proxy_api::{Digest, Key, MemberTree, Tree};
 use crate::secret::Secret;
 use crate::{Prefix, Version};
 
-/// What the agent holds at this moment. The agent's volume core owns all of it; the session only looks.
+/// A read-only view of the agent's current state.
 ///
-/// While an [`Effect::Apply`] or [`Effect::Adopt`] is under way it may show either state; the session asks again after
-/// the answer.
+/// During an [`Effect::Apply`] or [`Effect::Adopt`] it may show the old or the new state.
 pub trait LocalState {
-    /// The digests of the accepted configuration. A leaf whose key file is missing or wrong counts as absent.
+    /// Returns the digests of the accepted configuration, without leaves whose key file is missing or corrupt.
     fn tree(&self) -> &Tree;
-    /// The digests of the member sets, as `scalwsd` last confirmed them.
+    /// Returns the digests of the member sets that `scalwsd` last confirmed.
     fn members(&self) -> &MemberTree;
-    /// Whether this secret's file is on the volume and right.
+    /// Returns whether the volume has an intact file for this secret.
     fn has_secret(&self, digest: &Digest) -> bool;
-    /// The body of a resource of the tree. Without it, a difference from it is answered as a lost base.
+    /// Returns the body of a resource. If this is `None`, a patch to it causes a resync.
     fn body(&self, key: &Key) -> Option<Bytes>;
 }
 
-/// What the volume and `scalwsd` said just before the stream opened.
+/// The state of the volume and of `scalwsd` to report in Hello.
 #[derive(Clone, Debug, Default)]
 pub struct HelloFacts {
-    /// Random for each start of the agent.
+    /// A random ID that changes each time the agent starts.
     pub boot_id: String,
-    /// The highest schema version that `scalwsd` knows.
+    /// The highest schema version that `scalwsd` supports.
     pub schema_version: u32,
     /// The highest epoch on the volume.
     pub highest_epoch: u64,
     /// Version of the last accepted transaction, if there is one.
     pub applied: Option<Version>,
-    /// Leaves on which `scalwsd` died.
+    /// Leaves that crashed `scalwsd`.
     pub quarantined: Vec<Digest>,
     /// The version of `scalwsd`.
     pub scalwsd_version: String,
@@ -45,101 +44,99 @@ pub struct HelloFacts {
     pub scalwsd_state: String,
 }
 
-/// What happened.
+/// An event for the session.
 #[derive(Debug)]
 pub enum Input {
-    /// The stream is open: say Hello.
+    /// The stream is open. The session sends Hello.
     Connected(HelloFacts),
-    /// A message came.
+    /// The controller sent a message.
     Received(ControllerMessage),
-    /// The answer to [`Effect::Apply`] or [`Effect::Adopt`]: accepted, loaded, read back.
+    /// [`Effect::Apply`] or [`Effect::Adopt`] succeeded. The session sends an ACK.
     Applied {
-        /// Its version.
+        /// The version of the push.
         version: Version,
         /// The root that `scalwsd` runs.
         root: Digest,
-        /// How long it took.
+        /// The duration of each step.
         timings: Timings,
         /// Every resource that is not live.
         not_live: Vec<NotLive>,
     },
-    /// The other answer to [`Effect::Apply`] or [`Effect::Adopt`]: nothing of it was used.
+    /// [`Effect::Apply`] or [`Effect::Adopt`] failed and changed nothing. The session sends a NACK.
     Refused {
-        /// Its version.
+        /// The version of the push.
         version: Version,
-        /// The root that was refused.
+        /// The rejected root.
         root: Digest,
-        /// A stable word, such as `crashed`.
+        /// A [`crate::rejection`] code.
         code: String,
-        /// A sentence for people.
+        /// A human-readable explanation.
         message: String,
-        /// The leaves to blame, if known.
+        /// The leaves that caused the failure, if known.
         leaves: Vec<Digest>,
-        /// Whether the same root may work later.
+        /// Whether a retry of the same root may succeed.
         transient: bool,
     },
-    /// Member messages up to this one are done (applied, refused or asked for anew) and the member root is now this.
+    /// All member messages up to `seq` were applied, rejected or marked for resync.
     MembersApplied {
         /// The `seq` of [`Effect::Members`].
         seq: u64,
-        /// The member root of what `scalwsd` confirmed.
+        /// The member root that `scalwsd` confirmed.
         root: Digest,
     },
-    /// The base of a delta was not there, or `scalwsd` has another digest: the whole set is needed. Comes before
-    /// [`Input::MembersApplied`] for the same message.
+    /// A delta does not match the local set, so the full set is needed. Precedes [`Input::MembersApplied`].
     MembersBaseUnknown {
-        /// The set.
+        /// The name of the set.
         set: Arc<str>,
     },
-    /// `scalwsd` cannot take this set; the old one stays. Comes before [`Input::MembersApplied`] for the same message.
+    /// `scalwsd` rejected a set and keeps the old members. Precedes [`Input::MembersApplied`].
     MembersRefused {
         /// The `seq` of [`Effect::Members`].
         seq: u64,
-        /// The set.
+        /// The name of the set.
         set: Arc<str>,
-        /// A stable word.
+        /// A [`crate::rejection`] code.
         code: String,
-        /// A sentence for people.
+        /// A human-readable explanation.
         message: String,
     },
-    /// The list of what is not live changed without a reload.
+    /// The list of resources that are not live changed without a reload.
     NotLiveChanged(Vec<NotLive>),
-    /// What is held changed behind the session's back: `scalwsd` restarted, or a key file turned out to be bad. The
-    /// session compares anew.
+    /// The local state changed outside the session, for example after a restart of `scalwsd`.
     LocalStateChanged,
-    /// `scalwsd` stopped to serve what was applied, or serves it again. Only after [`Input::Connected`].
+    /// `scalwsd` stopped or resumed serving the applied configuration. Valid only after [`Input::Connected`].
     ProxyDown(bool),
-    /// Time passed; due at [`super::AgentSession::deadline`].
+    /// [`super::AgentSession::deadline`] has passed.
     Tick,
 }
 
-/// A verified configuration transfer, ready to be journalled.
+/// A verified configuration transfer, ready to be journaled.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Transfer {
-    /// What it will be.
+    /// The resulting version.
     pub version: Version,
-    /// The root it applies on: that of the agent's tree now.
+    /// The agent's current root.
     pub base_root: Digest,
-    /// The root afterwards; the session recomputed it.
+    /// The resulting root, verified by the session.
     pub root: Digest,
-    /// Resources to put that are not held already, by key, each once.
+    /// New and changed resources, sorted by key and unique.
     pub puts: Vec<TransferPut>,
-    /// Resources to remove, by key; all of them are there. What a replaced bucket does not name is among them.
+    /// Existing resources to remove, sorted by key. Includes those omitted from a replaced bucket.
     pub removes: Vec<Key>,
-    /// Secrets to write before, each verified against its digest.
+    /// Secrets to write first, each verified against its digest.
     pub blobs: Vec<(Digest, Secret)>,
 }
 
-/// A resource to put.
+/// A resource to create or replace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransferPut {
     /// Kind and name.
     pub key: Key,
     /// The body: valid JSON without bytes below 0x20.
     pub body: Bytes,
-    /// Its leaf.
+    /// The digest of key and body.
     pub leaf: Digest,
-    /// Secrets that it names; all of them are on the volume or in `blobs`.
+    /// Referenced secrets. Each is on the volume or in [`Transfer::blobs`].
     pub secrets: Vec<Digest>,
 }
 
@@ -150,27 +147,27 @@ impl std::fmt::Debug for Transfer {
     }
 }
 
-/// How a member set changes.
+/// An update to a member set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembersChange {
-    /// These are all its members, sorted, each once.
+    /// The complete list of members, sorted and unique.
     Full(Vec<Arc<str>>),
-    /// On this base. The agent checks base and result; either being wrong is [`Input::MembersBaseUnknown`].
+    /// A delta. If its base or result does not match, report [`Input::MembersBaseUnknown`].
     Delta {
-        /// The beginning of the digest before.
+        /// The digest prefix of the previous set.
         base: Prefix,
-        /// To add, sorted.
+        /// Members to add, sorted.
         add: Vec<Arc<str>>,
-        /// To remove: positions in the members before, ascending.
+        /// Indexes into the previous members to remove, ascending.
         remove: Vec<u32>,
     },
-    /// The set goes.
+    /// The set is deleted.
     Drop,
 }
 
 impl MembersChange {
-    /// The set of this name afterwards, from what is held of it: without members for a drop. `None` when that is not the
-    /// base, or has no such members. Whether the digest is the promised one is for the caller to check.
+    /// Returns the updated set, which is empty for a drop, or `None` if a delta does not apply. The caller must verify
+    /// the resulting digest.
     pub fn result(&self, name: &str, held: Option<&MemberSet>) -> Option<MemberSet> {
         Some(match self {
             MembersChange::Full(members) => MemberSet::new(name, members.clone()),
@@ -191,81 +188,79 @@ impl MembersChange {
     }
 }
 
-/// What the agent has to do, in this order.
+/// An action for the agent. Effects must be performed in order.
 #[derive(Debug)]
 pub enum Effect {
     /// Write this message to the stream.
     Send(AgentMessage),
-    /// Journal it, reload, read back; answer with [`Input::Applied`] or [`Input::Refused`]. Never a second one before
-    /// the answer.
+    /// Journal, reload and read back, then report [`Input::Applied`] or [`Input::Refused`]. At most one is pending.
     Apply(Box<Transfer>),
-    /// The agent holds this root already: journal an empty accepted transaction if the version is new, read back what
-    /// is not live, answer as for `Apply`.
+    /// The agent already has this root. Journal the version if it is new, then report as for `Apply`.
     Adopt {
-        /// The version.
+        /// The version of the push.
         version: Version,
-        /// The root, which the agent holds.
+        /// The agent's current root.
         root: Digest,
     },
-    /// Write this epoch to the journal before anything else of it is done.
+    /// Write this epoch to the journal before acting on any of its messages.
     RecordEpoch(u64),
-    /// Change a member set, in order of `seq`; answer with [`Input::MembersApplied`] (one answer may cover several).
+    /// Update a member set in `seq` order, then report [`Input::MembersApplied`], which is cumulative.
     Members {
-        /// Its number on this stream.
+        /// The sequence number on this stream.
         seq: u64,
-        /// The set.
+        /// The name of the set.
         set: Arc<str>,
-        /// How it changes.
+        /// The update.
         change: MembersChange,
-        /// The beginning of the digest afterwards; of an empty set's for a drop.
+        /// The digest prefix of the resulting set, which is empty for a drop.
         digest: Prefix,
     },
-    /// The controller serves this agent: what it wants is this. An empty volume is ready to be judged from here on.
+    /// The controller started serving this agent.
     Welcomed {
-        /// The version wanted.
+        /// The desired version.
         version: Version,
-        /// Its root.
+        /// The root of that version.
         root: Digest,
     },
-    /// The leader is not sure to lead: keep the stream and what runs, and look for another replica.
+    /// The leader could not renew its Lease. Keep the stream and try other controller replicas.
     LeaderUnsure,
-    /// Close the stream. Nothing follows.
+    /// Close the stream. This is the last effect.
     Close(Close),
 }
 
-/// Why an agent closes its stream, and what then.
+/// The reason for which an agent closes its stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Close {
-    /// The controller leads no longer; another one may.
+    /// The controller is not the leader.
     NotLeader {
-        /// Where to go, if known.
+        /// The leader's address, if known.
         leader_address: Option<String>,
-        /// How long to wait, in milliseconds.
+        /// The delay before the next attempt.
         retry_ms: u64,
     },
-    /// Come again after so many milliseconds.
+    /// The controller requested a later retry.
     RetryAfter {
-        /// The wait.
+        /// The delay in milliseconds.
         ms: u64,
     },
-    /// A newer session of the same identity serves.
+    /// A newer session with the same identity replaced this one.
     Superseded,
-    /// The controller does not believe the epoch on this volume: start again with what is there, of no epoch.
+    /// The controller rejected the volume's epoch as implausible. Reset the epoch and restart.
     EpochRejected,
-    /// The controller does not work with this agent.
+    /// The controller is incompatible with this agent.
     Unsupported {
-        /// What it does not support.
+        /// The unsupported feature.
         what: String,
     },
-    /// An epoch or version below what was seen: a deposed leader.
+    /// A deposed leader sent an outdated epoch or version.
     Fenced {
-        /// What it sent.
+        /// The version received.
         got: Version,
-        /// What this agent has seen.
+        /// The highest version seen.
         seen: Version,
     },
-    /// Three heartbeats are missing.
+    /// The controller missed three heartbeats.
     Silent,
-    /// The peer broke the protocol.
+    /// The peer violated the protocol.
     Protocol(&'static str),
 }

@@ -1,10 +1,9 @@
-//! Admission control: how many agents may be brought up from an unknown base at the same time.
+//! Limits the number of agents that receive a full sync at the same time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Counts transfers of whole buckets under way, over all fleets of one controller. Empty agents come first: a share of
-/// the places is kept for them.
+/// Counts the full syncs in progress across all fleets. Half of the permits are reserved for empty agents.
 #[derive(Debug)]
 pub struct Admission {
     busy: AtomicUsize,
@@ -18,17 +17,17 @@ impl Default for Admission {
 }
 
 impl Admission {
-    /// So many places; at least two.
+    /// Creates a limit with the given number of permits, at least two.
     pub fn new(places: usize) -> Admission {
         Admission { busy: AtomicUsize::new(0), places: places.max(2) }
     }
 
-    /// How many places are taken.
+    /// Returns the number of permits in use.
     pub fn taken(&self) -> usize {
         self.busy.load(Ordering::Acquire)
     }
 
-    /// A place until the answer is dropped; `None` when all are taken. `cold`: the agent has nothing at all.
+    /// Returns a permit if one is available. `cold` means that the agent has no configuration.
     pub fn admit(self: &Arc<Admission>, cold: bool) -> Option<Admitted> {
         let limit = if cold { self.places } else { self.places / 2 };
         let more = |busy| (busy < limit).then_some(busy + 1);
@@ -37,7 +36,7 @@ impl Admission {
     }
 }
 
-/// A place, given back when dropped.
+/// A permit that is released when dropped.
 #[derive(Debug)]
 pub struct Admitted(Arc<Admission>);
 

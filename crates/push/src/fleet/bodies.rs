@@ -1,26 +1,24 @@
-//! Bodies that resources had a little while ago, so that a change need not send what stays.
+//! Caches recently replaced bodies so that a change can be sent as a patch.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use proxy_api::Digest;
 
-/// Bodies that are remembered.
+/// Maximum number of cached bodies.
 const BODIES: usize = 4_096;
-/// Their lengths together, in bytes.
+/// Maximum total size in bytes.
 const BYTES: usize = 8 * 1024 * 1024;
 
-/// See the module.
 #[derive(Default)]
 pub(super) struct Bodies {
     by_leaf: BTreeMap<Digest, Bytes>,
-    /// In the order in which they went; each leaf once.
+    /// The cached leaves, oldest first.
     order: VecDeque<Digest>,
     bytes: usize,
 }
 
 impl Bodies {
-    /// This body is no longer the one of its resource.
     pub(super) fn was(&mut self, leaf: Digest, body: Bytes) {
         if self.by_leaf.contains_key(&leaf) {
             return;
@@ -35,7 +33,6 @@ impl Bodies {
         }
     }
 
-    /// The body with this leaf, if it is remembered.
     pub(super) fn get(&self, leaf: &Digest) -> Option<&Bytes> {
         self.by_leaf.get(leaf)
     }

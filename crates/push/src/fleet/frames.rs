@@ -1,4 +1,4 @@
-//! One difference, encoded: what every session that needs it sends, chunk by chunk.
+//! Encodes a delta once and shares its chunks between sessions.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -12,57 +12,57 @@ use super::{Resource, encode_change};
 use crate::limits;
 use crate::secret::Secret;
 
-/// The encoded difference from one root to another. Chunks are put together when first needed, then shared.
+/// The encoded delta from one root to another. Chunks are assembled on first use.
 pub struct Frames {
     base: Digest,
     root: Digest,
     replaced: Vec<u8>,
     items: Vec<Bytes>,
-    /// Where each item ends.
+    /// The end offset of each item.
     ends: Vec<u64>,
     chunks: Vec<OnceLock<Bytes>>,
     holds_secrets: bool,
-    /// The secrets that its puts name: all that an agent may ask for.
+    /// The secrets referenced by the puts. An agent may request only these.
     secrets: BTreeMap<Digest, Secret>,
 }
 
 impl Frames {
-    /// The root it applies on.
+    /// Returns the root that the delta applies to.
     pub fn base(&self) -> Digest {
         self.base
     }
 
-    /// The root it leads to.
+    /// Returns the resulting root.
     pub fn root(&self) -> Digest {
         self.root
     }
 
-    /// Buckets that it replaces whole.
+    /// Returns the buckets that are replaced entirely.
     pub fn replaced(&self) -> &[u8] {
         &self.replaced
     }
 
-    /// Its length in bytes.
+    /// Returns the length in bytes.
     pub fn len(&self) -> u64 {
         self.ends.last().copied().unwrap_or(0)
     }
 
-    /// Whether it changes nothing.
+    /// Returns whether the delta changes nothing.
     pub fn is_empty(&self) -> bool {
         self.items.is_empty() && self.replaced.is_empty()
     }
 
-    /// How many secrets, puts and removals it has.
+    /// Returns the number of secrets, puts and removals.
     pub fn items(&self) -> usize {
         self.items.len()
     }
 
-    /// How many chunks it has.
+    /// Returns the number of chunks.
     pub fn chunks(&self) -> usize {
         self.chunks.len()
     }
 
-    /// All of it, if it is one chunk or none: then it travels in one message.
+    /// Returns the entire delta if it fits into one chunk and can be inlined in Begin.
     pub fn whole(&self) -> Option<Bytes> {
         match self.chunks.len() {
             0 => Some(Bytes::new()),
@@ -71,7 +71,7 @@ impl Frames {
         }
     }
 
-    /// A chunk, at most [`limits::SENT_CHUNK`] long; each byte is copied at most once for all sessions.
+    /// Returns a chunk of at most [`limits::SENT_CHUNK`] bytes.
     pub fn chunk(&self, index: usize) -> Option<Bytes> {
         Some(self.chunks.get(index)?.get_or_init(|| self.assemble(index)).clone())
     }
@@ -98,8 +98,7 @@ impl Frames {
         if self.holds_secrets { Bytes::from_owner(buffer) } else { Bytes::from(std::mem::take(&mut *buffer)) }
     }
 
-    /// The blobs of these secrets, each an encoded change, if all of them are named by a put of this difference and
-    /// known; else the first that is not.
+    /// Encodes the requested secrets. Fails with the first digest that is unknown or not referenced by this delta.
     pub fn blobs(&self, digests: &[Digest]) -> Result<Vec<Bytes>, Digest> {
         digests
             .iter()
@@ -128,7 +127,7 @@ impl AsRef<[u8]> for Shared {
     }
 }
 
-/// The encoded difference from an older body, if that is shorter than the whole: what both begin and end with stays.
+/// Encodes a body as a patch that keeps the common prefix and suffix, if that is shorter than a put.
 pub(super) fn patch(key: &Key, old: &[u8], now: &Resource) -> Option<Bytes> {
     let new = &now.body;
     let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
@@ -145,7 +144,7 @@ pub(super) fn patch(key: &Key, old: &[u8], now: &Resource) -> Option<Bytes> {
     Some(encode_change(change::Change::Patch(patch))).filter(|patch| patch.len() < now.encoded.len())
 }
 
-/// Collects a difference: blobs first, then puts, then removes.
+/// Builds a delta: blobs first, then puts, then removals.
 pub(super) struct Builder {
     base: Digest,
     root: Digest,
@@ -162,7 +161,7 @@ impl Builder {
         Builder { base, root, replaced, puts, removes, sent: BTreeMap::new(), secrets: BTreeMap::new() }
     }
 
-    /// Adds a put. Its secrets are sent along if `send` says so of the serial since which they have been named.
+    /// Adds a put. Includes each secret for which `send` accepts the serial of its first reference.
     pub(super) fn put(&mut self, encoded: &Bytes, secrets: Vec<(Digest, Secret, u64)>, send: impl Fn(u64) -> bool) {
         for (digest, secret, since) in secrets {
             if send(since) {
@@ -200,7 +199,7 @@ impl Builder {
     }
 }
 
-/// What a difference is looked up by; the root it leads to is always the present one.
+/// The cache key of a delta to the current root.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FrameKey {
     /// From this root.
@@ -209,16 +208,16 @@ pub(super) enum FrameKey {
     Buckets(Digest, Vec<u8>),
 }
 
-/// Differences to the present root that sessions share. Those of older roots live on in the sessions that send them.
+/// Caches deltas to the current root.
 #[derive(Default)]
 pub(super) struct FrameCache {
     frames: BTreeMap<FrameKey, Arc<Frames>>,
     bytes: u64,
 }
 
-/// Differences that are kept. Agents of one fleet are at few different roots.
+/// Maximum number of cached deltas. The agents of a fleet have few distinct roots.
 const CACHED: usize = 64;
-/// Their lengths together, in bytes.
+/// Maximum total size in bytes.
 const CACHED_BYTES: u64 = 256 * 1024 * 1024;
 
 impl FrameCache {

@@ -1,27 +1,26 @@
-//! What changed from root to root, as far back as bounds allow.
+//! Keeps a bounded history of the keys that changed between roots.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use proxy_api::{Digest, Key};
 
-/// Steps that are remembered.
+/// Maximum number of steps.
 const STEPS: usize = 4_096;
-/// Changed keys that are remembered, over all steps.
+/// Maximum number of changed keys across all steps.
 const KEYS: usize = 262_144;
 
 struct Step {
     serial: u64,
     before: Digest,
-    /// Each key that changed, and its leaf before.
+    /// Each changed key with its previous leaf.
     changed: Vec<(Key, Option<Digest>)>,
 }
 
-/// See the module.
 pub(super) struct History {
     steps: VecDeque<Step>,
     keys: usize,
     newest: Digest,
-    /// The newest serial of each root that a difference can start from.
+    /// The latest serial of each root that can be the base of a delta.
     serials: BTreeMap<Digest, u64>,
 }
 
@@ -38,7 +37,7 @@ impl History {
         while self.steps.len() > STEPS || (self.keys > KEYS && self.steps.len() > 1) {
             let Some(oldest) = self.steps.pop_front() else { break };
             self.keys -= oldest.changed.len();
-            // The same root may have come again since; then that later one stays.
+            // Keep the entry if the same root recurred later.
             if self.serials.get(&oldest.before).is_some_and(|newest| *newest < oldest.serial) {
                 self.serials.remove(&oldest.before);
             }
@@ -49,10 +48,10 @@ impl History {
         self.serials.get(root).copied()
     }
 
-    /// Every key that changed after this serial, with the leaf it had then.
+    /// Returns every key that changed after `serial`, with its leaf at that serial.
     pub(super) fn changed_since(&self, serial: u64) -> BTreeMap<&Key, Option<Digest>> {
         let mut changed = BTreeMap::new();
-        // Serials are dense, so the position follows from the number.
+        // Serials are consecutive, so the index can be computed.
         let first = self.steps.front().map_or(0, |step| step.serial);
         let skip = usize::try_from((serial + 1).saturating_sub(first)).unwrap_or(usize::MAX);
         for (key, before) in self.steps.iter().skip(skip).flat_map(|step| &step.changed) {

@@ -1,4 +1,4 @@
-//! The member sets of a fleet: newest state, a little of the past for deltas, and what changed since when.
+//! Stores the member sets of a fleet, with a short history for deltas.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -7,21 +7,21 @@ use proxy_api::{Digest, MemberTree};
 
 use crate::limits;
 
-/// Earlier states of one set that a delta can start from.
+/// Number of previous states kept per set.
 const PAST: usize = 4;
-/// Sets that are gone and still remembered, so that agents can be told.
+/// Maximum number of deleted sets to remember.
 const TOMBSTONES: usize = 65_536;
 
-/// A difference between two states of one set.
+/// A delta between two states of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetDelta {
-    /// The digest before.
+    /// The previous digest.
     pub base: Digest,
-    /// Members that came, sorted.
+    /// Added members, sorted.
     pub add: Vec<Arc<str>>,
-    /// Members that went: positions in the state before, ascending.
+    /// Indexes of removed members in the previous state, ascending.
     pub remove: Vec<u32>,
-    /// About how many bytes it is shorter than the whole set.
+    /// Approximate bytes saved compared with the full set.
     pub saves: usize,
 }
 
@@ -29,14 +29,14 @@ struct Past {
     version: u64,
     members: Arc<[Arc<str>]>,
     digest: Digest,
-    /// To the present state; computed once for all sessions. `None`: longer than the whole set.
+    /// The cached delta to the current state, or `None` if the full set is shorter.
     delta: OnceLock<Option<Arc<SetDelta>>>,
 }
 
-/// A set that is gone.
+/// A record of a deleted set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
-    /// An agent may be told when it applied this serial or a later one.
+    /// The serial that an agent must have applied before it may drop the set.
     pub after: u64,
     /// The member version of its last content.
     pub last_version: u64,
@@ -48,37 +48,37 @@ pub struct Tombstone {
 pub struct MemberSet {
     id: u32,
     version: u64,
-    /// Sorted, each once.
+    /// Sorted and unique.
     members: Arc<[Arc<str>]>,
     digest: Digest,
     past: VecDeque<Past>,
     gone: Option<Tombstone>,
-    /// The version that it had when the present configuration came, if it has changed since.
+    /// The set's version when the current root was published, if it has changed since.
     with_root: Option<u64>,
 }
 
 impl MemberSet {
-    /// The short id, which is the same on every stream of this fleet.
+    /// Returns the set's ID, which is the same on every stream of the fleet.
     pub fn id(&self) -> u32 {
         self.id
     }
 
-    /// The member version of its last change.
+    /// Returns the member version of the last change.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// Its members, sorted, each once.
+    /// Returns the members, sorted and unique.
     pub fn members(&self) -> &Arc<[Arc<str>]> {
         &self.members
     }
 
-    /// Its digest.
+    /// Returns the digest of name and members.
     pub fn digest(&self) -> Digest {
         self.digest
     }
 
-    /// Whether the whole set fits into one message and within what an agent takes.
+    /// Returns whether the full set fits into one message and within the agent's limits.
     pub fn fits(&self) -> bool {
         // Each member has a tag and a length of at most three bytes before it.
         let length: usize = self.members.iter().map(|member| member.len() + 4).sum();
@@ -87,13 +87,13 @@ impl MemberSet {
         members && length <= limits::CONTENT
     }
 
-    /// Set when it is gone.
+    /// Returns the tombstone if the set was deleted.
     pub fn gone(&self) -> Option<&Tombstone> {
         self.gone.as_ref()
     }
 
-    /// The difference for whoever holds the state that was the newest at this member version; `None` if that is not
-    /// remembered or the whole set is shorter.
+    /// Returns the delta from the state at member version `version`, or `None` if that state is no longer kept or the
+    /// full set is shorter.
     pub fn delta_from(&self, version: u64) -> Option<Arc<SetDelta>> {
         let past = self.past.iter().rev().find(|past| past.version <= version)?;
         past.delta.get_or_init(|| difference(past, &self.members).map(Arc::new)).clone()
@@ -116,7 +116,7 @@ fn difference(past: &Past, now: &[Arc<str>]) -> Option<SetDelta> {
             (None, None) => break,
         }
     }
-    // A member has its tag and its length before it; positions are one to three bytes each, after a tag and a length.
+    // Estimate the protobuf size: a tag and length per member, and up to three bytes per packed index.
     let members = |all: &[Arc<str>]| all.iter().map(|member| member.len() + 2).sum::<usize>();
     let length = members(&delta.add) + 3 * delta.remove.len() + 2;
     delta.saves = members(now).checked_sub(length).filter(|saves| *saves > 0)?;
@@ -127,9 +127,8 @@ fn difference(past: &Past, now: &[Arc<str>]) -> Option<SetDelta> {
 #[derive(Default)]
 pub struct MemberSets {
     sets: BTreeMap<Arc<str>, MemberSet>,
-    /// Each set under the version of its last change, and under the one that it had when the present configuration came:
-    /// whoever goes through them has sent every set of that configuration once it is at [`MemberSets::at_root`], whatever
-    /// changed meanwhile.
+    /// Indexes each set by its latest version and by `with_root`. A session that reaches `at_root` has therefore sent
+    /// every set that the current configuration references, even if some changed meanwhile.
     by_version: BTreeMap<u64, Arc<str>>,
     tree: MemberTree,
     root: Option<Digest>,
@@ -139,12 +138,12 @@ pub struct MemberSets {
     moved: Vec<Arc<str>>,
     next_id: u32,
     tombstones: BTreeMap<u64, Arc<str>>,
-    /// Sets that went up to this version are forgotten.
+    /// Tombstones up to this version have been evicted.
     forgotten: u64,
 }
 
 impl MemberSets {
-    /// Sets or takes away one set; `serial` is that of the configuration which comes with it.
+    /// Updates or deletes a set. `serial` identifies the configuration published with it.
     pub(super) fn set(&mut self, name: Arc<str>, members: Option<Arc<[Arc<str>]>>, serial: u64) {
         match members {
             Some(members) => self.put(name, sorted(members)),
@@ -165,7 +164,7 @@ impl MemberSets {
                     self.by_version.remove(&set.version);
                 }
                 if set.gone.take().is_some() {
-                    // Whoever holds the old state is told the whole set.
+                    // A recreated set is always sent in full.
                     self.tombstones.remove(&set.version);
                     set.past.clear();
                 } else {
@@ -223,8 +222,8 @@ impl MemberSets {
         }
     }
 
-    /// Ends a publication: the root is computed, and a set that went without a change of the configuration (its serial
-    /// did not come to be) waits for the present one only.
+    /// Finishes a publication and computes the root. If the configuration did not change, new tombstones are moved back
+    /// to the current serial.
     pub(super) fn settle(&mut self, serial: u64) {
         for (_, name) in self.tombstones.iter().rev() {
             match self.sets.get_mut(name).and_then(|set| set.gone.as_mut()) {
@@ -237,7 +236,7 @@ impl MemberSets {
         }
     }
 
-    /// The configuration is another one from here on, and names sets as they are now.
+    /// Records that a new configuration references the sets in their current state.
     pub(super) fn root_changed(&mut self) {
         self.at_root = self.version;
         for name in self.moved.drain(..) {
@@ -246,47 +245,47 @@ impl MemberSets {
         }
     }
 
-    /// The member version that holds every set which the present configuration names.
+    /// Returns the member version that includes every set referenced by the current configuration.
     pub fn at_root(&self) -> u64 {
         self.at_root
     }
 
-    /// Counts changes of sets.
+    /// Returns the member version, which increases with every change to a set.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// The member root.
+    /// Returns the member root.
     pub fn root(&self) -> Digest {
         self.root.unwrap_or_else(|| self.tree.root_after(&BTreeMap::new()))
     }
 
-    /// The digests.
+    /// Returns the digest tree.
     pub fn tree(&self) -> &MemberTree {
         &self.tree
     }
 
-    /// The digests of the 256 buckets.
+    /// Returns the digests of the 256 buckets.
     pub fn bucket_digests(&mut self) -> Vec<Digest> {
         self.tree.bucket_digests().to_vec()
     }
 
-    /// A set, gone ones included.
+    /// Returns a set, even if it was deleted.
     pub fn get(&self, name: &str) -> Option<&MemberSet> {
         self.sets.get(name)
     }
 
-    /// Sets that are there, by name.
+    /// Iterates over the existing sets in name order.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &MemberSet)> {
         self.sets.iter().filter(|(_, set)| set.gone.is_none())
     }
 
-    /// The set whose last change is the next after this version.
+    /// Returns the first change after version `cursor`.
     pub fn next_after(&self, cursor: u64) -> Option<(u64, &Arc<str>)> {
         self.by_version.range(cursor + 1..).next().map(|(version, name)| (*version, name))
     }
 
-    /// Whether everything that changed after this version is still known.
+    /// Returns whether all changes after version `cursor` are still known.
     pub fn remembers(&self, cursor: u64) -> bool {
         cursor >= self.forgotten
     }

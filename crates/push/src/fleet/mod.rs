@@ -1,6 +1,6 @@
-//! The desired state of one fleet: resources, secrets and member sets, and what is needed to bring any agent there.
+//! Stores the desired state of a fleet and computes the deltas that bring agents up to date.
 //!
-//! Pure: no clock, no sockets. One owner publishes, all sessions of the fleet read.
+//! This module has no I/O or clock. The controller publishes changes, and all sessions of the fleet read them.
 
 mod admission;
 mod bodies;
@@ -34,51 +34,51 @@ use history::History;
 use quarantined::Quarantined;
 use secrets::Secrets;
 
-/// A resource to put: its body as it travels, and the secrets that the body names.
+/// A resource to create or replace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
     /// Kind and name.
     pub key: Key,
     /// One compact JSON value without bytes below 0x20.
     pub body: Bytes,
-    /// Digests of the secrets that the body names.
+    /// Digests of the secrets that the body references.
     pub secrets: Vec<Digest>,
 }
 
 /// The members of a set, `address:port` each.
 pub type Members = Arc<[Arc<str>]>;
 
-/// One step of a fleet: applied as a whole.
+/// An atomic change to a fleet.
 #[derive(Clone, Debug, Default)]
 pub struct FleetChange {
     /// Resources that are new or whose bytes changed.
     pub puts: Vec<Item>,
-    /// Resources that are gone.
+    /// Deleted resources.
     pub removes: Vec<Key>,
-    /// Secrets that puts of this or a later change name.
+    /// Secrets referenced by puts in this change or a later one.
     pub secrets: Vec<(Digest, Secret)>,
-    /// Secrets that are no longer needed. One that a body still names stays until none does.
+    /// Secrets to delete once no body references them.
     pub drop_secrets: Vec<Digest>,
-    /// Member sets: the members (sorted or not), or `None` when the set is gone.
+    /// Member sets with their members in any order, or `None` to delete the set.
     pub members: Vec<(Arc<str>, Option<Members>)>,
 }
 
-/// What a publication led to.
+/// The state of a fleet after a publication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Published {
-    /// The version now. Raised only when the root changed.
+    /// The version, which increases only when the root changes.
     pub version: Version,
-    /// The root now.
+    /// The configuration root.
     pub root: Digest,
-    /// Counts the changes of this fleet's member sets; an agent that reports it or more has these.
+    /// The member version. An agent that reports at least this version has these sets.
     pub member_version: u64,
-    /// The member root now.
+    /// The member root.
     pub member_root: Digest,
-    /// Secrets that a body names and nobody gave: a fault of the caller. Agents will lack them.
+    /// Secrets that are referenced but were never provided, which is a bug in the caller.
     pub missing_secrets: Vec<Digest>,
 }
 
-/// A resource, encoded once for every session.
+/// A resource, encoded once for all sessions.
 struct Resource {
     /// The length-delimited `Change`.
     encoded: Bytes,
@@ -86,20 +86,20 @@ struct Resource {
     body: Bytes,
     secrets: Arc<[Digest]>,
     leaf: Digest,
-    /// The serial that brought these bytes.
+    /// The serial that introduced this body.
     since: u64,
 }
 
 /// The desired state of one fleet.
 pub struct Fleet {
     epoch: u64,
-    /// Counts roots since this `Fleet` began; unlike the generation it goes on over epochs.
+    /// Counts published roots. Unlike the generation, it does not reset with the epoch.
     serial: u64,
     /// The serial before the first generation of this epoch.
     epoch_start: u64,
-    /// The last generation of a fleet of this name that ended in this epoch.
+    /// The last generation of a deleted fleet with the same name in this epoch.
     generation_before: u64,
-    /// Nothing is desired any more of whoever had its configuration.
+    /// Whether the fleet was deleted.
     ended: bool,
     root: Digest,
     empty_root: Digest,
@@ -115,11 +115,11 @@ pub struct Fleet {
     admission: Arc<Admission>,
 }
 
-/// Agents whose refusals are remembered.
+/// Maximum number of agents whose rejections are remembered.
 const REFUSING_AGENTS: usize = 16_384;
 
 impl Fleet {
-    /// A fleet without anything, not published yet, in this epoch.
+    /// Creates an empty, unpublished fleet.
     pub fn new(epoch: u64) -> Fleet {
         let empty_root = Tree::default().root();
         Fleet {
@@ -143,36 +143,36 @@ impl Fleet {
         }
     }
 
-    /// Uses this admission control, which several fleets may share.
+    /// Sets the admission limit, which several fleets may share.
     pub fn with_admission(mut self, admission: Arc<Admission>) -> Fleet {
         self.admission = admission;
         self
     }
 
-    /// Begins after this generation: there was a fleet of this name in this epoch, and its agents take nothing older.
+    /// Continues from the last generation of a deleted fleet with the same name, whose agents reject older versions.
     pub fn after_generation(mut self, generation: u64) -> Fleet {
         self.generation_before = generation;
         self
     }
 
-    /// Ends the fleet: its sessions say farewell, and nothing is served from it any more. Agents keep what they run.
+    /// Marks the fleet as deleted, which closes its sessions. Agents keep their configuration.
     pub fn end(&mut self) {
         self.ended = true;
     }
 
-    /// Whether the fleet ended.
+    /// Returns whether the fleet was deleted.
     pub fn is_ended(&self) -> bool {
         self.ended
     }
 
-    /// Makes a change the desired state. Costs what the change costs.
+    /// Applies a change to the desired state, in time proportional to the size of the change.
     pub fn publish(&mut self, change: FleetChange) -> Published {
         let serial = self.serial + 1;
         let mut changed: BTreeMap<Key, Option<Digest>> = BTreeMap::new();
         for (digest, secret) in change.secrets {
             self.secrets.give(digest, secret);
         }
-        // Only now removals, so that a key that is in both ends up removed nowhere by accident: puts win.
+        // Remove first, so that a put of the same key wins.
         for key in change.removes {
             if let Some(old) = self.resources.remove(&key) {
                 self.tree.remove(&key);
@@ -227,7 +227,7 @@ impl Fleet {
         changed.entry(item.key).or_insert(old_leaf);
     }
 
-    /// The present state in the words of [`Fleet::publish`].
+    /// Returns the current state, as [`Fleet::publish`] does.
     pub fn published(&self) -> Published {
         Published {
             version: self.version(),
@@ -238,17 +238,17 @@ impl Fleet {
         }
     }
 
-    /// Whether anything, be it nothing, was published. Before that no agent is served.
+    /// Returns whether a change, even an empty one, has been published. No agent is served before that.
     pub fn is_published(&self) -> bool {
         self.serial > 0
     }
 
-    /// The epoch.
+    /// Returns the epoch.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// Enters a higher epoch, in which the present root is generation 1. A lower or equal one changes nothing.
+    /// Raises the epoch, making the current root generation 1. Ignores a lower or equal epoch.
     pub fn raise_epoch(&mut self, epoch: u64) {
         if epoch > self.epoch {
             self.epoch = epoch;
@@ -257,85 +257,84 @@ impl Fleet {
         }
     }
 
-    /// Epoch and generation of the desired state; before the first publication generation 0, or that of the fleet before it.
+    /// Returns the desired version. Before the first publication, the generation is 0 or that of the predecessor.
     pub fn version(&self) -> Version {
         Version::new(self.epoch, self.generation(self.serial))
     }
 
-    /// The generation of this epoch in which a serial came.
+    /// Converts a serial to a generation of this epoch.
     fn generation(&self, serial: u64) -> u64 {
         self.generation_before + serial.saturating_sub(self.epoch_start)
     }
 
-    /// The root of the desired configuration.
+    /// Returns the root of the desired configuration.
     pub fn root(&self) -> Digest {
         self.root
     }
 
-    /// The root of a configuration without resources.
+    /// Returns the root of an empty configuration.
     pub fn empty_root(&self) -> Digest {
         self.empty_root
     }
 
-    /// The member sets.
+    /// Returns the member sets.
     pub fn members(&self) -> &MemberSets {
         &self.members
     }
 
-    /// The digests of the 256 member buckets.
+    /// Returns the digests of the 256 member buckets.
     pub fn member_bucket_digests(&mut self) -> Vec<Digest> {
         self.members.bucket_digests()
     }
 
-    /// The member version that holds every set which the present root names.
+    /// Returns the member version that includes every set referenced by the current root.
     pub fn member_version_at_root(&self) -> u64 {
         self.members.at_root()
     }
 
-    /// Counts roots over epochs: what [`Tombstone::after`] speaks of.
+    /// Returns the number of roots published across all epochs.
     pub fn serial(&self) -> u64 {
         self.serial
     }
 
-    /// The newest serial that had this root, if it is remembered.
+    /// Returns the latest serial with this root, if it is still in the history.
     pub fn serial_of(&self, root: &Digest) -> Option<u64> {
         self.history.serial_of(root)
     }
 
-    /// The body of a resource.
+    /// Returns the body of a resource.
     pub fn body(&self, key: &Key) -> Option<&Bytes> {
         self.resources.get(key).map(|resource| &resource.body)
     }
 
-    /// Every resource, by key.
+    /// Iterates over all resources in key order.
     pub fn resources(&self) -> impl Iterator<Item = (&Key, &Bytes)> {
         self.resources.iter().map(|(key, resource)| (key, &resource.body))
     }
 
-    /// The names of the resources of one kind. Those of other kinds cost nothing.
+    /// Returns the names of the resources of one kind, without scanning other kinds.
     pub fn names_of(&self, kind: &str) -> Vec<Arc<str>> {
         let keys = self.resources.range(Key { kind: kind.into(), name: "".into() }..).map(|(key, _)| key);
         keys.take_while(|key| *key.kind == *kind).map(|key| Arc::clone(&key.name)).collect()
     }
 
-    /// The secrets that this resource's body names.
+    /// Returns the secrets that a resource references.
     pub fn secrets_of(&self, key: &Key) -> &[Digest] {
         self.resources.get(key).map_or(&[], |resource| &resource.secrets)
     }
 
-    /// The generation of this epoch that brought the present bytes of a resource (1 when it was an earlier epoch): an
-    /// agent that applied it, or a later one, has them.
+    /// Returns the generation that introduced a resource's current body, or 1 if that was in an earlier epoch.
     pub fn generation_of(&self, key: &Key) -> Option<u64> {
         self.resources.get(key).map(|resource| self.generation(resource.since).max(1))
     }
 
-    /// The digests of the desired configuration.
+    /// Returns the digest tree of the desired configuration.
     pub fn tree(&self) -> &Tree {
         &self.tree
     }
 
-    /// The difference from a root that the fleet had, or from nothing; `None` when that root is not remembered.
-    /// All sessions that need the same difference share it.
+    /// Returns the shared delta from `base` to the current root, or `None` if `base` is neither empty nor in the
+    /// history.
     pub fn delta(&mut self, base: &Digest) -> Option<Arc<Frames>> {
         if let Some(frames) = self.cache.get(&FrameKey::Delta(*base)) {
             return Some(frames);
@@ -365,8 +364,8 @@ impl Fleet {
         Some(frames)
     }
 
-    /// Whole buckets for an agent with these bucket digests: every bucket that differs. The agent asks for the secrets
-    /// that it lacks.
+    /// Returns a transfer that replaces every bucket whose digest differs from the agent's. It contains no secrets; the
+    /// agent requests those that it lacks.
     pub fn replacement(&mut self, agent: &[Digest]) -> Arc<Frames> {
         let base = proxy_api::digest::root_of(agent);
         let ours = self.tree.bucket_digests().to_vec();
@@ -390,7 +389,7 @@ impl Fleet {
         frames
     }
 
-    /// What this agent refused, for good or for now. Forgotten when its `scalwsd` is another version.
+    /// Returns the roots that an agent rejected. They are cleared when its `scalwsd` version changes.
     pub fn refusals(&mut self, agent: &Arc<str>, scalwsd_version: &str) -> &mut Refusals {
         while self.refusals.len() >= REFUSING_AGENTS && !self.refusals.contains_key(agent) {
             self.refusals.pop_first();
@@ -400,13 +399,13 @@ impl Fleet {
         refusals
     }
 
-    /// Forgets an agent whose pod is gone.
+    /// Removes all state of an agent whose pod was deleted.
     pub fn forget_agent(&mut self, agent: &str) {
         self.refusals.remove(agent);
         self.agent_left(agent);
     }
 
-    /// The admission control.
+    /// Returns the admission limit.
     pub fn admission(&self) -> &Arc<Admission> {
         &self.admission
     }
@@ -423,7 +422,7 @@ impl std::fmt::Debug for Fleet {
     }
 }
 
-/// Encodes a put once; the body becomes a slice of the encoding, so that the bytes are held once.
+/// Encodes a put. The body becomes a slice of the encoding so that it is stored only once.
 fn encode(key: &Key, body: Bytes, secrets: Arc<[Digest]>, leaf: Digest, since: u64) -> Resource {
     let put = Put {
         kind: key.kind.to_string(),

@@ -1,4 +1,4 @@
-//! Leaves that killed a `scalwsd`, and what agents have live in spite of what another one says of it.
+//! Quarantines leaves that crashed `scalwsd`, unless they are live on another proxy.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -7,22 +7,21 @@ use proxy_api::{Digest, Key};
 
 use super::Fleet;
 
-/// Leaves that a fleet remembers. Those that were quarantined first go first when there are more.
+/// Maximum number of quarantined leaves. The oldest are evicted first.
 const QUARANTINED: usize = 65_536;
 
-/// See the module.
+/// The controller replicas and the schedule for trying them.
 #[derive(Debug, Default)]
 pub(super) struct Quarantined {
     leaves: BTreeSet<Digest>,
-    /// The same, in the order in which they came.
+    /// `leaves` in insertion order.
     order: VecDeque<Digest>,
-    /// Resources of the desired configuration that hold one of them.
+    /// Desired resources whose leaf is quarantined.
     here: BTreeMap<Key, Digest>,
-    /// Agents with a stream, by what they said last.
+    /// The last reported state of each connected agent.
     live: BTreeMap<Arc<str>, Live>,
 }
 
-/// What an agent runs.
 #[derive(Debug)]
 struct Live {
     serial: u64,
@@ -30,7 +29,7 @@ struct Live {
 }
 
 impl Quarantined {
-    /// Whether it is new.
+    /// Returns whether the leaf is new.
     fn add(&mut self, leaf: Digest, most: usize) -> bool {
         if !self.leaves.insert(leaf) {
             return false;
@@ -44,7 +43,7 @@ impl Quarantined {
         true
     }
 
-    /// A resource is desired with this leaf from now on.
+    /// Records the new leaf of a desired resource.
     pub(super) fn desired(&mut self, key: &Key, leaf: &Digest) {
         if self.leaves.contains(leaf) {
             self.here.insert(key.clone(), *leaf);
@@ -53,15 +52,15 @@ impl Quarantined {
         }
     }
 
-    /// A resource is not desired any more.
+    /// Records that a resource was deleted.
     pub(super) fn gone(&mut self, key: &Key) {
         self.here.remove(key);
     }
 }
 
 impl Fleet {
-    /// Takes note of leaves that killed a `scalwsd`. No push starts that holds them as they were; the owner publishes
-    /// claims only in their place. Gives the resources that hold them now.
+    /// Quarantines leaves that crashed `scalwsd` and returns the desired resources that have them. Pushes are blocked
+    /// until the controller replaces those resources with their claims only.
     pub fn quarantine(&mut self, leaves: &[Digest]) -> Vec<Key> {
         let new: BTreeSet<Digest> =
             leaves.iter().copied().filter(|leaf| self.quarantined.add(*leaf, QUARANTINED)).collect();
@@ -73,27 +72,27 @@ impl Fleet {
         self.quarantined.here.iter().filter(|(_, leaf)| asked(leaf)).map(|(key, _)| key.clone()).collect()
     }
 
-    /// Resources of the desired configuration that are quarantined: while there are any, no push starts.
+    /// Iterates over the desired resources that are quarantined and therefore block pushes.
     pub fn quarantined(&self) -> impl Iterator<Item = (&Key, &Digest)> {
         self.quarantined.here.iter()
     }
 
-    /// Whether any leaf is quarantined.
+    /// Returns whether any leaf is quarantined.
     pub fn quarantines(&self) -> bool {
         !self.quarantined.leaves.is_empty()
     }
 
-    /// Whether a leaf is quarantined.
+    /// Returns whether a leaf is quarantined.
     pub fn is_quarantined(&self, leaf: &Digest) -> bool {
         self.quarantined.leaves.contains(leaf)
     }
 
-    /// Whether pushes may start now.
+    /// Returns whether pushes may start.
     pub fn may_push(&self) -> bool {
         self.is_published() && self.quarantined.here.is_empty()
     }
 
-    /// Notes the word of an agent: it runs this root, without these resources (`kind/name`).
+    /// Records the root that an agent applied and its resources (`kind/name`) that are not live.
     pub fn agent_runs(&mut self, agent: &Arc<str>, root: &Digest, not_live: impl Iterator<Item = String>) {
         match self.history.serial_of(root) {
             Some(serial) => {
@@ -104,13 +103,13 @@ impl Fleet {
         }
     }
 
-    /// Forgets what an agent runs.
+    /// Removes the record made by [`Fleet::agent_runs`].
     pub fn agent_left(&mut self, agent: &str) {
         self.quarantined.live.remove(agent);
     }
 
-    /// Those of these leaves that agents other than this one have live as they are desired now. What killed this one's
-    /// `scalwsd` came from outside then, or is a fault of that process: no reason to take them from the whole fleet.
+    /// Returns those `leaves` that are live on another agent. A crash on such a leaf has a local cause and does not
+    /// justify a fleet-wide quarantine.
     pub fn live_elsewhere(&self, agent: &str, leaves: &[Digest]) -> BTreeSet<Digest> {
         let others = || self.quarantined.live.iter().filter(|(name, _)| &***name != agent).map(|(_, live)| live);
         if leaves.is_empty() || others().next().is_none() {
@@ -133,7 +132,7 @@ mod tests {
     #[test]
     fn the_leaves_that_were_quarantined_first_are_forgotten_first() {
         let mut quarantined = Quarantined::default();
-        // The digests fall while the ages grow, so that the smallest digest is the youngest.
+        // Insert in descending order so that digest order differs from age order.
         for byte in (1..=5).rev() {
             assert!(quarantined.add(Digest([byte; 32]), 3));
         }

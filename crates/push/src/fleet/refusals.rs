@@ -1,24 +1,23 @@
-//! What one agent refused: the same root is not sent to it again, or, if it was a passing fault, ever more slowly.
+//! Decides whether and when a root that an agent rejected is sent again.
 
 use std::collections::VecDeque;
 
 use proxy_api::Digest;
 
-/// Roots that are remembered for each agent.
+/// Maximum number of rejected roots per agent.
 const ROOTS: usize = 64;
-/// The wait after the first passing refusal, in milliseconds; it doubles from there.
+/// The delay after the first transient rejection. It doubles with each further one.
 const FIRST_WAIT_MS: u64 = 250;
-/// The longest wait, in milliseconds.
 const LONGEST_WAIT_MS: u64 = 30_000;
 
 /// When a root may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retry {
-    /// Now.
+    /// Immediately.
     Now,
-    /// From this moment on, in milliseconds.
+    /// At this time in milliseconds, or later.
     At(u64),
-    /// Not again.
+    /// Never, because the rejection was permanent.
     Never,
 }
 
@@ -29,7 +28,7 @@ struct Refused {
     times: u32,
 }
 
-/// The refusals of one agent.
+/// The roots that one agent rejected.
 #[derive(Debug, Default)]
 pub struct Refusals {
     scalwsd_version: String,
@@ -37,7 +36,7 @@ pub struct Refusals {
 }
 
 impl Refusals {
-    /// Another `scalwsd` may accept what the last one refused.
+    /// Clears the list if the `scalwsd` version changed, because the new version may accept them.
     pub(super) fn of_version(&mut self, version: &str) {
         if self.scalwsd_version != version {
             self.scalwsd_version = version.to_owned();
@@ -45,7 +44,7 @@ impl Refusals {
         }
     }
 
-    /// Takes note of a refusal at this moment.
+    /// Records a rejection.
     pub fn add(&mut self, root: Digest, transient: bool, now: u64) {
         let position = self.refused.iter().position(|refused| refused.root == root);
         let times = position.and_then(|at| self.refused.remove(at)).map_or(0, |refused| refused.times);
@@ -57,12 +56,12 @@ impl Refusals {
         self.refused.push_back(Refused { root, retry, times: times.saturating_add(1) });
     }
 
-    /// Forgets a root which the agent applied.
+    /// Removes a root that the agent has now applied.
     pub fn applied(&mut self, root: &Digest) {
         self.refused.retain(|refused| refused.root != *root);
     }
 
-    /// Whether and when this root may be sent.
+    /// Returns when this root may be sent.
     pub fn retry(&self, root: &Digest) -> Retry {
         let same = |refused: &&Refused| refused.root == *root;
         self.refused.iter().find(same).map_or(Retry::Now, |refused| refused.retry)

@@ -1,4 +1,4 @@
-//! The secrets of a fleet by digest, and how many bodies name each.
+//! Stores the secrets of a fleet by digest, with reference counts.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +8,18 @@ use crate::secret::Secret;
 
 struct Entry {
     secret: Option<Secret>,
-    /// Bodies that name it.
+    /// The number of bodies that reference the secret.
     names: usize,
-    /// The serial since which at least one body has named it.
+    /// The serial since which the secret has been referenced.
     since: u64,
-    /// Goes when no body names it.
+    /// Whether to delete the secret with its last reference.
     doomed: bool,
 }
 
-/// See the module.
 #[derive(Default)]
 pub(super) struct Secrets {
     entries: BTreeMap<Digest, Entry>,
-    /// Named by a body, but nobody gave the bytes.
+    /// The number of secrets that are referenced but were not provided.
     missing: usize,
 }
 
@@ -34,7 +33,7 @@ impl Secrets {
         entry.doomed = false;
     }
 
-    /// A body names these from now on.
+    /// Adds a reference to each secret.
     pub(super) fn claim(&mut self, digests: &[Digest], serial: u64) {
         for digest in digests {
             let entry = self.entries.entry(*digest).or_insert(Entry { secret: None, names: 0, since: 0, doomed: true });
@@ -48,7 +47,7 @@ impl Secrets {
         }
     }
 
-    /// A body names these no longer.
+    /// Removes a reference from each secret.
     pub(super) fn release(&mut self, digests: &[Digest]) {
         for digest in digests {
             let Some(entry) = self.entries.get_mut(digest) else { continue };
@@ -74,7 +73,7 @@ impl Secrets {
         }
     }
 
-    /// Those of these whose bytes are known, with the serial since which they have been named.
+    /// Returns the available secrets among `digests`, each with the serial of its first reference.
     pub(super) fn known(&self, digests: &[Digest]) -> Vec<(Digest, Secret, u64)> {
         let known = |digest: &Digest| {
             let entry = self.entries.get(digest)?;

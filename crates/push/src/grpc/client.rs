@@ -1,4 +1,4 @@
-//! The agent's side of both listeners: enrollment, and the stream.
+//! Implements the agent's gRPC client for enrollment and the push stream.
 
 use std::future::Future;
 use std::io;
@@ -26,23 +26,23 @@ use super::tls::{self, CONTROLLER_NAME};
 use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW};
 use crate::limits;
 
-/// How long TCP and TLS may take together.
+/// Timeout for the TCP connection and the TLS handshake together.
 const CONNECT: Duration = Duration::from_secs(10);
-/// How long enrollment may take.
+/// Timeout for the enrollment request.
 const ENROLL: Duration = Duration::from_secs(30);
-/// Messages that wait to be written. A session sends a few at a time; whoever writes waits when it is full.
+/// Capacity of the outgoing message queue.
 const OUTGOING: usize = 64;
 
-/// What an agent proves itself with, in memory only.
+/// An agent's certificate and key. They are never written to disk.
 #[derive(Clone)]
 pub struct Credentials {
     /// The certificate chain, leaf first.
     pub chain: Vec<CertificateDer<'static>>,
     /// The key, PKCS#8 in DER.
     pub key: Arc<Zeroizing<Vec<u8>>>,
-    /// The authorities to trust from now on.
+    /// The CA bundle to use from now on.
     pub trust_bundle: Vec<CertificateDer<'static>>,
-    /// When to renew.
+    /// The time from enrollment until renewal.
     pub renew_after: Duration,
 }
 
@@ -59,32 +59,32 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-/// Why there is no stream or no certificate.
+/// An error from enrolling or opening a stream.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The controller cannot be reached.
+    /// The controller is unreachable.
     #[error("cannot reach the controller at {address}: {cause}")]
     Connect {
-        /// The address.
+        /// The controller's address.
         address: String,
-        /// What failed.
+        /// The underlying error.
         cause: String,
     },
-    /// Whoever answers there shows a certificate that none of the given authorities vouches for now. No token was sent.
+    /// The server certificate failed verification against the CA bundle. No token was sent.
     #[error("whoever answers at {address} does not prove to be the controller: {cause}")]
     Untrusted {
-        /// The address.
+        /// The controller's address.
         address: String,
-        /// What is wrong with the certificate.
+        /// The verification error.
         cause: String,
     },
-    /// It answered and refused.
+    /// The controller returned a gRPC error.
     #[error("the controller refused: {0}")]
     Refused(String),
-    /// What it answered cannot be used.
+    /// No usable response was obtained.
     #[error("the controller's answer cannot be used: {0}")]
     Answer(&'static str),
-    /// Keys or certificates on this side cannot be used.
+    /// The local key or certificates are invalid.
     #[error("{0}")]
     Tls(#[from] tls::TlsError),
 }
@@ -94,7 +94,7 @@ pub enum ClientError {
 pub struct Link {
     /// Messages to the controller, in order.
     pub send: mpsc::Sender<AgentMessage>,
-    /// Messages from the controller; it ends with the stream.
+    /// Messages from the controller.
     pub receive: Streaming<ControllerMessage>,
 }
 
@@ -107,7 +107,7 @@ pub fn key_and_request() -> Result<(Zeroizing<Vec<u8>>, Vec<u8>), rcgen::Error> 
     Ok((Zeroizing::new(key.serialize_der()), request.der().to_vec()))
 }
 
-/// Makes a key in memory and has it signed. `address` is `host:port`; the controller is known by its certificate.
+/// Generates a key and requests a certificate for it from the controller at `address` (`host:port`).
 pub async fn enroll(
     address: &str,
     trust: &[CertificateDer<'static>],
@@ -116,10 +116,7 @@ pub async fn enroll(
     enroll_with(address, trust, token, dial(address)).await
 }
 
-/// Enrolls over a connection that `dial` makes.
-///
-/// # Errors
-/// As [`enroll`].
+/// Like [`enroll`], but connects with `dial`.
 pub async fn enroll_with<D, F, IO>(
     address: &str,
     trust: &[CertificateDer<'static>],
@@ -149,15 +146,12 @@ where
     Ok(Credentials { chain, key: Arc::new(key), trust_bundle, renew_after })
 }
 
-/// Opens the stream. Nothing is said yet: Hello comes from the session.
+/// Opens the push stream. The session is responsible for sending Hello.
 pub async fn connect(address: &str, credentials: &Credentials) -> Result<Link, ClientError> {
     connect_with(address, credentials, dial(address)).await
 }
 
-/// Opens the stream over a connection that `dial` makes, for who chooses where it begins or counts its bytes.
-///
-/// # Errors
-/// As [`connect`].
+/// Like [`connect`], but connects with `dial`, for example to choose the source address.
 pub async fn connect_with<D, F, IO>(address: &str, credentials: &Credentials, dial: D) -> Result<Link, ClientError>
 where
     D: FnMut() -> F + Send + 'static,
@@ -175,12 +169,11 @@ where
     Ok(Link { send, receive })
 }
 
-/// A connection with this TLS configuration to whoever proves to be the controller at this address.
+/// Opens a gRPC channel and verifies the server certificate against [`CONTROLLER_NAME`].
 pub async fn channel(address: &str, config: ClientConfig) -> Result<Channel, ClientError> {
     channel_with(address, config, dial(address)).await
 }
 
-/// TCP to this address.
 fn dial(address: &str) -> impl FnMut() -> BoxFuture<'static, io::Result<TcpStream>> + Send + 'static {
     let address = address.to_owned();
     move || {
@@ -226,7 +219,7 @@ where
     })
 }
 
-/// tonic says "transport error"; the reason is at the end of the chain.
+/// Returns the innermost error, because tonic itself only reports "transport error".
 fn root_cause<'a>(error: &'a (dyn std::error::Error + 'static)) -> &'a (dyn std::error::Error + 'static) {
     let mut cause = error;
     while let Some(deeper) = cause.source() {
@@ -235,7 +228,7 @@ fn root_cause<'a>(error: &'a (dyn std::error::Error + 'static)) -> &'a (dyn std:
     cause
 }
 
-/// Whether it is about the other end's certificate. tokio-rustls wraps what rustls says in an error of input and output.
+/// Returns whether the server certificate was invalid. tokio-rustls wraps rustls errors in `io::Error`.
 fn is_untrusted(cause: &(dyn std::error::Error + 'static)) -> bool {
     let wrapped = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
     let said = wrapped.and_then(|said| said.downcast_ref::<rustls::Error>()).or_else(|| cause.downcast_ref());

@@ -1,4 +1,4 @@
-//! The configuration lane of one stream: three cursors (desired, sent, applied), one generation in flight.
+//! Sends configuration to one agent, one transfer at a time, tracking desired, sent and applied state separately.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::fleet::{Fleet, Frames, Retry};
 use crate::limits;
 use crate::wire::{self, Broken};
 
-/// How long the answer to `SendBuckets` may take before it is asked for again, in milliseconds.
+/// Timeout after which `SendBuckets` is repeated.
 const ASK_AGAIN_MS: u64 = 10_000;
 
-/// A transfer that is being sent, or waits for its verdict.
+/// A transfer that is being sent or awaits its ACK.
 #[derive(Debug)]
 struct Flight {
     transfer: u64,
@@ -25,67 +25,63 @@ struct Flight {
     next_chunk: usize,
     committed: bool,
     began: u64,
-    /// When the connection took a part of it last.
+    /// When the connection last accepted a chunk.
     went_on: u64,
-    /// How long it may be from there to the next one or to the verdict, in milliseconds.
+    /// Milliseconds allowed from then until the next chunk or the ACK.
     patience: u64,
-    /// Blobs that the agent asked for, and how many bytes were sent before them.
+    /// Chunks of the secrets that the agent requested.
     blobs: VecDeque<Bytes>,
     sent: u64,
     asked: bool,
 }
 
-/// What is under way.
 #[derive(Debug)]
 enum State {
     Idle,
-    /// Welcome named what the agent holds already; its verdict is due at this moment.
+    /// The agent already has the root in Welcome. Its ACK is due at the given time.
     Adopting(Version, u64),
-    /// The agent's digests are needed.
+    /// The agent's bucket digests must be requested.
     AskBuckets,
-    /// Asked; again at this moment.
+    /// The request was sent and is repeated at the given time.
     AskedBuckets(u64),
     Flying(Box<Flight>),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct ConfigLane {
     agent: Arc<str>,
     scalwsd_version: String,
-    /// What the agent says that it runs. Nothing but its own word changes this.
+    /// The state that the agent last acknowledged. Sending a push never changes this.
     applied: Option<(Version, Digest)>,
-    /// The root that a difference may start from: the agent's word too.
+    /// The base for the next delta, as reported by the agent.
     base: Option<Digest>,
-    /// The agent's digests, when it lacks a base: the next transfer replaces whole buckets.
+    /// The agent's bucket digests. If set, the next transfer replaces whole buckets.
     buckets: Option<Vec<Digest>>,
     state: State,
     transfers: u64,
-    /// To be told that a transfer is off, and why.
+    /// A pending Abort message: transfer number and reason.
     abort: Option<(u64, &'static str)>,
-    /// Since when a transfer has been held up by the member lane.
+    /// Since when a transfer has been waiting for the member lane.
     waiting_for_members: Option<u64>,
-    /// When a refused root may be tried again.
+    /// When a rejected root may be retried.
     retry_at: Option<u64>,
-    /// Pushes in a row that were overdue: the link may be slow.
+    /// The number of consecutive timeouts, which suggest a slow link.
     overdue: u32,
-    /// Until when nothing need be heard after the last of them.
+    /// Until when the heartbeat timeout is suspended after a push timed out.
     quiet_until: u64,
-    /// Nothing starts for this root: the agent asked for a secret that nobody gave.
+    /// A root that cannot be pushed because the agent requested an unknown secret.
     impossible: Option<Digest>,
 }
 
-/// What a verdict means.
+/// How to handle an ACK.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// To be reported.
     Report,
-    /// It was of no consequence.
+    /// The ACK is outdated.
     Ignore,
 }
 
 impl ConfigLane {
-    /// For an agent that runs this.
     pub(super) fn new(
         agent: Arc<str>,
         scalwsd_version: String,
@@ -109,19 +105,18 @@ impl ConfigLane {
         }
     }
 
-    /// What the agent says that it runs.
     pub(super) fn applied(&self) -> Option<(Version, Digest)> {
         self.applied
     }
 
-    /// The serial of what the agent runs, or of what it may be loading now if that is older; nothing while that is not
-    /// known. A member set that went by then is named by neither.
+    /// Returns the oldest serial that the agent may be running or loading, if known. Member sets deleted up to that
+    /// serial are safe to drop.
     pub(super) fn serial_in_use(&self, fleet: &Fleet) -> Option<u64> {
         let runs = fleet.serial_of(&self.applied?.1)?;
         match &self.state {
             State::Idle | State::Adopting(..) => Some(runs),
             State::Flying(flight) => Some(runs.min(fleet.serial_of(&flight.frames.root())?)),
-            // A push that was given up may still be applied.
+            // An aborted push may still be applied.
             State::AskBuckets | State::AskedBuckets(_) => None,
         }
     }
@@ -131,7 +126,7 @@ impl ConfigLane {
         matches!(self.state, State::Flying(_))
     }
 
-    /// What that transfer holds.
+    /// Returns the content of the transfer in flight.
     pub(super) fn frames(&self) -> Option<&Frames> {
         match &self.state {
             State::Flying(flight) => Some(&flight.frames),
@@ -139,7 +134,7 @@ impl ConfigLane {
         }
     }
 
-    /// Until when the agent may be silent, because what it would answer to waits behind a transfer on a slow link.
+    /// Returns until when heartbeats may be stuck behind a transfer on a slow link.
     pub(super) fn silent_until(&self) -> u64 {
         match &self.state {
             State::Flying(flight) => flight.arrives().max(self.quiet_until),
@@ -147,23 +142,22 @@ impl ConfigLane {
         }
     }
 
-    /// The root that a difference may start from.
     pub(super) fn base(&self) -> Option<Digest> {
         self.base
     }
 
-    /// Whether a difference to the present root can be made without asking the agent.
+    /// Returns whether a delta can be computed without requesting the agent's digests.
     pub(super) fn base_is_known(&self, fleet: &Fleet) -> bool {
         self.base
             .is_some_and(|base| base == fleet.root() || base == fleet.empty_root() || fleet.serial_of(&base).is_some())
     }
 
-    /// Welcome named this, and the agent holds it: a verdict comes without a transfer.
+    /// Expects an ACK without a transfer, because the agent already has the root in Welcome.
     pub(super) fn adopting(&mut self, version: Version, now: u64) {
         self.state = State::Adopting(version, now + limits::PUSH_MS);
     }
 
-    /// When the lane wants to be asked without anything having happened.
+    /// Returns when the lane's next timer expires.
     pub(super) fn deadline(&self) -> Option<u64> {
         let state = match &self.state {
             State::Idle => self.retry_at,
@@ -176,7 +170,7 @@ impl ConfigLane {
         [state, members].into_iter().flatten().min()
     }
 
-    /// Ends what took too long; gives the version of an overdue push.
+    /// Handles expired timers. Returns the version of a push that timed out.
     pub(super) fn tick(&mut self, now: u64) -> Option<Version> {
         match &self.state {
             State::Adopting(_, at) if now >= *at => {
@@ -190,7 +184,7 @@ impl ConfigLane {
             State::Flying(flight) if now >= flight.deadline() => {
                 let version = flight.version;
                 self.abort = Some((flight.transfer, "overdue"));
-                // What was sent may still arrive, and only then the agent answers.
+                // The agent cannot respond until the data in flight has arrived.
                 self.quiet_until = flight.arrives();
                 self.overdue = self.overdue.saturating_add(1);
                 self.lose_base();
@@ -206,8 +200,8 @@ impl ConfigLane {
         self.state = State::AskBuckets;
     }
 
-    /// The next message. `members_ready`: whether the member lane sent every set that the present root may name;
-    /// `member_seq`: its newest message.
+    /// Returns the next message. `members_ready` is whether every set referenced by the current root has been sent, and
+    /// `member_seq` is the latest member message.
     pub(super) fn poll(
         &mut self,
         now: u64,
@@ -236,14 +230,14 @@ impl ConfigLane {
         }
     }
 
-    /// Whether there is something that may be sent to this agent now.
+    /// Returns whether a push is needed and allowed.
     fn wanted(&mut self, now: u64, fleet: &mut Fleet) -> bool {
         let (version, root) = (fleet.version(), fleet.root());
         self.retry_at = None;
         if self.applied == Some((version, root)) && self.buckets.is_none() || self.impossible == Some(root) {
             return false;
         }
-        // What runs already only gets a new version: that is no push of quarantined leaves.
+        // A new version of the root that the agent already runs sends no quarantined leaves.
         if !(fleet.may_push() || fleet.is_published() && self.base == Some(root)) {
             return false;
         }
@@ -313,14 +307,14 @@ impl ConfigLane {
         Some(Message::SendBuckets(SendBuckets {}))
     }
 
-    /// The agent's digests: asked for, or because it lacks the base of this transfer, or saw a difference (0).
+    /// Handles the agent's bucket digests. `transfer` is the transfer whose base it lacks, or 0.
     pub(super) fn resync(&mut self, buckets: Vec<Digest>, transfer: u64, fleet: &Fleet) {
         let base = proxy_api::digest::root_of(&buckets);
         if let State::Flying(flight) = &self.state
             && flight.transfer != transfer
         {
             if flight.frames.base() == base {
-                // It crossed a transfer that fits.
+                // The transfer in flight already has the right base.
                 return;
             }
             self.abort = Some((flight.transfer, "the base is not there"));
@@ -333,7 +327,7 @@ impl ConfigLane {
         self.buckets = (base != fleet.root()).then_some(buckets);
     }
 
-    /// The agent runs this.
+    /// Handles an ACK.
     pub(super) fn agent_applied(
         &mut self,
         version: Version,
@@ -351,7 +345,7 @@ impl ConfigLane {
                 self.state = State::Idle
             }
             State::Adopting(adopting, _) if *adopting <= version => self.state = State::Idle,
-            // Late, but it is the agent's word. If the digests were asked for, they come and are as good.
+            // A late ACK is still authoritative, as are any bucket digests that follow.
             _ => {}
         }
         self.applied = Some((version, root));
@@ -361,7 +355,7 @@ impl ConfigLane {
         Ok(Verdict::Report)
     }
 
-    /// The agent could use nothing of this. What it ran before is still the base.
+    /// Handles a NACK. The base stays unchanged.
     pub(super) fn agent_refused(
         &mut self,
         version: Version,
@@ -382,7 +376,7 @@ impl ConfigLane {
         Ok(())
     }
 
-    /// The agent asks for secrets of the transfer in flight.
+    /// Handles a request for secrets of the transfer in flight.
     pub(super) fn blob_request(&mut self, transfer: u64, digests: &[Digest]) -> Result<(), Broken> {
         let State::Flying(flight) = &mut self.state else { return Ok(()) };
         if flight.transfer != transfer {
@@ -398,7 +392,7 @@ impl ConfigLane {
                 flight.blobs = blobs.into_iter().flat_map(split).collect();
             }
             Err(_) => {
-                // Named by no body of this transfer, or nobody gave it: either way nothing is sent.
+                // The secret is unknown or not referenced by this transfer, so send none.
                 self.impossible = Some(flight.frames.root());
                 self.abort = Some((transfer, "a secret is not known"));
                 self.state = State::Idle;
@@ -407,7 +401,7 @@ impl ConfigLane {
         Ok(())
     }
 
-    /// What a heartbeat's answer says: an agent that holds something else than it said needs a resync.
+    /// Starts a resync if the root in a heartbeat reply differs from the base.
     pub(super) fn compare(&mut self, root: Digest) {
         if matches!(self.state, State::Idle) && self.base.is_some_and(|base| base != root) {
             self.lose_base();
@@ -423,14 +417,14 @@ fn split(blob: Bytes) -> Vec<Bytes> {
 }
 
 impl Flight {
-    /// When what was sent of it is there at the latest, on a link of the lowest rate.
+    /// Returns when the data sent so far arrives at the minimum rate.
     fn arrives(&self) -> u64 {
         let late = self.sent.min(limits::UNDER_WAY) * 1_000 / limits::PUSH_BYTES_PER_S;
         self.went_on.saturating_add(late)
     }
 
-    /// When it is given up: it stands still, or is slower than the lowest rate. Without the second an agent that takes a
-    /// chunk now and then would hold it for as long as it likes.
+    /// Returns when the transfer times out because it stalled or fell below the minimum rate. Without that rate, an
+    /// agent could keep it open forever by reading an occasional chunk.
     fn deadline(&self) -> u64 {
         let earned = self.sent.saturating_mul(1_000) / limits::PUSH_BYTES_PER_S;
         self.went_on.min(self.began.saturating_add(earned)).saturating_add(self.patience)
@@ -440,7 +434,7 @@ impl Flight {
         if self.committed {
             return None;
         }
-        // The connection takes more only when what came before went out: it goes on.
+        // The connection polls only after sending the previous chunk, so this is progress.
         self.went_on = now;
         let data = match self.frames.chunk(self.next_chunk) {
             Some(chunk) => {

@@ -1,4 +1,4 @@
-//! Hello and its answer: protocol, epoch, admission, then Welcome.
+//! Handles Hello: negotiates the protocol, checks epoch and admission, then sends Welcome.
 
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::{Hello, NotLeader, RetryAfter, Unsupported, Welcome};
@@ -12,7 +12,7 @@ use crate::fleet::Fleet;
 use crate::limits;
 use crate::wire::{self, Broken};
 
-/// The longest version, boot id or state, in bytes.
+/// Maximum length of a version, boot ID or state, in bytes.
 const WORD: usize = 128;
 
 impl ServerSession {
@@ -22,7 +22,7 @@ impl ServerSession {
         }
         let (range, ours) = ((hello.protocol_min, hello.protocol_max), limits::protocol());
         let facts = facts(hello)?;
-        // What it runs is what it says from now on.
+        // Discard the state reported on an earlier stream.
         fleet.agent_left(&self.agent.uid);
         self.next_heartbeat = now.saturating_add(self.heartbeat_ms);
         self.events.push(Event::Hello(Box::new(facts.clone())));
@@ -56,10 +56,10 @@ impl ServerSession {
         self.lanes = Some(Lanes { config, members, reported: None });
     }
 
-    /// Whether this agent can be served now: its epoch first, then a place.
+    /// Welcomes the agent if its epoch is acceptable and admission control allows it.
     pub(super) fn judge(&mut self, now: u64, fleet: &mut Fleet) {
         let Some(facts) = self.hello.clone() else { return };
-        // A stream that was served before knows better than its Hello what the agent runs.
+        // A later ACK on this stream supersedes Hello.
         let applied = self.applied().or(facts.applied);
         let reported = facts.highest_epoch.max(applied.map_or(0, |(version, _)| version.epoch));
         let ours = fleet.version();
@@ -79,7 +79,7 @@ impl ServerSession {
             }
             return;
         }
-        // The lanes begin with what is desired now, unless the stream was served before.
+        // Start the lanes from the current desired state, unless the stream was served before.
         if !self.welcomed {
             self.make_lanes(fleet);
             self.quarantine(&facts.quarantined, fleet);
@@ -98,7 +98,7 @@ impl ServerSession {
         self.phase = Phase::Welcome;
     }
 
-    /// A wait of 200 to 2,000 ms that differs from agent to agent and from time to time; the agent adds its own jitter.
+    /// Returns a pseudorandom delay of 200 to 2,000 ms, derived from the agent and the time.
     fn spread(&self, now: u64) -> u32 {
         let mut seed = self.agent.uid.as_bytes().to_vec();
         seed.extend_from_slice(&now.to_le_bytes());

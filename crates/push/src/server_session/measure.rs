@@ -1,4 +1,4 @@
-//! What messages mean to whoever measures the conversation. Nothing in it depends on this.
+//! Derives telemetry from protocol messages, without affecting the protocol.
 
 use proto::v1::agent_message::Message as FromAgent;
 use proto::v1::controller_message::Message as ToAgent;
@@ -8,7 +8,7 @@ use super::ServerSession;
 use crate::Version;
 use crate::fleet::Fleet;
 
-/// A state of one lane of a fleet. Of the same lane, a later one is greater.
+/// A position in one lane of a fleet. Positions of the same lane are ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Position {
     /// A version of the configuration.
@@ -17,34 +17,34 @@ pub enum Position {
     Members(u64),
 }
 
-/// A transfer of configuration, or a message about one member set.
+/// A configuration transfer or a member update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Push {
-    /// What was desired when it began.
+    /// The desired position when the push started.
     pub towards: Position,
-    /// It holds everything, whole buckets or a whole set, and is no difference.
+    /// Whether it carries a full configuration, whole buckets or a full set rather than a delta.
     pub full: bool,
-    /// The length of the transfer, or of the message.
+    /// The encoded size.
     pub bytes: u64,
-    /// Resources and secrets, or members, that it puts or removes.
+    /// The number of resources, secrets or members that are added or removed.
     pub items: usize,
 }
 
-/// What a message of an agent tells beside the events that it leads to.
+/// Telemetry from an agent's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Measurement {
-    /// It gives the digests of its configuration, because no difference fits what it holds.
+    /// The agent started a configuration resync.
     ConfigurationResync,
-    /// It gives the digests of its member sets, or asks for a whole one.
+    /// The agent started a member resync.
     MembersResync,
-    /// A traced transfer took it so many microseconds.
+    /// The agent's processing time for a traced transfer, in microseconds.
     ConfigurationTook(u64),
-    /// Traced member sets took it so many microseconds.
+    /// The agent's processing time for traced member updates, in microseconds.
     MembersTook(u64),
 }
 
 impl Measurement {
-    /// What this message tells; most tell nothing.
+    /// Returns the measurement in a message, if any.
     pub fn of(message: &AgentMessage) -> Option<Measurement> {
         match (message.message.as_ref()?, message.took_us) {
             (FromAgent::Resync(_), _) => Some(Measurement::ConfigurationResync),
@@ -57,7 +57,7 @@ impl Measurement {
 }
 
 impl ServerSession {
-    /// The push that a message begins which [`ServerSession::poll`] has just given, with the fleet as it was then.
+    /// Returns the push that `message` starts. Call this right after [`ServerSession::poll`], before the fleet changes.
     pub fn push_of(&self, message: &ControllerMessage, fleet: &Fleet) -> Option<Push> {
         let (full, items) = match message.message.as_ref()? {
             ToAgent::Begin(_) => {

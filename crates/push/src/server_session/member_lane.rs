@@ -1,4 +1,4 @@
-//! The member lane of one stream: which sets the agent has, and the next message about them.
+//! Tracks which member sets an agent has and sends it updates.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -12,73 +12,72 @@ use crate::fleet::{Fleet, MemberSet};
 use crate::limits;
 use crate::wire::{self, Broken};
 
-/// How long an answer about buckets or sets may take before it is asked for again, in milliseconds.
+/// Timeout after which a request for buckets or sets is repeated.
 const ASK_AGAIN_MS: u64 = 10_000;
-/// Sets that an agent may list in answer to one question.
+/// Maximum number of sets in the response to one request.
 const LISTED: usize = 262_144;
-/// Sets whose last message is remembered since the stream was last up to date.
+/// Maximum number of sent versions to track until the stream catches up.
 const RECENT: usize = 4_096;
-/// Room for so many sets and messages is kept for the next time.
+/// Collections with a larger capacity are freed when they become empty.
 const FEW: usize = 16;
 
-/// What is known about the sets that did not change on this stream.
+/// Progress in determining which sets the agent started with.
 #[derive(Debug)]
 enum Baseline {
-    /// They are as they were at the cursor.
+    /// The agent's sets match the cursor.
     Known,
-    /// To find out.
+    /// The bucket digests must be requested.
     AskBuckets,
-    /// Asked; again at this moment.
+    /// The request was sent and is repeated at the given time.
     AskedBuckets(u64),
-    /// These buckets differ: which sets are it?
+    /// The sets in these differing buckets must be requested.
     AskSets(Vec<u8>),
-    /// Asked; what came so far; again at this moment.
+    /// The requested buckets, the sets received so far and the retry time.
     AskedSets(Vec<u8>, BTreeMap<Arc<str>, Digest>, u64),
 }
 
-/// A set that the agent is to drop once it runs a configuration without it.
+/// A set to drop once the agent runs a configuration that does not reference it.
 #[derive(Debug)]
 struct PendingDrop {
-    /// The serial of the configuration.
+    /// The serial of that configuration.
     after: u64,
-    /// What the agent holds of it, if that is known.
+    /// The digest of the agent's copy, if known.
     digest: Option<Digest>,
 }
 
-/// See the module. What was sent is not kept per set: every set with a version up to the cursor was sent, or was there.
+/// Every set with a version up to `cursor` was sent or already present, so no state is kept per set.
 #[derive(Debug)]
 pub(super) struct MemberLane {
     seq: u64,
     acked: u64,
     cursor: u64,
-    /// The agent had no set when the stream began.
+    /// Whether the agent had no sets when the stream opened.
     began_empty: bool,
     baseline: Baseline,
     announced: Announced,
-    /// The member version at which everything had been sent: what was not sent since is at the agent as it was then.
-    /// `None` when more was sent since than is remembered.
+    /// The member version at which the lane last caught up. It is the delta base for sets not in `recent`, or `None` if
+    /// `recent` overflowed.
     level: Option<u64>,
-    /// By id, the version of what was sent since.
+    /// The versions sent since then, by set ID.
     recent: HashMap<u32, u64>,
-    /// Sets that were sent before the cursor came to their last change, with the version that was sent.
+    /// Versions that were sent before the cursor reached them, by set ID.
     ahead: HashMap<u32, u64>,
-    /// To be sent whole, whether they changed or not.
+    /// Sets to send in full even if unchanged.
     resend: BTreeSet<Arc<str>>,
-    /// Their base is not known: when the cursor comes to them, whole.
+    /// Sets to send in full when the cursor reaches them.
     whole: BTreeSet<Arc<str>>,
     drops: BTreeMap<Arc<str>, PendingDrop>,
-    /// What the agent refused; not sent again until it changes.
+    /// Sets that the agent rejected. They are not resent until they change.
     refused: BTreeMap<Arc<str>, Digest>,
-    /// The owner of the session believes that something is refused.
+    /// Whether the last report to the handler included a rejected set.
     refusal_told: bool,
-    /// Sets that no message holds, to be reported.
+    /// Oversized sets that have not been reported yet.
     too_large: Vec<Arc<str>>,
-    /// Unacknowledged messages, and the member version that is complete with each.
+    /// Unacknowledged messages, each with the member version that it completes.
     in_flight: VecDeque<(u64, Option<u64>)>,
 }
 
 impl MemberLane {
-    /// For an agent with this member root.
     pub(super) fn new(agent_root: Digest, fleet: &Fleet) -> MemberLane {
         let sets = fleet.members();
         let began_empty = agent_root == proxy_api::MemberTree::default().root();
@@ -109,29 +108,28 @@ impl MemberLane {
         }
     }
 
-    /// The newest message of this stream.
     pub(super) fn seq(&self) -> u64 {
         self.seq
     }
 
-    /// Whether everything up to this member version was sent.
+    /// Returns whether all changes up to this member version were sent.
     pub(super) fn sent_up_to(&self, version: u64) -> bool {
         matches!(self.baseline, Baseline::Known) && self.cursor >= version && self.resend.is_empty()
     }
 
-    /// The member version that the agent will have when it did all that was sent; `None` while anything is open.
+    /// Returns the fleet's member version if nothing remains to be sent.
     fn complete(&self, fleet: &Fleet) -> Option<u64> {
         let version = fleet.members().version();
         let settled = self.sent_up_to(version) && self.whole.is_empty() && self.drops.is_empty();
         settled.then_some(version)
     }
 
-    /// The member version that the agent has now, if nothing at all is open.
+    /// Returns the fleet's member version if everything was sent and acknowledged.
     pub(super) fn current(&self, fleet: &Fleet) -> Option<u64> {
         if self.in_flight.is_empty() { self.complete(fleet) } else { None }
     }
 
-    /// The root that the agent will have when it did all that was sent, if that can be told.
+    /// Returns the agent's member root after all sent messages, if it can be predicted.
     pub(super) fn expected_root(&self, fleet: &Fleet) -> Option<Digest> {
         let sets = fleet.members();
         if !self.sent_up_to(sets.version()) || !self.whole.is_empty() || !self.refused.is_empty() {
@@ -144,7 +142,7 @@ impl MemberLane {
         Some(sets.tree().root_after(&extra.collect::<Option<BTreeMap<_, _>>>()?))
     }
 
-    /// When the lane wants to be asked without anything having happened.
+    /// Returns when the lane's next timer expires.
     pub(super) fn deadline(&self) -> Option<u64> {
         match self.baseline {
             Baseline::AskedBuckets(at) | Baseline::AskedSets(_, _, at) => Some(at),
@@ -152,7 +150,7 @@ impl MemberLane {
         }
     }
 
-    /// The next message; `applied` is the serial of what the agent runs, or of what it may be loading if that is older.
+    /// Returns the next message. `applied` is the oldest serial that the agent may be running or loading.
     pub(super) fn poll(&mut self, now: u64, fleet: &Fleet, applied: Option<u64>) -> Option<Message> {
         if !fleet.members().remembers(self.cursor) {
             self.lose_track(fleet);
@@ -175,7 +173,7 @@ impl MemberLane {
         self.drop_next(fleet, applied).or_else(|| self.resend_next(fleet)).or_else(|| self.changed_next(fleet))
     }
 
-    /// Whether no message may follow before an acknowledgement comes.
+    /// Returns whether the window of unacknowledged messages is full.
     pub(super) fn is_full(&self) -> bool {
         self.seq - self.acked >= limits::MEMBER_WINDOW
     }
@@ -185,7 +183,7 @@ impl MemberLane {
         Message::SendMemberBuckets(SendMemberBuckets {})
     }
 
-    /// What changed is not remembered that far back: the agent says what it has.
+    /// Starts a resync because the history no longer reaches back to the cursor.
     fn lose_track(&mut self, fleet: &Fleet) {
         self.cursor = fleet.members().version();
         self.is_level();
@@ -196,7 +194,7 @@ impl MemberLane {
     }
 
     fn drop_next(&mut self, fleet: &Fleet, applied: Option<u64>) -> Option<Message> {
-        // A set that is there again is named again: the cursor comes to it and sends it whole.
+        // A recreated set is not dropped. It is sent in full when the cursor reaches it.
         let back = |name: &str| fleet.members().get(name).is_some_and(|set| set.gone().is_none());
         let due = |(name, drop): &(&Arc<str>, &PendingDrop)| {
             applied.is_some_and(|applied| applied >= drop.after) && !back(name)
@@ -213,7 +211,7 @@ impl MemberLane {
         while let Some(name) = self.resend.pop_first() {
             match fleet.members().get(&name) {
                 Some(set) if set.gone().is_some() => {}
-                // The cursor comes to it anyway.
+                // The cursor will reach this set later.
                 Some(set) if set.version() > self.cursor => {
                     self.whole.insert(name);
                 }
@@ -264,7 +262,7 @@ impl MemberLane {
         None
     }
 
-    /// Everything up to the cursor, which is at the newest version, was sent.
+    /// Records that the cursor has reached the latest version.
     fn is_level(&mut self) {
         self.level = Some(self.cursor);
         if self.recent.capacity() > FEW {
@@ -273,10 +271,10 @@ impl MemberLane {
         self.recent.clear();
     }
 
-    /// Notes the version of a set that is sent now. Gives the one that the agent has of it, if that is known.
+    /// Records the version being sent and returns the agent's previous version, if known.
     fn note(&mut self, id: u32, version: u64) -> Option<u64> {
         if self.level == Some(0) {
-            // It began with nothing: until it has all, sets are sent whole, and need not be remembered.
+            // The initial sync of an empty agent sends full sets and needs no tracking.
             return None;
         }
         let before = self.recent.get(&id).copied().or(self.level);
@@ -288,12 +286,12 @@ impl MemberLane {
         before
     }
 
-    /// Sets that are too large for a message since it was last asked; the agent keeps what it has of them.
+    /// Returns the sets found to be oversized since the last call. The agent keeps their old members.
     pub(super) fn take_too_large(&mut self) -> Vec<Arc<str>> {
         std::mem::take(&mut self.too_large)
     }
 
-    /// `based`: the agent has what it was last told of the set. `None`: no message holds the set.
+    /// Builds the message for a set, or returns `None` if it is too large. `based` allows a delta.
     fn send(&mut self, fleet: &Fleet, name: &Arc<str>, set: &MemberSet, based: bool) -> Option<Message> {
         if !set.fits() {
             self.refused.insert(Arc::clone(name), set.digest());
@@ -305,7 +303,7 @@ impl MemberLane {
         let strings = |members: &[Arc<str>]| members.iter().map(|member| member.to_string()).collect();
         let first = self.announced.insert(set.id());
         let before = self.note(set.id(), set.version()).filter(|_| based);
-        // The stream's first message about a set has to name the base; later ones go on from the one before.
+        // Only the first message for a set on a stream includes the base digest.
         let named = if first { Prefix::LEN + 2 } else { 0 };
         let delta = before.and_then(|before| set.delta_from(before)).filter(|delta| delta.saves > named);
         let content = match delta {
@@ -334,7 +332,7 @@ impl MemberLane {
         self.in_flight.push_back((self.seq, complete));
     }
 
-    /// A cumulative acknowledgement; gives the member version that the agent has now, if it has one completely.
+    /// Handles a cumulative ACK. Returns the member version that it completes, if any.
     pub(super) fn acknowledge(&mut self, seq: u64) -> Result<Option<u64>, Broken> {
         if seq > self.seq {
             return Err(Broken("a member message is acknowledged that was not sent"));
@@ -353,18 +351,18 @@ impl MemberLane {
         Ok(complete)
     }
 
-    /// The agent lacks the base: the whole set.
+    /// Schedules a set to be sent in full.
     pub(super) fn resync(&mut self, name: &str) -> Result<(), Broken> {
         wire::name(name, limits::SET_NAME)?;
         self.resend.insert(name.into());
         Ok(())
     }
 
-    /// The agent keeps the old members.
+    /// Handles a NACK for a set.
     pub(super) fn refuse(&mut self, name: &str, fleet: &Fleet) -> Result<(), Broken> {
         wire::name(name, limits::SET_NAME)?;
         self.refusal_told = true;
-        // A set that changed since is sent anyway.
+        // A set that has changed since will be sent anyway.
         if let Some(set) = fleet.members().get(name).filter(|set| set.version() <= self.cursor && set.gone().is_none())
         {
             self.refused.insert(name.into(), set.digest());
@@ -372,13 +370,13 @@ impl MemberLane {
         Ok(())
     }
 
-    /// The sets that the agent lacks because it refused them; `None` when there are none and the owner knows that.
+    /// Returns the rejected sets, or `None` if there are none and that was already reported.
     pub(super) fn still_refused(&mut self) -> Option<Vec<Arc<str>>> {
         let told = std::mem::replace(&mut self.refusal_told, !self.refused.is_empty());
         told.then(|| self.refused.keys().cloned().collect())
     }
 
-    /// The digests of the agent's buckets: asked for, or because it saw a difference.
+    /// Compares the agent's bucket digests with the fleet's.
     pub(super) fn buckets(&mut self, agent: &[Digest], fleet: &mut Fleet) {
         let ours = fleet.member_bucket_digests();
         let differing: Vec<u8> =
@@ -386,9 +384,9 @@ impl MemberLane {
         self.baseline = if differing.is_empty() { Baseline::Known } else { Baseline::AskSets(differing) };
     }
 
-    /// A part of the answer to `SendMemberSets`.
+    /// Handles one page of the response to `SendMemberSets`.
     pub(super) fn sets(&mut self, sets: Vec<(Arc<str>, Digest)>, last: bool, fleet: &Fleet) -> Result<(), Broken> {
-        // An answer to a question that was withdrawn.
+        // Ignore the response to an obsolete request.
         let Baseline::AskedSets(buckets, got, _) = &mut self.baseline else { return Ok(()) };
         got.extend(sets);
         if got.len() > LISTED {
@@ -409,7 +407,7 @@ impl MemberLane {
         }
         for (name, digest) in got {
             if sets.tree().get(&name).is_none() {
-                // One that nobody remembers may be named by what the agent runs: it waits for the present root.
+                // The agent's configuration may reference an unknown set, so drop it only after the current root.
                 let after = sets.get(&name).and_then(MemberSet::gone).map_or(fleet.serial(), |gone| gone.after);
                 self.drops.insert(name, PendingDrop { after, digest: Some(digest) });
             }
@@ -418,7 +416,7 @@ impl MemberLane {
     }
 }
 
-/// The ids whose names this stream knows, one bit each.
+/// A bitmap of the set IDs whose names were sent on this stream.
 #[derive(Debug, Default)]
 struct Announced(Vec<u64>);
 
@@ -427,7 +425,7 @@ impl Announced {
         self.0.get(id as usize / 64).is_some_and(|word| word >> (id % 64) & 1 == 1)
     }
 
-    /// Whether it was not there yet.
+    /// Returns whether the ID is new.
     fn insert(&mut self, id: u32) -> bool {
         let new = !self.contains(id);
         let at = id as usize / 64;

@@ -1,7 +1,7 @@
-//! The controller's side of the conversation with one agent, without sockets, clock or tokio.
+//! Implements the controller's side of the protocol as a state machine without I/O or a clock.
 //!
-//! `step` takes what happened, `poll` gives the next message to write, built from what is desired at that moment: there
-//! is no queue of updates. Both lanes take turns, so that neither blocks the other.
+//! `step` processes inputs. `poll` builds the next message from the current desired state, so updates are never queued.
+//! The configuration and member lanes alternate so that neither blocks the other.
 
 mod config_lane;
 mod hello;
@@ -30,59 +30,56 @@ use config_lane::{ConfigLane, Verdict};
 use member_lane::MemberLane;
 pub use types::*;
 
-/// What the stream is at.
 #[derive(Debug)]
 enum Phase {
-    /// Waits for Hello until this moment.
+    /// Waiting for Hello until the given time.
     Hello(u64),
-    /// Hello came; the controller cannot serve yet. Whether the agent knows.
+    /// Hello arrived, but the controller cannot serve yet. The flag is set once no Standby needs to be sent.
     Parked { told: bool },
-    /// Waits until this moment for an epoch above the one that was reported.
+    /// Waiting for the controller to raise its epoch above the reported one.
     Epoch { reported: u64, until: u64 },
     /// Welcome is next.
     Welcome,
-    /// Served.
+    /// Welcome was sent, and pushes are allowed.
     Live,
-    /// One last message, then the end.
+    /// A final message is pending.
     GoAway(Box<ToAgent>, Close),
-    /// Over.
     Closed(Close),
 }
 
-/// One stream as the controller sees it. Time is milliseconds of any clock that never goes back.
+/// The controller's state for one stream. Times are milliseconds of a monotonic clock.
 #[derive(Debug)]
 pub struct ServerSession {
     agent: Agent,
     role: Role,
     phase: Phase,
     hello: Option<HelloFacts>,
-    /// The highest protocol version that both ends speak.
+    /// The negotiated protocol version.
     protocol: u32,
-    /// Both exist from Hello on.
+    /// Set after Hello.
     lanes: Option<Lanes>,
     heard: u64,
-    /// The interval of heartbeats.
     heartbeat_ms: u64,
     next_heartbeat: u64,
-    /// The next lane to be asked first.
+    /// Alternates the lane that is polled first.
     members_first: bool,
     unsure_told: bool,
-    /// Whether Welcome went out on this stream.
+    /// Whether Welcome was sent on this stream.
     welcomed: bool,
-    /// A place for a transfer of everything, until the first verdict, or until it took too long.
+    /// The permit for a full sync, released at the first ACK or NACK or when it expires.
     place: Option<Place>,
     events: Vec<Event>,
     /// See [`ServerSession::take_news`].
     news: bool,
 }
 
-/// A place for a transfer of everything. Whoever needs more time than a push has at first goes on without it: neither an
-/// agent that never gives a verdict nor one on a slow link keeps others from being brought up.
+/// An admission permit. A transfer that outlasts it continues without one, so that slow or unresponsive agents cannot
+/// block others.
 #[derive(Debug)]
 struct Place {
     _admitted: Admitted,
     until: u64,
-    /// The first transfer of the stream began, and [`Place::until`] counts from there.
+    /// Whether the first transfer has started and reset `until`.
     used: bool,
 }
 
@@ -95,7 +92,7 @@ struct Lanes {
 }
 
 impl ServerSession {
-    /// A session that begins now and waits for Hello.
+    /// Creates a session that waits for Hello.
     pub fn new(agent: Agent, role: Role, now: u64) -> ServerSession {
         ServerSession {
             agent,
@@ -116,8 +113,7 @@ impl ServerSession {
         }
     }
 
-    /// Sends heartbeats in this interval, in milliseconds, instead of [`limits::HEARTBEAT_MS`]; kept within
-    /// [`limits::HEARTBEAT_RANGE_MS`]. The agent hears of it in Standby and Welcome. To be called before the first step.
+    /// Sets the heartbeat interval, clamped to [`limits::HEARTBEAT_RANGE_MS`]. Call this before the first step.
     pub fn with_heartbeat(mut self, ms: u64) -> ServerSession {
         let (shortest, longest) = limits::HEARTBEAT_RANGE_MS;
         self.heartbeat_ms = ms.clamp(shortest, longest);
@@ -125,17 +121,17 @@ impl ServerSession {
         self
     }
 
-    /// Who is at the other end.
+    /// Returns the authenticated agent.
     pub fn agent(&self) -> &Agent {
         &self.agent
     }
 
-    /// What the agent says that it runs.
+    /// Returns the version and root that the agent last acknowledged.
     pub fn applied(&self) -> Option<(Version, Digest)> {
         self.lanes.as_ref().and_then(|lanes| lanes.config.applied())
     }
 
-    /// Why it is over, if it is: close the stream once [`ServerSession::poll`] gives nothing more.
+    /// Returns the reason if the session is closed. Close the stream once [`ServerSession::poll`] returns `None`.
     pub fn closed(&self) -> Option<&Close> {
         match &self.phase {
             Phase::Closed(close) => Some(close),
@@ -143,17 +139,17 @@ impl ServerSession {
         }
     }
 
-    /// Events of polls since the last step; a step gives them too.
+    /// Returns the events produced by polls since the last step.
     pub fn take_events(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.events)
     }
 
-    /// Whether a step since the last call may have made something to write: [`ServerSession::poll`] is worth it.
+    /// Returns whether a step since the last call may have produced a message for [`ServerSession::poll`].
     pub fn take_news(&mut self) -> bool {
         std::mem::replace(&mut self.news, false)
     }
 
-    /// When [`Input::Tick`] is due at the latest, and [`ServerSession::poll`] after it.
+    /// Returns when the next [`Input::Tick`] is due. Call [`ServerSession::poll`] after the tick.
     pub fn deadline(&self) -> Option<u64> {
         let silence = self.silent_at();
         let phase = match &self.phase {
@@ -169,7 +165,7 @@ impl ServerSession {
         [Some(silence), Some(self.next_heartbeat), phase, lanes, place].into_iter().flatten().min()
     }
 
-    /// One step: what happened, and what the owner should know.
+    /// Processes one input and returns the resulting events.
     pub fn step(&mut self, now: u64, input: Input, fleet: &mut Fleet) -> Vec<Event> {
         let before = std::mem::replace(&mut self.news, true);
         if !matches!(self.phase, Phase::Closed(_)) {
@@ -188,7 +184,7 @@ impl ServerSession {
             }
             self.advance(now, fleet);
         }
-        // A newer session of the same agent says what it runs.
+        // If the session was superseded, the agent's record belongs to the newer session.
         if let Phase::Closed(close) = &self.phase
             && *close != Close::GoAway("superseded")
         {
@@ -210,7 +206,7 @@ impl ServerSession {
         }
     }
 
-    /// Three heartbeats after its last word, or when the transfer that holds them up is given up.
+    /// Returns the heartbeat deadline, which is extended while a transfer may delay heartbeats.
     fn silent_at(&self) -> u64 {
         let transfer = self.lanes.as_ref().map_or(0, |lanes| lanes.config.silent_until());
         self.heard.saturating_add(limits::MISSES * self.heartbeat_ms).max(transfer)
@@ -242,7 +238,7 @@ impl ServerSession {
         match &role {
             Role::Leading => self.unsure_told = false,
             Role::Standby if served => self.phase = Phase::Parked { told: false },
-            // Nothing more is pushed; the stream stays.
+            // Stop pushing but keep the stream.
             Role::Unsure if served => self.phase = Phase::Parked { told: true },
             Role::NotLeader { leader_address, retry_ms } if self.hello.is_some() => {
                 let leader_address = leader_address.clone().unwrap_or_default();
@@ -254,10 +250,10 @@ impl ServerSession {
         self.role = role;
     }
 
-    /// Leaves a waiting phase when what it waits for is there.
+    /// Leaves a waiting phase once its condition is met.
     fn advance(&mut self, now: u64, fleet: &mut Fleet) {
         if fleet.is_ended() && !matches!(self.phase, Phase::Hello(_) | Phase::GoAway(..) | Phase::Closed(_)) {
-            // It may come back under the same name, as another one.
+            // The fleet may be recreated with the same name.
             return self.farewell(ToAgent::RetryAfter(RetryAfter { ms: ENDED_MS }), FLEET_ENDED);
         }
         match self.phase {
@@ -294,7 +290,7 @@ impl ServerSession {
             FromAgent::MembersAck(ack) => {
                 let full = lanes.members.is_full();
                 let complete = lanes.members.acknowledge(ack.seq)?;
-                // Nothing waited for this acknowledgement: there is nothing to write because of it.
+                // Wake the writer only if something was waiting for this ACK.
                 self.news = full || complete.is_none();
                 self.report_members(complete);
                 Ok(())
@@ -361,7 +357,7 @@ impl ServerSession {
         let spared = if code == CRASHED { fleet.live_elsewhere(&self.agent.uid, &leaves) } else { BTreeSet::new() };
         let blamed: Vec<Digest> = leaves.iter().copied().filter(|leaf| !spared.contains(leaf)).collect();
         if !spared.is_empty() && blamed.is_empty() {
-            // Nothing of it is taken from the others, so only this agent can come to another end, with time.
+            // Nothing is quarantined, so the root will not change. Only a retry can recover this agent.
             transient = true;
             message = format!("{message}; other proxies have it live, so it stays, and is tried here again");
         }
@@ -374,7 +370,7 @@ impl ServerSession {
         Ok(())
     }
 
-    /// Quarantines what no other agent has live.
+    /// Quarantines the leaves that are not live on any other agent.
     fn quarantine(&mut self, leaves: &[Digest], fleet: &mut Fleet) {
         let spared = fleet.live_elsewhere(&self.agent.uid, leaves);
         let leaves: Vec<Digest> = leaves.iter().copied().filter(|leaf| !spared.contains(leaf)).collect();
@@ -397,7 +393,7 @@ impl ServerSession {
         Ok(())
     }
 
-    /// The next message to write, built from what is desired at this moment. Ask again until there is none.
+    /// Returns the next message, built from the current desired state. Call until it returns `None`.
     pub fn poll(&mut self, now: u64, fleet: &mut Fleet) -> Option<ControllerMessage> {
         self.advance(now, fleet);
         let message = match &mut self.phase {
@@ -423,7 +419,7 @@ impl ServerSession {
     }
 
     fn poll_lanes(&mut self, now: u64, fleet: &mut Fleet) -> Option<ToAgent> {
-        // A fifth of the interval late at most: by then members were sent that make the roots comparable.
+        // Delay a heartbeat by up to a fifth of the interval, so that pending updates make the member roots comparable.
         if now >= self.next_heartbeat.saturating_add(self.heartbeat_ms / 5) {
             return self.heartbeat(now, Some(fleet));
         }
@@ -478,10 +474,10 @@ impl ServerSession {
     }
 }
 
-/// The word of a farewell to the agents of a fleet that ended.
+/// The [`Close::GoAway`] reason when the agent's fleet was deleted.
 pub const FLEET_ENDED: &str = "that its fleet is none any more";
 
-/// When they may look whether it is one again, in milliseconds.
+/// The retry delay for agents of a deleted fleet.
 const ENDED_MS: u32 = 1_000;
 
 fn target(fleet: &Fleet) -> Target {

@@ -1,4 +1,4 @@
-//! What goes in and out of a controller's session with one agent.
+//! Defines the inputs and events of the controller's session.
 
 use std::sync::Arc;
 
@@ -8,37 +8,37 @@ use proxy_api::{Digest, Key};
 
 use crate::Version;
 
-/// Who is at the other end, as its certificate proves.
+/// An agent, as identified by its certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Agent {
-    /// The key under which the controller remembers it: the pod's UID.
+    /// The pod's UID.
     pub uid: Arc<str>,
-    /// The name for people.
+    /// The display name.
     pub name: String,
 }
 
-/// What this controller is at the moment.
+/// The controller's leadership state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It leads: agents are served.
+    /// It is the leader and serves agents.
     Leading,
-    /// It follows and knows no leader: proven streams stay parked.
+    /// It is a follower and knows of no leader. Streams stay open.
     Standby,
-    /// It follows: agents go elsewhere.
+    /// It is a follower and redirects agents.
     NotLeader {
-        /// Where, if known.
+        /// The leader's address, if known.
         leader_address: Option<String>,
-        /// After so many milliseconds.
+        /// The delay before the agent's next attempt.
         retry_ms: u32,
     },
-    /// It led and could not renew: agents keep the stream, nothing is pushed.
+    /// It was the leader and could not renew its Lease. Streams stay open, but nothing is pushed.
     Unsure,
 }
 
-/// What happened.
+/// An event for the session.
 #[derive(Debug)]
 pub enum Input {
-    /// A message of the agent.
+    /// The agent sent a message.
     Received(AgentMessage),
     /// The fleet changed, or its epoch was raised.
     FleetChanged,
@@ -46,26 +46,26 @@ pub enum Input {
     Role(Role),
     /// A newer session of the same identity took over.
     Supersede,
-    /// The stream is no more: [`Close::Gone`], [`Close::Expired`] or [`Close::Revoked`].
+    /// The stream closed with [`Close::Gone`], [`Close::Expired`] or [`Close::Revoked`].
     Ended(Close),
-    /// Time passed; due at [`super::ServerSession::deadline`].
+    /// [`super::ServerSession::deadline`] has passed.
     Tick,
 }
 
-/// What Hello said, without what decides identity: that is never in a message.
+/// The contents of Hello. The agent's identity comes only from its certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HelloFacts {
-    /// Random for each start of the agent.
+    /// A random ID that changes each time the agent starts.
     pub boot_id: String,
-    /// The highest schema version that its `scalwsd` knows.
+    /// The highest schema version that `scalwsd` supports.
     pub schema_version: u32,
-    /// The highest epoch that it has seen.
+    /// The highest epoch that the agent has seen.
     pub highest_epoch: u64,
-    /// What it runs, if anything.
+    /// The applied version and root, if any.
     pub applied: Option<(Version, Digest)>,
-    /// Its member root.
+    /// The member root.
     pub member_root: Digest,
-    /// Leaves on which its `scalwsd` died.
+    /// Leaves that crashed `scalwsd`.
     pub quarantined: Vec<Digest>,
     /// The version of its `scalwsd`.
     pub scalwsd_version: String,
@@ -73,103 +73,102 @@ pub struct HelloFacts {
     pub scalwsd_state: String,
 }
 
-/// What the owner of the session should know.
+/// A notification from a session to the controller.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// The agent said Hello.
+    /// The agent sent Hello.
     Hello(Box<HelloFacts>),
-    /// The agent has seen this epoch, or a version beyond ours in our own epoch. The owner raises the epoch above it
-    /// (counter first), calls `Fleet::raise_epoch` and wakes the session, or loses its lead.
+    /// The agent has seen this epoch and is ahead of the controller. The controller must persist a higher epoch, call
+    /// `Fleet::raise_epoch` and wake the session, or step down.
     EpochReported(u64),
-    /// The agent reported an epoch that is not to be believed; it was told so.
+    /// The agent reported an implausibly high epoch and was rejected.
     EpochRejected(u64),
-    /// The stream is served from now on.
+    /// Welcome was sent.
     Welcomed,
-    /// These leaves killed a `scalwsd`; these resources of the desired configuration hold them. No push starts until
-    /// the owner publishes claims only in their place.
+    /// Resources crashed `scalwsd`. Pushes are blocked until the controller replaces them with their claims only.
     Quarantined {
-        /// The leaves.
+        /// The quarantined leaves.
         leaves: Vec<Digest>,
-        /// The resources.
+        /// The desired resources that have these leaves.
         keys: Vec<Key>,
     },
-    /// The agent runs this. Comes again with the same version when `not_live` changed.
+    /// The agent sent an ACK. It is repeated for the same version when `not_live` changes.
     Applied {
-        /// The version.
+        /// The version of the push.
         version: Version,
-        /// Its root.
+        /// The root of that version.
         root: Digest,
-        /// How long its steps took.
+        /// The duration of each step.
         timings: Timings,
         /// Every resource that is not live.
         not_live: Vec<NotLive>,
     },
-    /// The agent could use nothing of this.
+    /// The agent sent a NACK and keeps its previous configuration.
     Refused {
-        /// The version.
+        /// The version of the push.
         version: Version,
-        /// Its root.
+        /// The root of that version.
         root: Digest,
-        /// A stable word.
+        /// A [`crate::rejection`] code.
         code: String,
-        /// A sentence for people.
+        /// A human-readable explanation.
         message: String,
-        /// The leaves to blame.
+        /// The leaves that caused the failure, if known.
         leaves: Vec<Digest>,
-        /// Whether it will be sent again.
+        /// Whether the push will be retried.
         transient: bool,
     },
-    /// No verdict came in time; a resync follows.
+    /// A push timed out without an ACK or NACK. A resync follows.
     Overdue {
         /// The version that was pushed.
         version: Version,
     },
-    /// The agent has every member set as of this member version, refused ones aside.
+    /// The agent has every set as of this member version, except those that it rejected.
     MembersCurrent {
         /// See `Published::member_version`.
         member_version: u64,
     },
-    /// The agent keeps the old members of a set.
+    /// A member set was rejected, and the agent keeps the old members.
     MembersRefused {
-        /// The set.
+        /// The name of the set.
         set: String,
-        /// A stable word.
+        /// A [`crate::rejection`] code.
         code: String,
-        /// A sentence for people.
+        /// A human-readable explanation.
         message: String,
     },
-    /// Of the sets that it refused, these are the ones that it still lacks. Comes before [`Event::MembersCurrent`] while there are any,
-    /// and once more.
+    /// The rejected sets that the agent still lacks. Precedes [`Event::MembersCurrent`] until it was reported empty
+    /// once.
     MembersStillRefused(Vec<Arc<str>>),
-    /// The agent answered a heartbeat.
+    /// The agent replied to a heartbeat.
     HeartbeatReply {
-        /// Its `scalwsd` does not serve what was applied.
+        /// Whether `scalwsd` is failing to serve the applied configuration.
         proxy_down: bool,
     },
-    /// The session is over. Comes last.
+    /// The session closed. This is the last event.
     Closed(Close),
 }
 
-/// The word of a farewell to an agent that speaks no version of the protocol that we do.
+/// The [`Close::GoAway`] reason when there is no common protocol version.
 pub const OTHER_PROTOCOL: &str = "unsupported_protocol";
-/// The word of a farewell to an agent for which admission control has no place.
+/// The [`Close::GoAway`] reason when no admission permit is available.
 pub const BUSY: &str = "that too many are brought up at the moment";
 
-/// Why a session is over.
+/// The reason for which a session closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Close {
-    /// It said farewell with a typed answer: `NotLeader`, `RetryAfter`, `Unsupported` or `Superseded`.
+    /// The controller sent `NotLeader`, `RetryAfter`, `Unsupported` or `Superseded`.
     GoAway(&'static str),
-    /// The stream ended.
+    /// The peer disconnected.
     Gone,
-    /// The certificate ended.
+    /// The agent's certificate expired.
     Expired,
-    /// The agent is no proxy of its fleet any more: its pod is gone, or nobody declares the fleet.
+    /// The agent is no longer authorized, because its pod or its fleet was deleted.
     Revoked,
-    /// No Hello came in time.
+    /// Hello did not arrive in time.
     NoHello,
-    /// Three heartbeats without an answer.
+    /// The agent missed three heartbeats.
     Silent,
-    /// The peer broke the protocol.
+    /// The peer violated the protocol.
     Protocol(&'static str),
 }

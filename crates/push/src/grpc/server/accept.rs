@@ -1,4 +1,4 @@
-//! The accept loop: TCP, TLS with the newest configuration under a time limit, then who the peer is.
+//! Accepts TCP connections, completes the TLS handshake and extracts the client's identity.
 
 use std::collections::HashMap;
 use std::io;
@@ -24,14 +24,14 @@ use super::signal::Signal;
 use crate::grpc::tls::{self, TlsSlot};
 use pki::AgentIdentity;
 
-/// How many connections a listener takes, and how long they may take to say who they are.
+/// Connection limits of a listener.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Connections at a time; more are closed at once.
+    /// Maximum concurrent connections. Further ones are closed immediately.
     pub connections: usize,
-    /// Connections at a time from one address; more are closed at once.
+    /// Maximum concurrent connections per source IP address.
     pub per_source: usize,
-    /// From TCP to a finished handshake.
+    /// Timeout for the TLS handshake.
     pub handshake: Duration,
 }
 
@@ -41,34 +41,34 @@ impl Default for Limits {
     }
 }
 
-/// What a verified client certificate says.
+/// The contents of a verified client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proven {
-    /// Who it is.
+    /// The agent's identity.
     pub identity: AgentIdentity,
-    /// When the certificate ends.
+    /// When the certificate expires.
     pub not_after: SystemTime,
 }
 
-/// The other end of a connection, in the extensions of each of its requests.
+/// The client of a connection, available in the extensions of each request.
 #[derive(Clone, Debug)]
 pub struct Peer {
-    /// Its address.
+    /// The remote address.
     pub address: SocketAddr,
-    /// Who it proved to be, if it did and the name in the certificate is one of ours.
+    /// The client certificate, if one was presented and it identifies an agent.
     pub proven: Option<Proven>,
-    /// Cuts the connection.
+    /// Aborts the connection.
     pub cut: Cut,
-    /// The connection is gone, whoever ended it.
+    /// Canceled when either side closes the connection.
     pub gone: CancellationToken,
 }
 
-/// Cuts a connection. Clones cut the same one.
+/// A cloneable handle that aborts a connection.
 #[derive(Clone, Debug, Default)]
 pub struct Cut(Arc<Signal>);
 
 impl Cut {
-    /// The connection fails at its next read, which is now if it waits for one.
+    /// Makes the pending or next read on the connection fail.
     pub fn cut(&self) {
         self.0.tell(CUT);
     }
@@ -76,14 +76,13 @@ impl Cut {
 
 const CUT: u8 = 1;
 
-/// After so many reads that gave something it is looked whether the connection was cut.
+/// A busy connection checks for an abort after this many reads.
 const LOOK: u32 = 16;
 
-/// A connection whose handshake is done.
+/// An established TLS connection.
 pub struct Connection {
     io: TlsStream<TcpStream>,
     peer: Peer,
-    /// Reads so far.
     reads: u32,
     _gone: DropGuard,
     _places: (OwnedSemaphorePermit, SourcePlace),
@@ -98,8 +97,8 @@ impl Connected for Connection {
 }
 
 impl Connection {
-    /// What a read gave, unless the connection was cut. Asked when there is nothing to read, which is when the task stops
-    /// and has to be woken, and now and then, for a peer that never lets it stop.
+    /// Returns `read` unless the connection was aborted. Checks whenever the read is pending, which registers the
+    /// waker, and periodically for a peer that never stops sending.
     fn alive(&mut self, context: &mut Context<'_>, read: Poll<io::Result<()>>) -> Poll<io::Result<()>> {
         self.reads = self.reads.wrapping_add(1);
         if (read.is_pending() || self.reads.is_multiple_of(LOOK)) && self.peer.cut.0.poll_is_set(context, CUT) {
@@ -179,10 +178,10 @@ impl Drop for SourcePlace {
     }
 }
 
-/// How often it is said at most that somebody is refused because of the time: anybody can make it happen.
+/// Minimum interval between clock skew warnings, which unauthenticated clients can trigger.
 const SAY: Duration = Duration::from_secs(1);
 
-/// When it was said last.
+/// The time of the last warning.
 #[derive(Default)]
 struct Said(Mutex<Option<Instant>>);
 
@@ -197,7 +196,7 @@ impl Said {
     }
 }
 
-/// Whether a certificate was refused only because it has not begun or has ended, by this machine's clock.
+/// Returns whether a certificate was rejected as expired or not yet valid.
 fn is_out_of_time(error: &io::Error) -> bool {
     let rustls = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     matches!(
@@ -211,7 +210,7 @@ fn is_out_of_time(error: &io::Error) -> bool {
     )
 }
 
-/// Accepts for ever; handshakes run side by side, none holds up another. Ends when the receiver is gone.
+/// Accepts connections until `ready` closes. Handshakes run concurrently.
 pub(super) async fn accept(
     listener: TcpListener,
     tls: TlsSlot,
@@ -230,7 +229,7 @@ pub(super) async fn accept(
         let (tcp, address) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Out of descriptors, most likely: give others a moment to end.
+                // Probably out of file descriptors. Wait for other connections to close.
                 tracing::warn!(%error, repeats = true, "a connection could not be accepted");
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
@@ -251,7 +250,7 @@ pub(super) async fn accept(
                     let peer = Peer { address, proven, cut: Cut::default(), gone: gone.clone() };
                     let connection =
                         Connection { io, peer, reads: 0, _gone: gone.drop_guard(), _places: (place, source) };
-                    // Nobody to serve it any more: it is closed.
+                    // If the server has stopped, this drops the connection.
                     let _ = ready.send(Ok(connection)).await;
                 }
                 Ok(Err(error)) if is_out_of_time(&error) && said.may_say(Instant::now()) => {

@@ -1,4 +1,4 @@
-//! The layer around a whole server: it lets through one method, for callers who proved who they are, and nothing else.
+//! Restricts a gRPC server to a single method and enforces client authentication.
 
 use std::future::{Ready, ready};
 use std::pin::Pin;
@@ -13,17 +13,17 @@ use tower::{Layer, Service};
 
 use super::accept::{Peer, Proven};
 
-/// A method that a server lets through, and what the caller must have shown.
+/// The method that a listener allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
-    /// `Push/Sync`, for a proven agent whose certificate has not ended.
+    /// `Push/Sync`, which requires an unexpired agent certificate.
     Sync,
-    /// `Enrollment/Enroll`, for anyone; the token is checked inside.
+    /// `Enrollment/Enroll`, which requires no certificate. The handler checks the token.
     Enroll,
 }
 
 impl Method {
-    /// The path of its requests.
+    /// Returns the HTTP request path.
     pub fn path(self) -> &'static str {
         match self {
             Method::Sync => "/scalws.push.v1.Push/Sync",
@@ -51,7 +51,7 @@ pub(super) struct Guarded<S> {
     method: Method,
 }
 
-/// The answers are fixed strings: a stranger learns nothing from them.
+/// Errors are fixed strings so that they reveal nothing to unauthenticated clients.
 fn check(method: Method, request: &mut Request<Body>, now: SystemTime) -> Result<(), Status> {
     let peer = request.extensions().get::<Peer>().ok_or_else(|| Status::unauthenticated("no credentials"))?;
     match method {

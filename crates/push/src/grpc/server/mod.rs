@@ -1,4 +1,4 @@
-//! The push listener: one session per proven agent.
+//! Serves the push stream, with one session per authenticated agent.
 
 pub mod accept;
 mod auth_layer;
@@ -46,88 +46,87 @@ pub use shared_fleet::SharedFleet;
 
 /// Streams of one connection at a time. An agent needs one.
 const STREAMS: u32 = 2;
-/// How long a closed session may take to write its last message before its connection is cut.
+/// How long a closed session may take to write its last message before the connection is aborted.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The least time between two ticks of a session.
+/// Minimum interval between ticks of a session.
 const TICK: Duration = Duration::from_millis(50);
 
-/// A proven agent that may be served.
+/// The result of admitting an agent.
 #[derive(Clone, Debug)]
 pub struct Welcome<P> {
-    /// Its fleet.
+    /// The agent's fleet.
     pub fleet: SharedFleet,
-    /// The name to report it by.
+    /// The agent's name in status and logs.
     pub name: String,
-    /// Where the owner of the fleets has it, handed back with each of its events.
+    /// Handler data that is passed back with each event.
     pub context: P,
 }
 
-/// What the owner of the fleets gives to the sessions and gets from them.
+/// The controller's callbacks for authorizing agents and observing their sessions.
 pub trait SessionHandler: Send + Sync + 'static {
-    /// Where it has an agent.
+    /// Data that the handler attaches to a session.
     type Context: Send + Sync + 'static;
 
-    /// The fleet of a proven agent; `None` denies it (an unknown fleet, a pod that is gone).
+    /// Authorizes an authenticated agent. Returns `None` to deny it, for example if its fleet or pod does not exist.
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<Self::Context>>;
 
-    /// Whether a proven agent that was admitted may stay; asked for each live session every 2 s. False closes it.
+    /// Returns whether an admitted agent is still authorized. Called every 2 s; `false` closes the session.
     fn is_authorized(&self, agent: &AgentIdentity) -> bool {
         let _ = agent;
         true
     }
 
-    /// The controller's role, and every change of it.
+    /// Returns a receiver for the controller's role.
     fn role(&self) -> watch::Receiver<Role>;
 
-    /// Whether [`Role::Leading`] holds at this very moment. A process that was stopped for a while may wake up to serve before
-    /// anything could tell it that its lead is over.
+    /// Returns whether [`Role::Leading`] is still valid by the clock. A paused process can resume after its Lease
+    /// expired and before the role is updated.
     fn still_leads(&self) -> bool {
         true
     }
 
-    /// How often agents get a heartbeat, in milliseconds; asked for each new stream. Kept within
-    /// [`limits::HEARTBEAT_RANGE_MS`]. A controller with a lease gives a third of its duration.
+    /// Returns the heartbeat interval for a new stream, which is clamped to [`limits::HEARTBEAT_RANGE_MS`].
     fn heartbeat_ms(&self) -> u64 {
         limits::HEARTBEAT_MS
     }
 
-    /// Something happened in this agent's session; `session` tells sessions of one agent apart. They come in order, and
-    /// while that session is locked: this must not block. No fleet is locked.
+    /// Handles a session event. `session` distinguishes sessions of one agent. Called in order with the session locked
+    /// and no fleet locked, so it must not block.
     fn event(&self, agent: &AgentIdentity, context: &Self::Context, session: u64, event: Event);
 
-    /// A push to this agent begins; in order with its events, and like them. Gives its W3C `traceparent` if it is traced.
+    /// Records the start of a push and returns its W3C `traceparent` if it is traced. Called like [`Self::event`].
     fn push_started(&self, context: &Self::Context, session: u64, push: measure::Push) -> Option<String> {
         let _ = (context, session, push);
         None
     }
 
-    /// A message of this agent tells something to measure; before the events that it leads to. No lock is held.
+    /// Records a measurement from an agent's message, before the message's events. No lock is held.
     fn measure(&self, context: &Self::Context, session: u64, remark: Measurement) {
         let _ = (context, session, remark);
     }
 
-    /// A message of so many bytes, before the framing of gRPC and TLS, goes to some agent. For counting; no lock is held.
+    /// Counts an outgoing message. `bytes` excludes gRPC and TLS framing. No lock is held.
     fn sent(&self, lane: Lane, bytes: usize) {
         let _ = (lane, bytes);
     }
 }
 
-/// What a message to an agent belongs to.
+/// The category of a message to an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// A transfer of configuration, with the secrets it needs.
+    /// Configuration transfers, including their secrets.
     Configuration,
     /// Member sets.
     Members,
-    /// The conversation itself: welcomes, heartbeats, questions, that a transfer is off.
+    /// Control messages, such as Welcome, Heartbeat and Abort.
     Session,
 }
 
 impl Lane {
     fn of(message: &ControllerMessage) -> Lane {
         match message.message {
-            // Abort carries none.
+            // Abort carries no configuration.
             Some(Message::Begin(_) | Message::Chunk(_) | Message::Commit(_)) => Lane::Configuration,
             Some(Message::Members(_) | Message::Drop(_)) => Lane::Members,
             _ => Lane::Session,
@@ -135,7 +134,7 @@ impl Lane {
     }
 }
 
-/// Why a listener stopped serving.
+/// A fatal error of a listener.
 #[derive(Debug, thiserror::Error)]
 #[error("the gRPC server failed: {0}")]
 pub struct ServeError(#[from] tonic::transport::Error);
@@ -162,7 +161,7 @@ pub async fn serve<H: SessionHandler>(
     }
 }
 
-/// What both listeners share. The layer is around everything that is registered. Connections may be given an end.
+/// Runs either listener, with the authorization layer around all routes.
 async fn serve_on(
     listener: TcpListener,
     tls: TlsSlot,
@@ -211,7 +210,7 @@ impl Clock {
     }
 }
 
-/// What a session's writer is told: there is something to look at.
+/// Writer signal: there may be a message to send.
 const WRITE: u8 = 1;
 
 struct Service<H> {
@@ -220,7 +219,7 @@ struct Service<H> {
     clock: Clock,
 }
 
-/// What reader and writer of one session share. The session's lock is taken before the fleet's.
+/// State shared by a session's reader and writer. Lock the session before the fleet.
 struct Shared<H: SessionHandler> {
     hub: Arc<H>,
     agent: AgentIdentity,
@@ -229,15 +228,15 @@ struct Shared<H: SessionHandler> {
     fleet: SharedFleet,
     seat: Mutex<Seat>,
     clock: Clock,
-    /// Messages that went to the agent.
+    /// The number of messages sent to the agent.
     sent: AtomicU64,
     writer: Arc<Signal>,
     reader: Arc<Signal>,
-    /// When the reader looks by itself, in milliseconds of the clock. Written and read while the session is locked.
+    /// The reader's current deadline in milliseconds. Accessed only with the session locked.
     armed: AtomicU64,
 }
 
-/// A session, and the role that it was told.
+/// A session and the role that it last received.
 struct Seat {
     session: ServerSession,
     role: watch::Receiver<Role>,
@@ -245,8 +244,8 @@ struct Seat {
 }
 
 impl Seat {
-    /// Tells the session what we are now. To be called with the fleet locked: whoever raises its epoch changes the role before,
-    /// so that nothing of the new epoch goes out in the old role.
+    /// Passes the current role to the session. The fleet must be locked: the role changes before the epoch is raised,
+    /// so no message of the new epoch is sent under the old role.
     fn tell_role(&mut self, still_leads: bool, now: u64, fleet: &mut Fleet) -> Vec<Event> {
         let role = role_now(&self.role, still_leads);
         if role == self.told {
@@ -257,14 +256,14 @@ impl Seat {
     }
 }
 
-/// A lead that is over by the clock is one no more, whatever was said last.
+/// Returns the role, treating an expired leadership as [`Role::Unsure`].
 fn role_now(role: &watch::Receiver<Role>, still_leads: bool) -> Role {
     let role = role.borrow();
     if *role == Role::Leading && !still_leads { Role::Unsure } else { role.clone() }
 }
 
 impl<H: SessionHandler> Shared<H> {
-    /// Events are reported before the session's lock is given back, so that they come in order.
+    /// Reports events under the session lock to keep them in order.
     fn step(&self, input: Input) {
         let mut seat = self.lock();
         let events = self.fleet.with(|fleet| {
@@ -295,7 +294,7 @@ impl<H: SessionHandler> Shared<H> {
         if let (Some(push), Some(message)) = (push, &mut message) {
             message.traceparent = self.hub.push_started(&self.context, self.number, push).unwrap_or_default();
         }
-        // With thousands of agents every wake counts: a later deadline is seen when the earlier one comes.
+        // Wake the reader only for an earlier deadline. Wake-ups are costly with thousands of agents.
         if session.deadline().is_none_or(|at| at < self.armed.load(Ordering::Relaxed)) {
             self.reader.tell(DEADLINE);
         }
@@ -308,7 +307,7 @@ impl<H: SessionHandler> Shared<H> {
         (message, closed)
     }
 
-    /// When the session wants to be asked; the reader looks again by then. None once the session is over.
+    /// Records and returns the reader's next deadline, or `None` if the session is closed.
     fn arm(&self) -> Option<u64> {
         let seat = self.lock();
         let deadline = seat.session.deadline();
@@ -336,12 +335,12 @@ impl<H: SessionHandler> Push for Service<H> {
     async fn sync(&self, request: Request<Streaming<AgentMessage>>) -> Result<Response<Messages>, Status> {
         let denied = || Status::permission_denied("not permitted");
         let (_, extensions, inbound) = request.into_parts();
-        // The layer put both there; without them nobody was let through.
+        // The authorization layer guarantees both extensions. Fail closed regardless.
         let proven = extensions.get::<Proven>().cloned().ok_or_else(denied)?;
         let peer = extensions.get::<Peer>().cloned().ok_or_else(denied)?;
         let agent = proven.identity.clone();
         let Welcome { fleet, name, context } = self.hub.admit(&agent).ok_or_else(denied)?;
-        // From here on it is told of a new role.
+        // Register before reading the role so that no change is missed.
         let registered = self.sessions.begin(&agent);
         let role = self.hub.role();
         let proven_agent = Agent { uid: agent.uid.as_str().into(), name };
@@ -369,10 +368,10 @@ impl<H: SessionHandler> Push for Service<H> {
     }
 }
 
-/// The stream of messages to the agent: each is built at the moment when the connection can take it.
+/// The stream of messages to the agent. Each is built only when the connection can accept it.
 struct Outbound<H: SessionHandler> {
     shared: Arc<Shared<H>>,
-    /// Nothing was to be written when it last looked.
+    /// Whether the last poll produced no message.
     quiet: bool,
     _listening: Listening,
 }
@@ -381,7 +380,7 @@ impl<H: SessionHandler> Stream for Outbound<H> {
     type Item = Result<ControllerMessage, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        // The connection asks several times for each message; whoever makes news says so.
+        // The connection polls several times per message. Skip the locks unless signaled.
         let told = self.shared.writer.poll_take(context).is_ready();
         if self.quiet && !told {
             return Poll::Pending;
@@ -391,7 +390,7 @@ impl<H: SessionHandler> Stream for Outbound<H> {
         match message {
             Some(message) => Poll::Ready(Some(Ok(message))),
             None if closed => Poll::Ready(None),
-            // What it is told from here on wakes it.
+            // `poll_take` registered the waker.
             None => Poll::Pending,
         }
     }
@@ -403,7 +402,7 @@ impl<H: SessionHandler> Drop for Outbound<H> {
     }
 }
 
-/// Reads the agent's messages and keeps the session's time. Never waits for the writer.
+/// Reads the agent's messages and drives the session's timers. Never waits for the writer.
 async fn read<H: SessionHandler>(
     shared: Arc<Shared<H>>,
     mut inbound: Streaming<AgentMessage>,
@@ -414,13 +413,13 @@ async fn read<H: SessionHandler>(
     // A stream must not outlive the certificate that opened it.
     let expiry = tokio::time::sleep(not_after.duration_since(SystemTime::now()).unwrap_or_default());
     tokio::pin!(expiry);
-    // What is due is done by the writer. While the peer does not take it, it stays due: that must not spin.
+    // A deadline stays due while the writer is blocked by the peer, so throttle ticks to avoid spinning.
     let mut not_before = tokio::time::Instant::now();
     let timer = tokio::time::sleep_until(not_before);
     tokio::pin!(timer);
     let mut pace = Pace::new(not_before);
     let why = loop {
-        // A session that is over has no deadline.
+        // A closed session has no deadline.
         let Some(deadline) = shared.arm() else { break None };
         let tick = shared.clock.at(deadline).max(not_before);
         if timer.deadline() != tick || timer.is_elapsed() {
@@ -443,11 +442,11 @@ async fn read<H: SessionHandler>(
                 not_before = tokio::time::Instant::now() + TICK;
                 shared.step(Input::Tick);
             }
-            // A block, so that the timer is made when it is needed.
+            // The async block creates the timer only if the branch is enabled.
             () = async { tokio::time::sleep_until(flood.unwrap_or(not_before)).await }, if flood.is_some() => {}
             told = shared.reader.take() => {
                 if told & ROLE != 0 {
-                    // Every step looks at the role first.
+                    // Every step updates the role first.
                     shared.step(Input::FleetChanged);
                 }
                 if told & SUPERSEDED != 0 {
@@ -467,7 +466,7 @@ async fn read<H: SessionHandler>(
     if let Some(why) = why {
         shared.step(Input::Ended(why));
     }
-    // The last message goes out if the peer takes it, and the peer closes; then the connection goes, whatever it does.
+    // Give the peer time to read the last message and close, then abort the connection.
     let _ = tokio::time::timeout(GRACE, peer.gone.cancelled()).await;
     peer.cut.cut();
 }

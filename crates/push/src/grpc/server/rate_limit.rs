@@ -1,18 +1,18 @@
-//! How fast an agent may talk: it answers what it is sent, and has a little news of its own.
+//! Limits the rate of messages from an agent, with an allowance for responses.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Messages that may come at once.
+/// Maximum burst, in messages.
 const BURST: f64 = 2_048.0;
-/// News of its own, a second.
+/// Unsolicited messages allowed per second.
 const PER_SECOND: f64 = 100.0;
-/// Answers to one message of ours: a verdict, or an acknowledgement after a refusal or a question.
+/// Responses allowed for each message sent to the agent.
 const ANSWERS: f64 = 3.0;
 
-/// What an agent may still say. Who says more is not read for a while: its messages wait in its own stream, where
-/// flow control (RFC 9113 section 5.2) holds it up and nobody else.
+/// A token bucket. While it is empty the stream is not read, so HTTP/2 flow control (RFC 9113, section 5.2) slows down
+/// only this agent.
 #[derive(Debug)]
 pub(super) struct Pace {
     left: f64,
@@ -25,13 +25,13 @@ impl Pace {
         Pace { left: BURST, at: now, sent: 0 }
     }
 
-    /// A message came. `sent` counts what went to the agent so far.
+    /// Counts a received message. `sent` is the total number of messages sent to the agent.
     pub(super) fn heard(&mut self, now: Instant, sent: u64) {
         self.earn(now, sent);
         self.left -= 1.0;
     }
 
-    /// When the next message may be read, if not now.
+    /// Returns when the next message may be read, or `None` if it may be read now.
     pub(super) fn until(&mut self, now: Instant, sent: u64) -> Option<Instant> {
         self.earn(now, sent);
         (self.left < 1.0).then(|| now + Duration::from_secs_f64((1.0 - self.left) / PER_SECOND))
@@ -39,7 +39,7 @@ impl Pace {
 
     fn earn(&mut self, now: Instant, sent: u64) {
         let time = now.saturating_duration_since(self.at).as_secs_f64();
-        // A stream never has as many messages as a double cannot count.
+        // Message counts stay far below 2^53.
         #[allow(clippy::cast_precision_loss)]
         let answers = sent.saturating_sub(self.sent) as f64 * ANSWERS;
         self.left = (self.left + time * PER_SECOND + answers).min(BURST);
@@ -73,7 +73,7 @@ mod tests {
         assert_eq!(pace.until(later, 0), None);
         pace.heard(later, 0);
         assert!(pace.until(later, 0).is_some());
-        // What it is sent meanwhile may be answered.
+        // Sending a message allows a response.
         assert_eq!(pace.until(later, 1), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Which sessions there are: one of each agent, and what their readers are told.
+//! Tracks the active session of each agent and notifies its reader task.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,36 +12,36 @@ use super::signal::Signal;
 use crate::server_session::Role;
 use pki::AgentIdentity;
 
-/// How often it is asked who may stay. A stream whose reason is gone has ended within this and the time that its last message may take,
-/// which together with the lag of what is asked is to be less than 10 s.
+/// Interval between authorization checks. Together with the shutdown grace period and watch latency, it must close a
+/// revoked stream within 10 s.
 const REVIEW: Duration = Duration::from_secs(2);
 
-/// The one live session of each agent.
+/// The active sessions, at most one per agent.
 #[derive(Default)]
 pub(super) struct Sessions {
     live: Mutex<Live>,
 }
 
-/// Sessions are numbered; the reader of each can be told something.
+/// The number and the reader's signal of each session.
 #[derive(Default)]
 struct Live {
     newest: u64,
     sessions: HashMap<AgentIdentity, (u64, Arc<Signal>)>,
 }
 
-/// What a session's reader is told: it has to work out its deadline anew, ...
+/// Reader signal: the session's deadline moved.
 pub(super) const DEADLINE: u8 = 1;
-/// ... a newer session of the same agent took over, ...
+/// Reader signal: a newer session of the same agent started.
 pub(super) const SUPERSEDED: u8 = 2;
-/// ... the controller's role changed, ...
+/// Reader signal: the controller's role changed.
 pub(super) const ROLE: u8 = 4;
-/// ... the writer is done, or the stream was dropped, ...
+/// Reader signal: the outbound stream finished or was dropped.
 pub(super) const WRITTEN: u8 = 8;
-/// ... the agent may not stay.
+/// Reader signal: the agent is no longer authorized.
 pub(super) const REVOKED: u8 = 16;
 
 impl Sessions {
-    /// Registers a new session and tells an older one of the same agent that it is superseded.
+    /// Registers a session and supersedes any older session of the same agent.
     pub(super) fn begin(self: &Arc<Self>, agent: &AgentIdentity) -> Registered {
         let reader = Arc::new(Signal::default());
         let mut live = self.lock();
@@ -53,7 +53,7 @@ impl Sessions {
         Registered { sessions: Arc::clone(self), agent: agent.clone(), number, reader }
     }
 
-    /// Tells every session when the role changes.
+    /// Notifies every session when the role changes.
     pub(super) async fn follow(self: Arc<Self>, mut role: watch::Receiver<Role>) -> std::convert::Infallible {
         while role.changed().await.is_ok() {
             self.lock().sessions.values().for_each(|(_, reader)| reader.tell(ROLE));
@@ -61,11 +61,11 @@ impl Sessions {
         std::future::pending().await
     }
 
-    /// Asks again and again who may stay.
+    /// Periodically revokes the sessions of agents that are no longer authorized.
     pub(super) async fn review<H: SessionHandler>(self: Arc<Self>, hub: Arc<H>) -> std::convert::Infallible {
         loop {
             tokio::time::sleep(REVIEW).await;
-            // Asked without the lock: new sessions do not wait for the answers.
+            // Release the lock first so that the checks do not block new sessions.
             let live: Vec<(AgentIdentity, Arc<Signal>)> =
                 self.lock().sessions.iter().map(|(agent, (_, reader))| (agent.clone(), Arc::clone(reader))).collect();
             live.iter().filter(|(agent, _)| !hub.is_authorized(agent)).for_each(|(_, reader)| reader.tell(REVOKED));
@@ -77,7 +77,7 @@ impl Sessions {
     }
 }
 
-/// A registered session; taken out when dropped, unless a newer one has its place.
+/// Unregisters a session when dropped, unless a newer one has replaced it.
 pub(super) struct Registered {
     sessions: Arc<Sessions>,
     agent: AgentIdentity,

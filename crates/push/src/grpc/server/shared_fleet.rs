@@ -1,4 +1,4 @@
-//! A fleet that its owner and all its sessions share.
+//! Shares a fleet between its publisher and its sessions.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,21 +8,23 @@ use parking_lot::{Mutex, MutexGuard};
 use super::signal::Signal;
 use crate::fleet::{Fleet, FleetChange, Published};
 
-/// A fleet behind a lock that is held for short pure steps only, and who is told that it changed. Clones share it.
+/// A cloneable handle to a fleet. The lock is held only for short steps without I/O.
+///
+/// A panic does not poison the lock: agents verify digests, so continuing is safer than closing every session.
 #[derive(Clone)]
 pub struct SharedFleet {
     fleet: Arc<Mutex<Fleet>>,
     listeners: Arc<Mutex<Listeners>>,
 }
 
-/// Who is told, each with the bits that it is told.
+/// The signals to notify of a change, each with its bits.
 #[derive(Default)]
 struct Listeners {
     newest: u64,
     told: HashMap<u64, (Arc<Signal>, u8)>,
 }
 
-/// Tells as long as it is there.
+/// Unsubscribes when dropped.
 pub(super) struct Listening {
     listeners: Arc<Mutex<Listeners>>,
     number: u64,
@@ -35,25 +37,25 @@ impl Drop for Listening {
 }
 
 impl SharedFleet {
-    /// Shares this fleet.
+    /// Wraps a fleet.
     pub fn new(fleet: Fleet) -> SharedFleet {
         SharedFleet { fleet: Arc::new(Mutex::new(fleet)), listeners: Arc::default() }
     }
 
-    /// Publishes and wakes every session at once.
+    /// Publishes a change and wakes every session.
     pub fn publish(&self, change: FleetChange) -> Published {
         let published = self.lock().publish(change);
         self.wake();
         published
     }
 
-    /// Enters a higher epoch and wakes every session.
+    /// Raises the epoch and wakes every session.
     pub fn raise_epoch(&self, epoch: u64) {
         self.lock().raise_epoch(epoch);
         self.wake();
     }
 
-    /// Looks at the fleet, or steps with it. Must be short; call [`SharedFleet::wake`] after a change.
+    /// Runs a short closure with the fleet locked. Call [`SharedFleet::wake`] after a change.
     pub fn with<T>(&self, step: impl FnOnce(&mut Fleet) -> T) -> T {
         step(&mut self.lock())
     }
@@ -63,7 +65,7 @@ impl SharedFleet {
         self.listeners.lock().told.values().for_each(|(signal, bits)| signal.tell(*bits));
     }
 
-    /// Has this signal told of every change.
+    /// Subscribes a signal to changes.
     pub(super) fn listen(&self, signal: &Arc<Signal>, bits: u8) -> Listening {
         let mut listeners = self.listeners.lock();
         listeners.newest += 1;
@@ -72,8 +74,6 @@ impl SharedFleet {
         Listening { listeners: Arc::clone(&self.listeners), number }
     }
 
-    /// A step that panicked leaves a fleet whose parts may disagree; digests on the wire keep agents safe from that, so
-    /// that going on is better than stopping every session.
     fn lock(&self) -> MutexGuard<'_, Fleet> {
         self.fleet.lock()
     }

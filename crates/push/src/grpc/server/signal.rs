@@ -1,11 +1,11 @@
-//! What one task is told by others: a few bits and a waker, without a lock or a list of waiters.
+//! Notifies a single task through atomic flags and a waker.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::task::{Context, Poll};
 
 use futures_util::task::AtomicWaker;
 
-/// Bits that anybody sets and one task takes.
+/// Flags that any task can set and one task consumes.
 #[derive(Debug, Default)]
 pub(super) struct Signal {
     bits: AtomicU8,
@@ -15,15 +15,15 @@ pub(super) struct Signal {
 impl Signal {
     /// Sets these bits and wakes the task.
     pub(super) fn tell(&self, bits: u8) {
-        // One that was told and has not looked yet is awake.
+        // If the bits were already set, the task has already been woken.
         if self.bits.fetch_or(bits, Ordering::AcqRel) & bits != bits {
             self.waker.wake();
         }
     }
 
-    /// Takes the bits that are set; waits until there are some. For one task only.
+    /// Returns and clears the bits once any is set. Only one task may call this.
     pub(super) fn poll_take(&self, context: &mut Context<'_>) -> Poll<u8> {
-        // Before looking, so that what is told after the look wakes.
+        // Register first so that no notification is missed.
         self.waker.register(context.waker());
         match self.bits.swap(0, Ordering::AcqRel) {
             0 => Poll::Pending,
@@ -31,12 +31,11 @@ impl Signal {
         }
     }
 
-    /// As [`Signal::poll_take`].
     pub(super) async fn take(&self) -> u8 {
         std::future::poll_fn(|context| self.poll_take(context)).await
     }
 
-    /// Whether these bits are set, without taking them; the task is woken when some are set later.
+    /// Returns whether these bits are set, without clearing them. Registers the waker if they are not.
     pub(super) fn poll_is_set(&self, context: &mut Context<'_>, bits: u8) -> bool {
         if self.bits.load(Ordering::Acquire) & bits == bits {
             return true;
