@@ -18,9 +18,9 @@ const CHILDREN: usize = 128;
 /// The paths needed to run `scalwsd check`.
 #[derive(Clone, Debug)]
 pub struct Checker {
-    /// The executable.
+    /// The `scalwsd` binary.
     pub scalwsd: PathBuf,
-    /// The volume.
+    /// The volume directory.
     pub volume: PathBuf,
 }
 

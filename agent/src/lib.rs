@@ -1,7 +1,10 @@
-//! The agent beside each proxy: takes pushes, applies them to scalwsd and says whether they took.
+//! The agent runs next to each proxy, applies pushes to `scalwsd` and reports the results.
 //!
-//! [`core`] decides, without sockets, files or a clock; [`driver`] does what it says; [`connection`] keeps a stream to a
-//! controller.
+//! - [`cli`] starts the process, and [`connection`] enrolls and opens a stream to the leading controller.
+//! - [`driver`] feeds the stream to the [`state_machine`] and performs its I/O.
+//! - [`core`] decides how a push is applied or rejected. [`push::rejection`] lists the reasons.
+//! - [`volume`] writes the files, `proxy_client` calls `scalwsd`, and [`crash_check`] diagnoses its crashes.
+//! - [`status`] serves health and metrics.
 
 pub mod cli;
 pub mod connection;

@@ -1,4 +1,4 @@
-//! How messages become bytes: prost, with buffers that begin small.
+//! Encodes and decodes messages with prost, using small initial buffers.
 
 use std::marker::PhantomData;
 
@@ -6,13 +6,12 @@ use prost::Message;
 use tonic::codec::{BufferSettings, Codec};
 use tonic_prost::ProstCodec;
 
-/// What a stream's buffer begins with at each end, in bytes: most messages are a hundred bytes long, and a controller
-/// has two buffers for each of thousands of agents.
+/// Initial buffer size in bytes. Most messages are small, and a controller has two buffers per agent.
 const BUFFER: usize = 512;
-/// So many bytes of messages that are ready go to the connection together.
+/// Ready messages are batched up to this many bytes.
 const TOGETHER: usize = 4 * 1024;
 
-/// See the module.
+/// A prost codec with small buffers.
 #[derive(Clone, Copy, Debug)]
 pub struct SmallBuffers<T, U>(PhantomData<(T, U)>);
 

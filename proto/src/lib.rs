@@ -1,4 +1,4 @@
-//! The wire format of the push protocol and its generated code; by hand only what keeps secrets out of `Debug`.
+//! Provides the generated protobuf and gRPC code of the push protocol.
 
 pub mod codec;
 mod redacted;

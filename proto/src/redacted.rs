@@ -1,4 +1,4 @@
-//! `Debug` of the messages that can hold a secret: lengths only.
+//! Implements `Debug` without secret contents for the messages that can carry them.
 
 use std::fmt;
 

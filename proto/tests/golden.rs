@@ -1,4 +1,4 @@
-//! Bytes that were on the wire once stay readable: field numbers and types never change their meaning.
+//! Tests that the wire format stays backward compatible.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use bytes::Bytes;
@@ -93,7 +93,7 @@ fn what_a_newer_peer_adds_is_skipped() {
     // Field 100, a string.
     bytes.extend([0xa2, 0x06, 0x01, b'x']);
     assert_eq!(Commit::decode(&*bytes).unwrap(), Commit { transfer: 3 });
-    // A message that this side does not know is empty, which a session answers by closing.
+    // An unknown message decodes as empty, which closes the session.
     let unknown = [0xa2, 0x06, 0x00];
     assert_eq!(
         ControllerMessage::decode(&unknown[..]).unwrap(),

@@ -112,8 +112,7 @@ impl<B: Bootstrap> Enrollment<B> {
         Ok(())
     }
 
-    /// Renews in time while a stream serves, at the replica that serves or any other. The stream keeps the certificate it was
-    /// opened with.
+    /// Renews the certificate in the background at any candidate. An open stream keeps its original certificate.
     async fn keep_fresh(&mut self, candidates: &[Addresses]) -> std::convert::Infallible {
         loop {
             let renew_at = self.identity.as_ref().map_or_else(Instant::now, |identity| identity.renew_at);
@@ -215,7 +214,7 @@ struct Seeker<B> {
     failures: usize,
 }
 
-/// Hands over one stream after the other, and says in the status when the certificate ends. Ends when nobody takes them.
+/// Opens one stream after another and sends each to `opened`, until that channel closes.
 pub async fn keep<B: Bootstrap>(bootstrap: B, opened: mpsc::Sender<Opened>, status: Arc<Status>) {
     let mut seeker = Seeker {
         enrollment: Enrollment { bootstrap, status, identity: None, trust: None },

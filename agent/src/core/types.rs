@@ -151,8 +151,8 @@ pub enum Effect {
         /// The content.
         content: Bytes,
     },
-    /// Write the configuration journal anew as [`proxy_api::Anew`], beside everything else, however long it takes, and put it
-    /// in its place. Answer with [`Input::Replaced`]: until then nothing is written to it.
+    /// Compact the configuration journal in the background with [`proxy_api::Rewrite`], then report
+    /// [`Input::Replaced`]. The core does not write to the journal until then.
     Compact {
         /// The id of the new journal.
         journal: Arc<str>,

@@ -1,4 +1,4 @@
-//! An agent while its controller's authority is replaced: with an overlap, without one, and with a trust file that nobody renews.
+//! Tests CA rotation with overlap, without overlap and with a stale CA file.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -18,7 +18,7 @@ use crate::fake_controller::{Controller, SharedAddresses, item};
 use crate::fake_proxy::Fake;
 use crate::until;
 
-/// Of agents' certificates. They renew at half of it.
+/// The lifetime of agent certificates. Renewal happens at half of it.
 const LIFETIME: Duration = Duration::from_secs(2);
 
 fn mint() -> CaPem {
@@ -32,7 +32,7 @@ fn authority(signer: &CaPem, also: &[&CaPem]) -> Ca {
     Ca::from_pem(&certificates, &signer.key_pem).unwrap().with_lifetime(LIFETIME)
 }
 
-/// Reads its trust file at each enrollment.
+/// Reads the CA file at each enrollment.
 struct Files {
     addresses: SharedAddresses,
     trust: Arc<Mutex<String>>,
@@ -49,7 +49,7 @@ impl Bootstrap for Files {
     }
 }
 
-/// One agent for the whole of a test: nothing of it is started again.
+/// An agent that runs for the whole test without a restart.
 struct Agent {
     _dir: tempfile::TempDir,
     _fake: Fake,
@@ -95,7 +95,7 @@ async fn applies(controller: &Controller, what: &str) {
     until(what, || controller.applied(published.root)).await;
 }
 
-/// Streams end with the certificate that they were opened with, and for no other reason.
+/// Asserts that streams closed only because their certificate expired.
 fn lost_none(controller: &Controller) {
     let events = controller.hub.events.lock().unwrap();
     let closes = events.iter().filter(|event| matches!(event, Event::Closed(_)));
@@ -116,7 +116,7 @@ async fn an_authority_is_replaced_under_a_stream_and_a_file_that_knows_only_the_
         ("dropped", authority(&new, &[])),
     ] {
         controller.swap(next);
-        // One may have begun before.
+        // The first enrollment may have started before the swap.
         controller.enrolls(what, 2).await;
         applies(&controller, what).await;
     }
@@ -124,7 +124,7 @@ async fn an_authority_is_replaced_under_a_stream_and_a_file_that_knows_only_the_
     let ends = agent.status.certificate_ends.get();
     assert!(0 < first_ends && first_ends < ends, "the metrics follow the certificate: {first_ends}, then {ends}");
 
-    // The stream is lost and cannot be opened, often enough to let go of the certificate. What was learnt stays.
+    // Fail often enough that the agent discards its certificate. It keeps the cached CA bundle.
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let at = nobody.local_addr().unwrap().to_string();
     let nowhere = Addresses { host: "127.0.0.1".to_owned(), enroll: at.clone(), push: at };
@@ -132,7 +132,7 @@ async fn an_authority_is_replaced_under_a_stream_and_a_file_that_knows_only_the_
     *agent.addresses.lock().unwrap() = Some(nowhere);
     drop(controller);
     let mut dialled = 0;
-    // Twice in the first attempt, which has to renew, and once in each later one: the fourth begins without a certificate.
+    // The first attempt also renews, so it counts twice. The fourth starts without a certificate.
     until("attempts that fail", || {
         dialled += usize::from(nobody.accept().is_ok());
         dialled >= 5

@@ -1,4 +1,4 @@
-//! Enrollment, stream, volume and `scalwsd` together: a real push server on loopback, a real driver, a fake `scalwsd`.
+//! Tests the connection and the driver against a real push server and a fake `scalwsd`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -37,7 +37,7 @@ impl Bootstrap for TestBootstrap {
     }
 }
 
-/// These and no others.
+/// A fixed list of controller addresses.
 struct Fixed {
     list: Vec<Addresses>,
     authority: Arc<ArcSwap<Ca>>,
@@ -92,7 +92,7 @@ fn follower_of(leader: &Controller) -> Role {
     Role::NotLeader { leader_address: Some(leader.addresses.push.clone()), retry_ms: 500 }
 }
 
-/// Nobody listens there.
+/// Returns addresses without a listener.
 fn dead(host: &str) -> Addresses {
     let port = std::net::TcpListener::bind((host, 0)).unwrap().local_addr().unwrap().to_string();
     Addresses { host: host.to_owned(), enroll: port.clone(), push: port }
@@ -108,7 +108,7 @@ async fn among_dead_and_following_replicas_the_leader_is_found_and_followed_when
     let _agent = Agent::start(list, &authority);
     until("the leader's configuration is applied", || first.applied(published.root)).await;
     assert!(!second.heard(|event| matches!(event, Event::Welcomed)), "a follower served");
-    // The other one wins, and the first says so.
+    // The second replica becomes the leader, and the first redirects to it.
     let published = second.hub.fleet.publish(change("2"));
     second.hub.role.send_replace(Role::Leading);
     first.hub.role.send_replace(follower_of(&second));
@@ -127,7 +127,7 @@ async fn a_leader_that_dies_or_falls_silent_is_left_for_another_replica() {
         stopped.silence();
         let published = leader.hub.fleet.publish(change("1"));
         next.hub.fleet.publish(change("2"));
-        // The follower does not know the leader yet: it would park whoever comes.
+        // A follower that knows of no leader would park the agent.
         next.hub.role.send_replace(follower_of(&leader));
         let _agent = Agent::start(list, &authority);
         until("the leader's configuration is applied", || leader.applied(published.root)).await;
@@ -146,7 +146,7 @@ async fn a_leader_that_dies_or_falls_silent_is_left_for_another_replica() {
 async fn a_leader_that_is_not_sure_keeps_its_agent_until_another_one_can_be_reached() {
     let (_, authority) = crate::fake_controller::authority();
     let leader = Controller::replica(&authority, "127.0.0.3", 1, Role::Leading, 200);
-    // It takes connections, and says nothing.
+    // This listener accepts connections but never responds.
     let hole = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
     hole.set_nonblocking(true).unwrap();
     let at = hole.local_addr().unwrap().to_string();
@@ -205,7 +205,7 @@ async fn what_is_published_runs_and_a_restarted_controller_is_found() {
     until("it is ready", || status.is_ready()).await;
     until("its members are there", || fake.scalwsd.lock().unwrap().sets.contains_key("ns/svc:80/tcp")).await;
 
-    // A change and a removal; the key goes with the last body that names it.
+    // The key is deleted with the last body that references it.
     let published = fleet.publish(FleetChange {
         puts: vec![item("b", "2", &[])],
         removes: vec![Key::new("fragment", "a")],
@@ -220,7 +220,7 @@ async fn what_is_published_runs_and_a_restarted_controller_is_found() {
     })
     .await;
 
-    // The controller dies; another one with a higher epoch and other bytes comes.
+    // The controller restarts with a higher epoch and a different configuration.
     *addresses.lock().unwrap() = None;
     drop(controller);
     until("the stream is lost", || status.connected.get() == 0).await;
@@ -233,7 +233,7 @@ async fn what_is_published_runs_and_a_restarted_controller_is_found() {
     assert!(began.elapsed() < Duration::from_secs(2), "it was found after {:?}", began.elapsed());
     assert_eq!(fake.scalwsd.lock().unwrap().root(), published.root);
 
-    // scalwsd restarts: nothing is pushed anew, and it runs what was accepted.
+    // A restarted scalwsd runs the accepted state without a new push.
     fake.kill();
     until("its end is noticed", || status.scalwsd_up.get() == 0).await;
     fake.start();
@@ -242,7 +242,7 @@ async fn what_is_published_runs_and_a_restarted_controller_is_found() {
         controller.hub.fleet.publish(FleetChange { puts: vec![item("d", "1", &[])], ..FleetChange::default() });
     until("changes go on", || controller.applied(published.root)).await;
 
-    // A resource that scalwsd cannot use at all: refused, and the next one is applied.
+    // A push that scalwsd rejects does not block the next one.
     let bad = item("bad", "refuse me", &[]);
     fake.scalwsd.lock().unwrap().refused.insert(bad.body.clone());
     controller.hub.fleet.publish(FleetChange { puts: vec![bad.clone()], ..FleetChange::default() });

@@ -1,4 +1,4 @@
-//! The core against a volume and a `scalwsd` in memory: every step, and a death before every step.
+//! Tests the core against an in-memory volume and `scalwsd`, with a crash before every effect.
 
 use agent::core::{CallError, Effect, Input, MemberChange, Report, ScalwsdState};
 use agent::volume;
@@ -12,7 +12,7 @@ use push::{Prefix, Version};
 
 use crate::model::{Death, Wanted, World, resource, root_of};
 
-/// Five wanted states with keys that come and go, and member sets between them.
+/// Returns five desired states that add and remove keys.
 fn script(world: &mut World) -> Vec<Wanted> {
     let (one, two) = (world.secret("key one"), world.secret("key two"));
     let mut states = Vec::new();
@@ -38,7 +38,7 @@ fn run(world: &mut World, states: &[Wanted]) {
         let generation = i as u64 + 1;
         world.push(wanted, (1, generation));
         if world.core.facts().root != root_of(wanted) {
-            // The death took the transfer with it: the next stream brings it again.
+            // The crash dropped the transfer, so the next stream sends it again.
             world.feed(Input::StreamEnded);
             world.push(wanted, (1, generation));
         }
@@ -84,7 +84,7 @@ fn a_death_before_any_effect_loses_nothing_and_blames_nothing() {
     }
 }
 
-/// One good resource and one on which `scalwsd` dies.
+/// Returns a valid state and one that crashes `scalwsd`.
 fn poisoned(world: &mut World) -> (Wanted, Wanted, Digest) {
     let mut good = Wanted::new();
     resource(&mut good, "good", "1", &[]);
@@ -177,7 +177,7 @@ fn when_check_finds_nothing_one_more_reload_is_tried_and_then_all_puts_are_named
     assert_eq!((code, leaves, transient), (rejection::CRASHED, blamed, false));
     assert_eq!(world.core.facts().quarantined, [], "nothing is proven");
     world.assert_in_step();
-    // The deaths came from outside: the controller, which knows that others have it live, sends it again.
+    // The crashes had an external cause. The controller retries because other proxies have it live.
     world.scalwsd.deadly.clear();
     world.push(&bad, (1, 3));
     assert_eq!(world.core.facts().root, root_of(&bad));
@@ -220,7 +220,7 @@ fn an_accepted_resource_that_turns_out_deadly_is_named() {
 fn a_configuration_that_kills_scalwsd_is_not_laid_at_a_member_set() {
     let reload = || Input::Reloaded { result: Err(CallError::Gone), timings: Timings::default() };
     let members = || Input::MembersAnswered(Err(CallError::Gone));
-    // Each call has a connection of its own, and there is one that only watches.
+    // The connections can report the crash in any order.
     nothing_is_laid_at_a_member_set(&|| vec![Input::Down]);
     nothing_is_laid_at_a_member_set(&|| vec![members(), reload(), Input::Down]);
     nothing_is_laid_at_a_member_set(&|| vec![reload(), members(), Input::Down]);
@@ -232,7 +232,7 @@ fn nothing_is_laid_at_a_member_set(ends: &dyn Fn() -> Vec<Input>) {
     let mut wanted = Wanted::new();
     resource(&mut wanted, "a", "1", &[]);
     let transfer = world.transfer_to(&wanted, (1, 1));
-    // Both calls are under way when scalwsd dies, twice.
+    // scalwsd crashes twice with both calls in flight.
     let set = MemberSet::new("ns/svc:80/tcp", vec!["10.0.0.1:80".into()]);
     let change = MembersChange::Full(vec!["10.0.0.1:80".into()]);
     let change = MemberChange { seq: 1, set: "ns/svc:80/tcp".into(), change, digest: Prefix::of(&set.digest) };
@@ -291,7 +291,7 @@ fn a_full_volume_refuses_for_now_and_leaves_what_was_there() {
         world.push(&wanted, (1, 2));
         match last_refusal(&world) {
             Some(refusal) => assert_eq!(refusal, (rejection::VOLUME, Vec::new(), true)),
-            // Once everything but `accepted` fits, only a new start can go on; it finds what scalwsd runs.
+            // If only the `accepted` record does not fit, a restart recovers from what scalwsd runs.
             None if world.fatal.is_some() => {
                 world.volume.limit = None;
                 world.fatal = None;
@@ -319,7 +319,7 @@ fn lower_epochs_and_versions_are_refused_across_a_restart() {
     for version in [(3, 6), (3, 4), (2, 9)] {
         world.reports.clear();
         world.push(&wanted, version);
-        // An order that came too late, not bytes that are bad: whoever leads later may send the same again.
+        // The rejection is transient: a later leader may send the same configuration.
         assert_eq!(last_refusal(&world), Some((rejection::FENCED, Vec::new(), true)), "{version:?}");
     }
     world.push(&wanted, (4, 1));
@@ -524,7 +524,7 @@ fn a_member_set_on_which_scalwsd_died_twice_is_refused_and_the_old_one_stays() {
         [Report::MembersRefused { seq: 2, code: rejection::CRASHED, .. }, Report::MembersApplied { seq: 2, .. }]
     ));
     world.assert_in_step();
-    // Others go on, and the same set is not tried again.
+    // Other sets still apply, and this one is not retried.
     world.put_set(3, "ns/other:80/tcp", &["10.0.0.3:80"]);
     world.put_set(4, "ns/svc:80/tcp", &["10.6.6.6:80"]);
     assert_eq!(world.scalwsd.deaths, 2);
@@ -557,7 +557,7 @@ fn a_torn_members_journal_is_cut_and_the_set_is_compared() {
     }
 }
 
-/// A world whose journal is being written anew, and what is wanted in it.
+/// Returns a model with a compaction in progress, and its desired state.
 fn world_that_compacts() -> (World, Wanted, u64) {
     let mut world = World::new();
     world.slow_compaction = true;

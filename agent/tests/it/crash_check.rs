@@ -1,10 +1,10 @@
-//! Which ends of `scalwsd check` prove that a resource is deadly.
+//! Tests which exits of `scalwsd check` implicate a resource.
 
 use std::os::unix::fs::PermissionsExt;
 
 use agent::crash_check::Checker;
 
-/// What the agent finds when a child says two resources and then does this.
+/// Returns the resources blamed when the child prints two and then runs this command.
 async fn found(ends: &str) -> Vec<String> {
     let dir = tempfile::tempdir().unwrap();
     let program = dir.path().join("scalwsd");

@@ -1,4 +1,4 @@
-//! The driver on real files and a real unix socket.
+//! Tests the driver with real files and a real Unix socket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,7 +104,6 @@ async fn a_restarted_scalwsd_is_found_and_its_members_are_put_right() {
     until("it is ready again", || running.status.is_ready()).await;
 }
 
-/// Whatever makes a process break off a load that it survives: it must not be asked without a pause, nor fill the volume.
 #[tokio::test]
 async fn a_load_that_breaks_off_is_asked_for_again_ever_more_slowly_and_the_journal_does_not_grow() {
     let dir = tempfile::tempdir().unwrap();

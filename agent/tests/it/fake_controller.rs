@@ -1,4 +1,4 @@
-//! A controller as an agent sees it: enrollment and push listener on loopback, in a runtime of its own.
+//! Runs enrollment and push listeners on loopback, in a separate runtime.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,7 +31,7 @@ pub fn authority() -> (String, Arc<ArcSwap<Ca>>) {
 
 pub type SharedAddresses = Arc<Mutex<Option<Addresses>>>;
 
-/// Takes the token `right`, and join tokens of its authority; counts.
+/// Accepts the token `right` and join tokens of its CA, and counts enrollments.
 struct Tokens(JoinKey, Arc<AtomicUsize>);
 
 pub fn identity() -> AgentIdentity {
@@ -80,18 +80,17 @@ fn slots(authority: &Ca) -> [tls::TlsSlot; 2] {
     [tls::slot(tls::push_server(&own, authority.bundle()).unwrap()), tls::slot(tls::enrollment_server(&own).unwrap())]
 }
 
-/// A controller as an agent sees it; dropped, it is gone.
+/// A controller that stops when dropped.
 pub struct Controller {
     pub hub: Arc<TestHub>,
     pub addresses: Addresses,
-    /// How many times somebody enrolled.
     enrolled: Arc<AtomicUsize>,
     authority: Arc<ArcSwap<Ca>>,
-    /// Of push and enrollment.
+    /// The TLS configurations of the push and enrollment listeners.
     slots: [tls::TlsSlot; 2],
-    /// While it is there, the only thread of the runtime waits for it.
+    /// Blocks the runtime's only thread until dropped.
     silenced: Option<std::sync::mpsc::Sender<()>>,
-    /// Of its own, so that its connections end with it.
+    /// A separate runtime, so that dropping it closes all connections.
     runtime: Option<tokio::runtime::Runtime>,
 }
 
@@ -118,7 +117,7 @@ impl Controller {
         controller
     }
 
-    /// One of several, on an address of its own.
+    /// Starts a controller replica on the given host.
     pub fn replica(authority: &Arc<ArcSwap<Ca>>, host: &str, epoch: u64, role: Role, heartbeat_ms: u64) -> Controller {
         let hub = Arc::new(TestHub {
             fleet: SharedFleet::new(Fleet::new(epoch)),
@@ -154,7 +153,7 @@ impl Controller {
         Controller { hub, addresses: here, enrolled, authority: held, slots, silenced: None, runtime: Some(runtime) }
     }
 
-    /// Another authority from now on, as a running controller takes one: connections that are there stay.
+    /// Replaces the CA without closing existing connections.
     pub fn swap(&self, authority: Ca) {
         for (slot, new) in self.slots.iter().zip(slots(&authority)) {
             slot.store(new.load_full());
@@ -162,17 +161,17 @@ impl Controller {
         self.authority.store(Arc::new(authority));
     }
 
-    /// Until somebody has enrolled so many times more.
+    /// Waits for this many further enrollments.
     pub async fn enrolls(&self, what: &str, times: usize) {
         let enough = self.enrolled.load(Ordering::SeqCst) + times;
         until(what, || self.enrolled.load(Ordering::SeqCst) >= enough).await;
     }
 
-    /// As if it was stopped: the kernel takes connections, and nobody answers.
+    /// Simulates SIGSTOP: the kernel accepts connections, but nothing responds.
     pub fn silence(&mut self) {
         let (sender, receiver) = std::sync::mpsc::channel::<()>();
         self.silenced = Some(sender);
-        // An error is the end of the sender, which is what is waited for.
+        // Blocks until the sender is dropped.
         self.runtime.as_ref().unwrap().spawn(async move { receiver.recv().unwrap_or_default() });
     }
 

@@ -1,4 +1,4 @@
-//! An admin server on a unix socket that behaves like `scalwsd`, on a real volume; it can be killed and started again.
+//! Fakes the admin API of `scalwsd` on a Unix socket, with a real volume.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -40,13 +40,13 @@ impl Fake {
         read_volume(&self.folder)
     }
 
-    /// Starts on what the volume holds.
+    /// Starts from the contents of the volume.
     pub fn start(&mut self) {
         self.scalwsd.lock().unwrap().start(&self.volume());
         self.start_as_it_is();
     }
 
-    /// Starts with what it held before.
+    /// Starts with the previous in-memory state.
     pub fn start_as_it_is(&mut self) {
         let _absent = std::fs::remove_file(self.socket());
         let listener = UnixListener::bind(self.socket()).unwrap();
@@ -110,7 +110,7 @@ async fn answer(folder: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<Incomi
                     json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors: vec![why] })
                 }
                 Err(_) => {
-                    // The connection breaks off, and the process lives.
+                    // Abort the connection without a crash.
                     scalwsd.broken_off += 1;
                     drop(scalwsd);
                     panic!("this connection breaks");

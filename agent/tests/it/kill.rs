@@ -1,4 +1,4 @@
-//! The real `scalws-agent`, killed before each of its effects: whatever was published is applied in the end.
+//! Tests that the real agent converges after being killed before any one of its effects.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
@@ -71,7 +71,7 @@ async fn an_agent_killed_before_any_effect_loses_nothing() {
                 }
             }
         }
-        // Past the last effect of the script nothing is killed any more.
+        // The fault no longer triggers beyond the last effect.
         if !killed {
             break;
         }

@@ -1,4 +1,4 @@
-//! A volume and a `scalwsd` in memory, for tests of the core. Both may die at any moment.
+//! Models a volume and `scalwsd` in memory, with crash injection.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use proxy_api::{Digest, Key, MemberTree, Replay, Rewrite, Tree, digest};
 use push::agent_session::{MembersChange, Timings, Transfer, TransferPut};
 use push::{Prefix, Secret, Version};
 
-/// A wanted configuration: bodies with the secrets they name.
+/// A desired configuration: bodies with the secrets that they reference.
 pub type Wanted = BTreeMap<Key, (Bytes, Vec<Digest>)>;
 
 /// The files of a volume.
 #[derive(Clone, Debug, Default)]
 pub struct Volume {
     pub config: Vec<u8>,
-    /// A configuration journal that is not in its place yet.
+    /// A compacted journal that has not been renamed yet.
     pub beside: Option<Vec<u8>>,
     pub members: Vec<u8>,
     pub keys: BTreeMap<Digest, Vec<u8>>,
@@ -48,7 +48,7 @@ impl Volume {
         self.limit.map_or(usize::MAX, |limit| limit.saturating_sub(used))
     }
 
-    /// `None` when the effect is none on files; false when there was no room.
+    /// Returns `None` for a non-file effect and `false` if the volume is full.
     pub fn perform(&mut self, effect: &Effect) -> Option<bool> {
         let room = self.room();
         Some(match effect {
@@ -83,7 +83,7 @@ impl Volume {
 }
 
 impl Volume {
-    /// Writes the configuration journal anew, beside the old one; false when there was no room.
+    /// Writes a compacted journal. Returns `false` if the volume is full.
     fn compact(&mut self, journal: &str, settled: u64) -> bool {
         let settled = usize::try_from(settled).expect("a file in memory");
         let anew = Rewrite::of(&self.config[..settled], journal).expect("what settled can be read");
@@ -94,7 +94,7 @@ impl Volume {
         self.beside.is_some()
     }
 
-    /// Puts it in its place: its length.
+    /// Renames the compacted journal into place and returns its length.
     fn adopt(&mut self) -> Option<u64> {
         self.config = self.beside.take()?;
         Some(self.config.len() as u64)
@@ -111,15 +111,15 @@ pub struct Scalwsd {
     pub state: BTreeMap<Key, Bytes>,
     pub sets: BTreeMap<Arc<str>, MemberSet>,
     pub not_live: Vec<NotLive>,
-    /// Bodies on which it dies.
+    /// Bodies that crash it.
     pub deadly: BTreeSet<Bytes>,
-    /// Whether `check` finds them.
+    /// Whether `check` fails to find them.
     pub check_is_blind: bool,
-    /// Loads that broke off without a death.
+    /// The number of reloads aborted without a crash.
     pub broken_off: u64,
-    /// Bodies with which it refuses the whole.
+    /// Bodies that make it reject a reload.
     pub refused: BTreeSet<Bytes>,
-    /// Members on which it dies.
+    /// A member that crashes it.
     pub deadly_member: Option<Arc<str>>,
 }
 
@@ -198,16 +198,13 @@ impl Scalwsd {
     }
 }
 
-/// What happens before the N-th effect.
+/// The process that crashes before an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Death {
-    /// The agent dies.
     Agent,
-    /// It dies in the middle of writing.
+    /// The agent, in the middle of a write.
     AgentTorn,
-    /// Agent and `scalwsd` die.
     Both,
-    /// `scalwsd` dies.
     Scalwsd,
 }
 
@@ -221,7 +218,7 @@ pub struct World {
     pub kill: Option<(u64, Death)>,
     pub fatal: Option<String>,
     pub secrets: BTreeMap<Digest, Vec<u8>>,
-    /// Whether a journal that is written anew takes until [`World::end_compaction`].
+    /// Whether a compaction lasts until [`World::end_compaction`].
     pub slow_compaction: bool,
     pub compacting: Option<(Arc<str>, u64)>,
     boots: u64,
@@ -249,10 +246,9 @@ impl World {
         world
     }
 
-    /// The agent starts anew on what is on the volume.
     pub fn restart_agent(&mut self) {
         self.boots += 1;
-        // The thread died with it, and opening the volume removes what it left.
+        // Opening the volume removes an unfinished compaction.
         (self.compacting, self.volume.beside) = (None, None);
         let (core, effects) = AgentCore::open(self.volume.image(), &format!("boot-{}", self.boots));
         self.core = core;
@@ -261,7 +257,6 @@ impl World {
         self.feed(Input::Up(answer));
     }
 
-    /// `scalwsd` starts anew on what is on the volume.
     pub fn restart_scalwsd(&mut self) {
         self.scalwsd.deaths += 1;
         self.scalwsd.start(&self.volume);
@@ -272,7 +267,6 @@ impl World {
         self.perform(effects);
     }
 
-    /// The journal that is written anew is done.
     pub fn end_compaction(&mut self) {
         let (journal, settled) = self.compacting.take().expect("a journal is being written");
         self.volume.compact(&journal, settled);
@@ -316,13 +310,13 @@ impl World {
                         answers.push_back(Input::Down);
                         answers.push_back(Input::Up(self.scalwsd.config()));
                         match effect {
-                            // It has nothing to do with that, and goes on below.
+                            // A compaction is unaffected and is handled below.
                             Effect::Compact { .. } => {}
                             Effect::Report(report) => {
                                 self.reports.push(report);
                                 continue;
                             }
-                            // A call on the connection that dropped gets no answer.
+                            // A call on the closed connection gets no response.
                             other => {
                                 let _none_if_a_call = self.volume.perform(&other);
                                 continue;
@@ -437,7 +431,7 @@ impl World {
         }
     }
 
-    /// A transfer from what the agent holds to what is wanted.
+    /// Returns a transfer from the agent's state to the desired state.
     pub fn transfer_to(&mut self, wanted: &Wanted, version: (u64, u64)) -> Transfer {
         let held: BTreeMap<Key, Bytes> = {
             use push::agent_session::LocalState;
@@ -485,7 +479,7 @@ impl World {
         self.feed(Input::Members(MemberChange { seq, set: set.into(), change: MembersChange::Full(members), digest }));
     }
 
-    /// What must always hold when nothing is under way.
+    /// Asserts the invariants of an idle agent.
     pub fn assert_in_step(&mut self) {
         assert_eq!(self.fatal, None);
         let facts = self.core.facts();

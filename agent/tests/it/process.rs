@@ -13,7 +13,7 @@ fn agent() -> Command {
     command
 }
 
-/// A folder in memory, removed at the end.
+/// Returns a temporary directory on tmpfs.
 fn volume() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").expect("/dev/shm is a tmpfs on every machine that runs these tests")
 }
@@ -22,7 +22,7 @@ fn end(mut child: Child) -> Output {
     let began = Instant::now();
     while child.try_wait().unwrap().is_none() {
         assert!(began.elapsed() < Duration::from_secs(10), "it ends within 10 s");
-        // sleep: a process gives no event to wait for with a limit; looks again.
+        // sleep: polling interval.
         std::thread::sleep(Duration::from_millis(5));
     }
     child.wait_with_output().unwrap()
@@ -68,7 +68,7 @@ fn it_refuses_a_volume_that_is_not_in_memory_and_a_start_without_a_controller() 
     assert!(String::from_utf8_lossy(&output.stderr).contains("--controller"));
 }
 
-/// With a join token of this authority at a controller that serves, and one that is dead.
+/// One controller address serves, and the other is unreachable.
 #[test]
 fn with_a_join_token_it_finds_the_controller_by_itself_and_ends_when_it_is_asked_to() {
     let (certificate, authority) = crate::fake_controller::authority();
@@ -89,7 +89,7 @@ fn with_a_join_token_it_finds_the_controller_by_itself_and_ends_when_it_is_asked
         command.arg("--volume").arg(dir.path()).arg("--admin").arg(dir.path().join("admin.sock")).arg("--scalwsd");
         command.arg("/nonexistent/scalwsd").spawn().unwrap()
     };
-    // A path that is wrong is told at once.
+    // A wrong path fails at startup.
     let output = end(start());
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(!output.status.success() && said.contains("token"), "{said}");
@@ -98,13 +98,13 @@ fn with_a_join_token_it_finds_the_controller_by_itself_and_ends_when_it_is_asked
     for signal in [rustix::process::Signal::TERM, rustix::process::Signal::INT] {
         accepting.hub.events.lock().unwrap().clear();
         let mut child = start();
-        // Nobody is at the other end of its input, and it goes on.
+        // Closing stdin does not stop an unsupervised agent.
         drop(child.stdin.take());
         let began = Instant::now();
         while !accepting.heard(|event| matches!(event, Event::Welcomed)) {
             assert!(child.try_wait().unwrap().is_none(), "it ended by itself");
             assert!(began.elapsed() < Duration::from_secs(10), "it is served within 10 s");
-            // sleep: looks again until it holds, within the limit.
+            // sleep: polling interval.
             std::thread::sleep(Duration::from_millis(5));
         }
         rustix::process::kill_process(rustix::process::Pid::from_child(&child), signal).unwrap();

@@ -1,4 +1,4 @@
-//! The certificate authority: it signs agents' keys and the controller's own, and knows every authority trusted now.
+//! Signs agent and controller certificates and keeps the CA bundle.
 
 use std::time::{Duration, SystemTime};
 
@@ -15,43 +15,43 @@ use zeroize::Zeroizing;
 
 use crate::identity::AgentIdentity;
 
-/// How long a certificate of an agent is valid.
+/// The default lifetime of an agent certificate.
 pub const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
-/// How far back validity begins, for clocks that differ or are set back. It gives nothing away: the key is new.
+/// How far `notBefore` is backdated to tolerate clock skew. This is safe because the key is new.
 pub const BACKDATED: Duration = Duration::from_secs(24 * 60 * 60);
-/// The attribute `description` (X.520, 6.5.1): it may be as long as the name of a workload.
+/// The `description` attribute (X.520, 6.5.1), which is long enough for a workload name.
 const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
-/// The attribute `name` (X.520, 6.2.1): a common name is too short for that of a pod.
+/// The `name` attribute (X.520, 6.2.1). A common name is too short for a pod name.
 const NAME: [u64; 4] = [2, 5, 4, 41];
-/// The longest signing request that is read, in bytes. One for a P-256 key has about 250.
+/// Maximum CSR size in bytes. A P-256 CSR has about 250.
 const LONGEST_CSR: usize = 4_096;
 
-/// Why the authority cannot work.
+/// An error from loading or using the CA.
 #[derive(Debug, thiserror::Error)]
 pub enum CaError {
-    /// The certificate or key of the authority cannot be used.
+    /// The CA certificate or key is invalid.
     #[error("the authority's {0} cannot be used")]
     Material(&'static str),
-    /// A certificate could not be made.
+    /// Key generation or signing failed.
     #[error("no certificate could be made")]
     Sign,
 }
 
-/// Why a signing request is refused.
+/// The reason for which a CSR is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// It is not a PKCS#10 request whose signature is right.
+    /// It is not a correctly signed PKCS#10 request.
     #[error("not a signing request, or its signature is wrong")]
     Request,
     /// Only P-256 keys are signed.
     #[error("the key is not an ECDSA P-256 key")]
     Key,
-    /// The authority failed.
+    /// Signing failed.
     #[error("the certificate could not be made")]
     Sign,
 }
 
-/// The authority's two halves as PEM, freshly made.
+/// A CA certificate and key in PEM format.
 pub struct CaPem {
     /// The certificate.
     pub certificate_pem: String,
@@ -68,21 +68,21 @@ pub struct ServerIdentity {
 }
 
 impl ServerIdentity {
-    /// The key as rustls takes it.
+    /// Returns a copy of the key for rustls.
     pub fn private_key(&self) -> PrivateKeyDer<'static> {
         PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(self.key.to_vec()))
     }
 }
 
-/// What enrollment gives back.
+/// An issued agent certificate.
 pub struct Signed {
     /// The chain, leaf first.
     pub chain: Vec<CertificateDer<'static>>,
-    /// When to renew: at half life.
+    /// The time until renewal, which is half the lifetime.
     pub renew_after: Duration,
 }
 
-/// Signs keys. Never printed.
+/// A CA. Its `Debug` output omits the key.
 pub struct Ca {
     issuer: Issuer<'static, KeyPair>,
     certificate: CertificateDer<'static>,
@@ -97,7 +97,7 @@ impl std::fmt::Debug for Ca {
 }
 
 impl Ca {
-    /// Makes a new P-256 authority in memory.
+    /// Generates a self-signed P-256 CA.
     pub fn generate(name: &str, now: SystemTime, lifetime: Duration) -> Result<CaPem, CaError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| CaError::Sign)?;
         let mut params = validity(now, lifetime);
@@ -108,8 +108,7 @@ impl Ca {
         Ok(CaPem { certificate_pem: certificate.pem(), key_pem: Zeroizing::new(key.serialize_pem()) })
     }
 
-    /// Reads an authority. The PEM text may hold several certificates: the first is the one that signs, all are trusted,
-    /// so that agents trust old and new while an authority is replaced.
+    /// Loads a CA. The first certificate must match the key. All are trusted, which allows rotation with overlap.
     pub fn from_pem(certificates: &str, key: &str) -> Result<Ca, CaError> {
         let bundle = bundle_from_pem(certificates)?;
         let certificate = bundle.first().cloned().ok_or(CaError::Material("certificate"))?;
@@ -126,18 +125,18 @@ impl Ca {
         Ok(Ca { issuer, certificate, bundle, lifetime: LIFETIME })
     }
 
-    /// Signs for this long instead of [`LIFETIME`].
+    /// Sets the lifetime of agent certificates, which defaults to [`LIFETIME`].
     pub fn with_lifetime(mut self, lifetime: Duration) -> Ca {
         self.lifetime = lifetime;
         self
     }
 
-    /// Every authority that is trusted now, the signing one first.
+    /// Returns the CA bundle, with the signing certificate first.
     pub fn bundle(&self) -> &[CertificateDer<'static>] {
         &self.bundle
     }
 
-    /// Signs the public key of a request for this agent. Nothing else of the request is used: no name, no extension.
+    /// Issues a client certificate for an agent. Only the CSR's public key is used, never its names or extensions.
     pub fn sign(&self, request: &[u8], agent: &AgentIdentity, now: SystemTime) -> Result<Signed, RequestError> {
         let key = public_key(request)?;
         let mut params = validity(now, self.lifetime);
@@ -155,7 +154,7 @@ impl Ca {
         Ok(Signed { chain: vec![leaf.into()], renew_after: self.lifetime / 2 })
     }
 
-    /// A certificate for the controller's own listeners, for server authentication only, with a new key.
+    /// Generates a key and a server certificate for the controller's listeners.
     pub fn server_identity(&self, name: &str, now: SystemTime, lifetime: Duration) -> Result<ServerIdentity, CaError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|_| CaError::Sign)?;
         let mut params = validity(now, lifetime);
@@ -168,25 +167,25 @@ impl Ca {
         Ok(ServerIdentity { chain: vec![leaf.into()], key: Zeroizing::new(key.serialize_der()) })
     }
 
-    /// The private key, PKCS#8 in DER: what other keys of this authority are derived from.
+    /// Returns the private key (PKCS#8 DER) for key derivation.
     pub(crate) fn key_bytes(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(self.issuer.key().serialize_der())
     }
 
-    /// The certificate that signs.
+    /// Returns the signing certificate.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
 }
 
-/// The authorities in a PEM text, in order; an error if there is none or one cannot be read.
+/// Parses a PEM bundle. Fails if it is empty or malformed.
 pub fn bundle_from_pem(pem: &str) -> Result<Vec<CertificateDer<'static>>, CaError> {
     let bundle: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     let bundle = bundle.map_err(|_| CaError::Material("certificate"))?;
     if bundle.is_empty() { Err(CaError::Material("certificate")) } else { Ok(bundle) }
 }
 
-/// Certificates as PEM text, in order (RFC 7468).
+/// Encodes certificates as PEM (RFC 7468).
 pub fn bundle_to_pem(bundle: &[CertificateDer<'_>]) -> String {
     let one = |certificate: &CertificateDer<'_>| {
         let text = STANDARD.encode(certificate);
@@ -196,19 +195,16 @@ pub fn bundle_to_pem(bundle: &[CertificateDer<'_>]) -> String {
     bundle.iter().map(one).collect()
 }
 
-/// The time of a certificate.
+/// The validity period of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
-    /// When it was signed, if it is one of ours: its validity begins [`BACKDATED`] earlier.
+    /// The issue time, assuming that `notBefore` is [`BACKDATED`].
     pub signed_at: SystemTime,
-    /// When it ends.
+    /// The expiration time.
     pub not_after: SystemTime,
 }
 
-/// When a certificate was signed, and when it ends.
-///
-/// # Errors
-/// When it cannot be read.
+/// Returns the validity period of a certificate. Fails if it cannot be parsed.
 pub fn validity_of(certificate: &CertificateDer<'_>) -> Result<Validity, CaError> {
     let unusable = || CaError::Material("certificate");
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).map_err(|_| unusable())?;
@@ -230,7 +226,7 @@ fn validity(now: SystemTime, lifetime: Duration) -> CertificateParams {
     params
 }
 
-/// Whether a signing request could be signed.
+/// Validates a CSR without signing it.
 pub fn check_request(request: &[u8]) -> Result<(), RequestError> {
     public_key(request).map(|_| ())
 }
@@ -242,7 +238,7 @@ fn public_key(request: &[u8]) -> Result<impl PublicKeyData, RequestError> {
     let request = CertificateSigningRequestDer::from(request);
     let request = CertificateSigningRequestParams::from_der(&request).map_err(|_| RequestError::Request)?;
     let key = request.public_key;
-    // An uncompressed point (SEC 1, 2.3.3); the algorithm alone is that of the signature, not of the key.
+    // `algorithm` describes only the signature, so also require an uncompressed P-256 point (SEC 1, 2.3.3).
     let point = PublicKeyData::der_bytes(&key);
     if key.algorithm() != &PKCS_ECDSA_P256_SHA256 || point.len() != 65 || point.first() != Some(&4) {
         return Err(RequestError::Key);

@@ -1,6 +1,4 @@
-//! The authority as two files in a folder, for controllers and people that have no supervisor to get it from.
-//!
-//! Both the controller and `scalwsctl` read it, and what makes a key file acceptable must not differ between them.
+//! Stores a CA as two files in a directory, for the controller and `scalwsctl`.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
@@ -12,14 +10,14 @@ use zeroize::Zeroizing;
 
 use crate::ca::{Ca, CaError};
 
-/// The certificate, PEM. Further ones in it are trusted too; the first one signs.
+/// The CA bundle file, in PEM format. The first certificate signs.
 pub const CERTIFICATE: &str = "ca.crt";
-/// Its key, PKCS#8 in PEM.
+/// The key file, in PKCS#8 PEM format.
 pub const KEY: &str = "ca.key";
-/// The longest file that is read, in bytes. A bundle of a few certificates has some KiB.
+/// Maximum file size in bytes.
 const LONGEST: u64 = 256 * 1024;
 
-/// Why an authority cannot be read or made.
+/// An error from reading or creating a CA directory.
 #[derive(Debug, thiserror::Error)]
 pub enum CaDirError {
     /// A file cannot be read or written.
@@ -27,10 +25,10 @@ pub enum CaDirError {
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         cause: io::Error,
     },
-    /// Others may read the key.
+    /// The key file is accessible to other users.
     #[error("{} has mode {mode:04o}, so others than its owner can get at the key; run: chmod 600 {}", path.display(), path.display())]
     Open {
         /// The key file.
@@ -38,42 +36,39 @@ pub enum CaDirError {
         /// Its permissions.
         mode: u32,
     },
-    /// A file is longer than an authority is.
+    /// A file exceeds the size limit.
     #[error("{} is longer than {LONGEST} bytes", path.display())]
     TooLong {
         /// The file.
         path: PathBuf,
     },
-    /// There is one already.
+    /// A file already exists.
     #[error("{} exists already; an authority is never overwritten: choose another folder, or move the two files away", path.display())]
     Exists {
         /// The file.
         path: PathBuf,
     },
-    /// What the files hold cannot be used.
+    /// The certificate or key is invalid.
     #[error("{}: {cause}", path.display())]
     Ca {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
-        /// What is wrong.
+        /// The underlying error.
         cause: CaError,
     },
 }
 
-/// Reads the authority in this folder.
-///
-/// # Errors
-/// When a file is missing, cannot be used, or the key is open to others.
+/// Loads a CA. Fails if a file is missing or invalid, or if other users can access the key.
 pub fn read(folder: &Path) -> Result<Ca, CaDirError> {
     let certificates = read_file(&folder.join(CERTIFICATE), false)?;
     let key = read_file(&folder.join(KEY), true)?;
     Ca::from_pem(&certificates, &key).map_err(|cause| CaDirError::Ca { path: folder.to_owned(), cause })
 }
 
-/// Makes a new authority and writes its two files. The folder is made if it is missing, for its owner only.
+/// Generates a CA and writes its files, creating the directory with mode 0700 if needed.
 ///
 /// # Errors
-/// When one of the files exists, or cannot be written. No half of an authority is left behind.
+/// Fails if a file exists or cannot be written. No partial CA is left behind.
 pub fn create(folder: &Path, name: &str, now: SystemTime, lifetime: Duration) -> Result<(), CaDirError> {
     let io = |path: &Path, cause: io::Error| match cause.kind() {
         io::ErrorKind::AlreadyExists => CaDirError::Exists { path: path.to_owned() },
@@ -85,17 +80,16 @@ pub fn create(folder: &Path, name: &str, now: SystemTime, lifetime: Duration) ->
     let (certificate, key) = (folder.join(CERTIFICATE), folder.join(KEY));
     write_new(&certificate, minted.certificate_pem.as_bytes()).map_err(|cause| io(&certificate, cause))?;
     write_new(&key, minted.key_pem.as_bytes()).map_err(|cause| {
-        // It is ours, made a moment ago; the first error is the one to tell.
+        // Remove the certificate that was just written.
         let _ = std::fs::remove_file(&certificate);
         io(&key, cause)
     })
 }
 
-/// Writes a file that did not exist, for its owner only. What could not be written whole is removed.
+/// Creates a new file with mode 0600, and removes it if the write fails.
 fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(content).and_then(|()| file.sync_all()).inspect_err(|_| {
-        // The error that led here is the one to tell.
         let _ = std::fs::remove_file(path);
     })
 }
@@ -117,8 +111,8 @@ fn read_file(path: &Path, secret: bool) -> Result<Zeroizing<String>, CaDirError>
     if text.len() as u64 > LONGEST { Err(CaDirError::TooLong { path: path.to_owned() }) } else { Ok(text) }
 }
 
-/// Whether others get at a key file with these permissions. A file of somebody else's may let a group read it: that is how a
-/// kubelet gives a Secret to a process that is not root (`fsGroup`).
+/// Returns whether a key file's mode is too permissive. A file owned by another user may be group-readable, because
+/// that is how the kubelet mounts a Secret with `fsGroup`.
 fn is_open(mode: u32, ours: bool) -> bool {
     mode & if ours { 0o077 } else { 0o037 } != 0
 }

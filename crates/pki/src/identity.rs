@@ -1,4 +1,4 @@
-//! Who an agent is: the SPIFFE ID in its certificate, and nothing else.
+//! Identifies an agent by the SPIFFE ID in its certificate.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,7 +20,7 @@ pub struct FleetId {
 }
 
 impl FleetId {
-    /// Of these two, unchecked; [`AgentIdentity::new`] checks.
+    /// Creates an ID without validation; [`AgentIdentity::new`] validates it.
     pub fn new(namespace: &str, name: &str) -> FleetId {
         FleetId { namespace: namespace.to_owned(), name: name.to_owned() }
     }
@@ -32,8 +32,7 @@ impl fmt::Display for FleetId {
     }
 }
 
-/// An agent: a pod of a fleet. The certificate proves fleet, UID and workload; it holds the pod's name too, so that
-/// every replica can tell people.
+/// An agent's identity, as stated in its certificate. The pod name is for display only.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AgentIdentity {
     /// The agent's fleet.
@@ -42,29 +41,29 @@ pub struct AgentIdentity {
     pub pod: String,
     /// The pod's UID.
     pub uid: String,
-    /// The workload that made it one of the fleet when it enrolled, such as `Deployment/edge`; empty when nothing did.
+    /// The pod's workload at enrollment, such as `Deployment/edge`, or empty.
     pub workload: String,
 }
 
-/// Why something is no identity.
+/// The reason for which an identity is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     /// Not `spiffe://<trust domain>/fleet/<namespace>/<name>/pod/<uid>` of our trust domain.
     #[error("not a SPIFFE ID of an agent of this trust domain")]
     Form,
-    /// A part is empty, too long, or holds a character that the names of Kubernetes objects do not have.
+    /// A segment is empty, too long or has a character that is invalid in Kubernetes names.
     #[error("a part of the SPIFFE ID is not a valid name")]
     Name,
     /// The certificate cannot be read.
     #[error("not an X.509 certificate")]
     Certificate,
-    /// A certificate of an agent has exactly one subject alternative name, a URI.
+    /// The certificate does not have exactly one subject alternative name of type URI.
     #[error("the certificate does not have exactly one subject alternative name")]
     Names,
 }
 
 impl AgentIdentity {
-    /// Checks every part.
+    /// Creates an identity. Fails if a name is invalid.
     pub fn new(fleet: FleetId, pod: &str, uid: &str) -> Result<AgentIdentity, IdentityError> {
         let parts = [(&*fleet.namespace, 63), (&*fleet.name, 253), (uid, 253)];
         if !parts.iter().all(|(part, longest)| is_name(part, *longest)) || !(pod.is_empty() || is_name(pod, 253)) {
@@ -73,18 +72,18 @@ impl AgentIdentity {
         Ok(AgentIdentity { fleet, pod: pod.to_owned(), uid: uid.to_owned(), workload: String::new() })
     }
 
-    /// As a pod of this workload.
+    /// Sets the workload.
     pub fn of_workload(mut self, workload: impl fmt::Display) -> AgentIdentity {
         self.workload = workload.to_string();
         self
     }
 
-    /// The SPIFFE ID.
+    /// Returns the SPIFFE ID.
     pub fn spiffe_id(&self) -> String {
         format!("spiffe://{TRUST_DOMAIN}/fleet/{}/{}/pod/{}", self.fleet.namespace, self.fleet.name, self.uid)
     }
 
-    /// Reads the leaf certificate of a verified chain. Strict: one subject alternative name, of our form.
+    /// Parses the identity in a leaf certificate. The caller must have verified the chain.
     pub fn from_certificate(der: &[u8]) -> Result<AgentIdentity, IdentityError> {
         let (rest, certificate) = X509Certificate::from_der(der).map_err(|_| IdentityError::Certificate)?;
         if !rest.is_empty() {
@@ -116,8 +115,8 @@ impl FromStr for AgentIdentity {
     }
 }
 
-/// Lower-case letters, digits, `-` and `.`; no other text can smuggle in a separator, an escape or another case.
-/// Stricter checks of Kubernetes names (RFC 1123) are the API server's.
+/// Allows only lowercase letters, digits, `-` and `.`, which rules out separators, escapes and case variants. Full RFC
+/// 1123 validation is left to the API server.
 fn is_name(text: &str, longest: usize) -> bool {
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.';
     let edge = |b: Option<&u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());

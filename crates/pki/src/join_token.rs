@@ -1,4 +1,4 @@
-//! Join tokens: whoever holds the authority can make and check them, and needs no memory of those that are out.
+//! Issues and verifies stateless join tokens with a key derived from the CA key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -8,38 +8,38 @@ use zeroize::Zeroizing;
 use crate::ca::Ca;
 use crate::identity::{AgentIdentity, FleetId};
 
-/// What the key of the authority is used for here, and nowhere else (`blake3::derive_key`).
+/// The context for `blake3::derive_key`. Changing it invalidates all tokens.
 const CONTEXT: &str = "scalws 2026-11-30 join tokens: key of the keyed hash over the claims";
-/// The longest token, in bytes: two names of 253 bytes, a UID of as many, a label, and the words around them, in base64.
+/// Maximum token size in bytes, enough for names of maximum length.
 const LONGEST: usize = 2_048;
 
-/// What a token says, once its code was found to be right.
+/// The contents of a join token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claims {
-    /// The agent that it proves; its pod has a name.
+    /// The agent, whose pod name must not be empty.
     pub agent: AgentIdentity,
-    /// The last second at which it is good, since 1970.
+    /// The last valid second, in Unix time.
     pub not_after: u64,
 }
 
-/// Why a token proves nobody. The words are fixed: nothing of the token is in them.
+/// The reason for which a token is invalid. Messages never include any part of the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JoinError {
-    /// Not of the form of a join token.
+    /// The token is malformed.
     #[error("not a join token")]
     Form,
-    /// Made with another authority, or changed since.
+    /// The token was modified or issued with another CA.
     #[error("the join token is not of this authority")]
     Foreign,
-    /// Its time is over.
+    /// The token has expired.
     #[error("the join token has expired")]
     Expired,
-    /// It is genuine, and names an agent that cannot be.
+    /// The token contains an invalid identity.
     #[error("the join token names no valid agent")]
     Name,
 }
 
-/// The claims as they are written.
+/// The JSON form of the claims.
 #[derive(Serialize, Deserialize)]
 struct Written {
     namespace: String,
@@ -49,7 +49,7 @@ struct Written {
     not_after: u64,
 }
 
-/// Makes and checks tokens. Never printed.
+/// The MAC key for join tokens. Its `Debug` output omits the key.
 pub struct JoinKey(Zeroizing<[u8; 32]>);
 
 impl std::fmt::Debug for JoinKey {
@@ -59,15 +59,12 @@ impl std::fmt::Debug for JoinKey {
 }
 
 impl JoinKey {
-    /// The key of everybody who holds this authority.
+    /// Derives the key from the CA's private key.
     pub fn of(authority: &Ca) -> JoinKey {
         JoinKey(Zeroizing::new(blake3::derive_key(CONTEXT, &authority.key_bytes())))
     }
 
-    /// Makes a token: the claims as JSON and a keyed hash over what was made of them, both in base64.
-    ///
-    /// # Errors
-    /// [`JoinError::Name`] when the agent is none that [`JoinKey::verify`] would let through.
+    /// Returns a token: the JSON claims and their MAC, each in base64url. Fails if the identity is invalid.
     pub fn issue(&self, claims: &Claims) -> Result<Zeroizing<String>, JoinError> {
         let Claims { agent, not_after } = claims;
         let written = Written {
@@ -86,10 +83,7 @@ impl JoinKey {
         Ok(token)
     }
 
-    /// Whom a token proves at this second (since 1970).
-    ///
-    /// # Errors
-    /// See [`JoinError`]. Nothing of a token is read before its code was found to be right.
+    /// Returns the identity in a valid, unexpired token. The claims are parsed only after the MAC is verified.
     pub fn verify(&self, token: &str, now_unix_s: u64) -> Result<AgentIdentity, JoinError> {
         if token.len() > LONGEST {
             return Err(JoinError::Form);
@@ -97,7 +91,7 @@ impl JoinKey {
         let (claims, code) = token.split_once('.').ok_or(JoinError::Form)?;
         let code = URL_SAFE_NO_PAD.decode(code).map_err(|_| JoinError::Form)?;
         let code = blake3::Hash::from_bytes(code.try_into().map_err(|_| JoinError::Form)?);
-        // `==` of a hash takes the same time wherever the first difference is.
+        // `blake3::Hash` compares in constant time.
         if self.code(claims) != code {
             return Err(JoinError::Foreign);
         }

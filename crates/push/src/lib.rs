@@ -1,6 +1,8 @@
-//! The push conversation: snapshots, session state machines without sockets, and the gRPC binding.
+//! Implements the push protocol between controller and agents (`docs/reference/protocol.md`).
 //!
-//! `fleet` is what should be; `server_session` and `agent_session` bring an agent there; `grpc` puts them on a socket.
+//! Data flows from `fleet` (desired state) through `server_session` and [`grpc`] to [`agent_session`]. [`rejection`]
+//! explains why a push can be rejected, and [`limits`] has the sizes and timeouts. The controller's side requires the
+//! `server` feature.
 
 pub mod agent_session;
 #[cfg(feature = "server")]

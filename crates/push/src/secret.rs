@@ -1,4 +1,4 @@
-//! A secret's bytes: wiped when the last owner lets go, never printed.
+//! Keeps secret bytes out of logs and zeroizes them on drop.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,17 +10,17 @@ use zeroize::Zeroizing;
 pub struct Secret(Arc<Zeroizing<Vec<u8>>>);
 
 impl Secret {
-    /// Takes the bytes over.
+    /// Takes ownership of the bytes.
     pub fn new(bytes: Vec<u8>) -> Secret {
         Secret(Arc::new(Zeroizing::new(bytes)))
     }
 
-    /// The bytes.
+    /// Returns the bytes.
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The BLAKE3 digest that names the secret in bodies and on the volume.
+    /// Returns the BLAKE3 digest that identifies the secret in bodies and on the volume.
     pub fn digest(&self) -> proxy_api::Digest {
         proxy_api::Digest::of(&self.0)
     }

@@ -1,18 +1,18 @@
-//! For tests of two releases beside each other: `SCALWS_TEST_SKEW` makes this process one of a later release. Never in an
-//! optimised build: one of the whole workspace has the features of its tests.
+//! Simulates a later release for version skew tests, in debug builds only.
 //!
-//! `newer` speaks one protocol version more, `incompatible` only later ones; the `scalwsd` of both knows one schema version more.
+//! `SCALWS_TEST_SKEW=newer` adds one protocol version, and `incompatible` supports only later ones. Both report a
+//! schema version that is one higher.
 
 use std::sync::LazyLock;
 
 static SKEW: LazyLock<String> = LazyLock::new(|| std::env::var("SCALWS_TEST_SKEW").unwrap_or_default());
 
-/// Whether this process is to be one of a later release.
+/// Returns whether this process simulates a later release.
 pub fn is_newer() -> bool {
     !SKEW.is_empty()
 }
 
-/// The protocol versions of that release.
+/// Returns the simulated protocol range.
 pub(crate) fn protocol((min, max): (u32, u32)) -> Option<(u32, u32)> {
     match SKEW.as_str() {
         "newer" => Some((min, max + 1)),

@@ -1,4 +1,4 @@
-//! Identities and the authority: one form of name, the public key only, client authentication only, a short life.
+//! Tests agent identities and certificate signing.
 
 use std::time::{Duration, SystemTime};
 
@@ -47,7 +47,7 @@ fn only_one_spelling_names_an_agent() {
 #[test]
 fn a_signed_certificate_says_what_the_authority_decided_and_nothing_of_the_request() {
     let authority = authority();
-    // A request that asks for everything.
+    // A CSR that requests every privilege.
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec!["kubernetes.default".to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, "system:masters");
@@ -128,7 +128,7 @@ fn an_authority_needs_a_matching_pair_and_trusts_all_it_is_given() {
     assert_eq!(both.bundle().len(), 2);
     assert_eq!(both.certificate(), &both.bundle()[0]);
     assert_eq!(bundle_from_pem(&old.certificate_pem).unwrap()[0], both.bundle()[1]);
-    // A leaf is no authority.
+    // A leaf certificate is not a CA.
     let leaf = both.server_identity("controller.scalws.internal", now, Duration::from_secs(60)).unwrap();
     assert!(AgentIdentity::from_certificate(&leaf.chain[0]).is_err());
 }

@@ -1,4 +1,4 @@
-//! Join tokens, and the authority's folder that they are made from.
+//! Tests join tokens and the CA directory.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::LazyLock;
@@ -14,7 +14,7 @@ fn authority() -> Ca {
     Ca::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap()
 }
 
-/// One authority for all cases: making one takes longer than a case.
+/// Shared by all cases, because generating a CA is slow.
 static KEY: LazyLock<JoinKey> = LazyLock::new(|| JoinKey::of(&authority()));
 static OTHER: LazyLock<JoinKey> = LazyLock::new(|| JoinKey::of(&authority()));
 
@@ -99,13 +99,13 @@ fn an_authority_is_made_once_read_by_its_owner_and_its_tokens_are_everywhere_the
     let (certificate, key) = (folder.join("ca.crt"), folder.join("ca.key"));
     assert_eq!((mode(&folder), mode(&certificate), mode(&key)), (0o700, 0o600, 0o600));
 
-    // Two controllers that read it take each other's tokens.
+    // Two controllers with the same directory accept each other's tokens.
     let (one, other) = (ca_dir::read(&folder).unwrap(), ca_dir::read(&folder).unwrap());
     let agent = AgentIdentity::new(FleetId::new("scalws", "default"), "replica-0", "uid-0").unwrap();
     let token = JoinKey::of(&one).issue(&Claims { agent: agent.clone(), not_after: 5 }).unwrap();
     assert_eq!(JoinKey::of(&other).verify(&token, 5), Ok(agent));
 
-    // Neither half is ever overwritten, and no half stays.
+    // Neither file is overwritten, and no partial CA remains.
     let before = std::fs::read(&key).unwrap();
     assert!(matches!(make(), Err(CaDirError::Exists { path }) if path == certificate));
     std::fs::rename(&certificate, folder.join("old.crt")).unwrap();

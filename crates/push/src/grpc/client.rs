@@ -98,7 +98,7 @@ pub struct Link {
     pub receive: Streaming<ControllerMessage>,
 }
 
-/// A new P-256 key and a request to sign it; nothing but the key is in the request.
+/// Generates a P-256 key (PKCS#8 DER) and a CSR that contains only its public key.
 pub fn key_and_request() -> Result<(Zeroizing<Vec<u8>>, Vec<u8>), rcgen::Error> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::default();

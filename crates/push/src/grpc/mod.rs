@@ -1,4 +1,4 @@
-//! The sessions on sockets: gRPC over TLS 1.3, agents by their certificates.
+//! Carries the protocol over gRPC and TLS 1.3.
 
 pub mod client;
 #[cfg(feature = "server")]
@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use crate::limits;
 
-/// How often an HTTP/2 ping goes out on a quiet connection; the other side permits that rate.
+/// Interval between HTTP/2 pings on an idle connection.
 const PING: Duration = Duration::from_secs(10);
-/// How long the answer to a ping may take. Not less than three heartbeats: on a slow link it waits behind a transfer.
+/// Timeout for a ping. At least three heartbeats, because on a slow link it queues behind a transfer.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
-/// Flow control of a stream: two chunks. More would queue member messages behind configuration inside the connection.
+/// HTTP/2 stream window. A larger one would queue member updates behind configuration.
 const STREAM_WINDOW: u32 = limits::UNDER_WAY as u32;
-/// Flow control of a connection: at least the sum of its streams.
+/// HTTP/2 connection window, at least the sum of the stream windows.
 const CONNECTION_WINDOW: u32 = 2 * 1024 * 1024;
-/// The longest header list, in bytes.
+/// Maximum header list size in bytes.
 const HEADERS: u32 = 8 * 1024;

@@ -1,4 +1,4 @@
-//! TLS of both listeners and of the client: TLS 1.3 only, no resumption, so that every connection proves itself anew.
+//! Configures TLS 1.3 without session resumption, so that every connection is fully authenticated.
 
 #[cfg(feature = "server")]
 mod server;
@@ -15,16 +15,16 @@ use zeroize::Zeroizing;
 #[cfg(feature = "server")]
 pub use server::*;
 
-/// The name in the controller's certificate, whatever address it is reached at.
+/// The DNS name in the controller's certificate, regardless of its address.
 pub const CONTROLLER_NAME: &str = "controller.scalws.internal";
 
-/// Why a TLS configuration cannot be made.
+/// An error from building a TLS configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A certificate or key is not usable.
+    /// A certificate or key is invalid.
     #[error("TLS cannot be set up: {0}")]
     Rustls(#[from] rustls::Error),
-    /// The authorities are not usable.
+    /// The CA bundle has no usable certificate.
     #[error("TLS cannot be set up: no usable authority")]
     Authorities,
 }
@@ -47,7 +47,7 @@ pub(super) fn not_after(certificate: &CertificateDer<'_>) -> Option<SystemTime> 
     Some(SystemTime::UNIX_EPOCH + Duration::from_secs(parsed.validity().not_after.timestamp().try_into().ok()?))
 }
 
-/// For an agent: trusts these authorities, and shows this certificate if it has one.
+/// Returns a client configuration with a CA bundle and an optional client certificate.
 pub fn client(
     authorities: &[CertificateDer<'static>],
     own: Option<(&[CertificateDer<'static>], &Zeroizing<Vec<u8>>)>,

@@ -1,4 +1,4 @@
-//! Conversations as an agent follows them, message by message.
+//! Tests the agent's session message by message.
 
 use std::sync::Arc;
 
@@ -73,7 +73,7 @@ fn encoded(changes: &[Change]) -> Bytes {
     changes.iter().flat_map(Message::encode_length_delimited_to_vec).collect()
 }
 
-/// The one message that was sent, if it is only one.
+/// Returns the messages that were sent.
 fn sent(effects: &[Effect]) -> Vec<&Up> {
     effects
         .iter()
@@ -92,7 +92,7 @@ fn closed(effects: &[Effect]) -> Option<&Close> {
 }
 
 impl Talk {
-    /// At version 5.1 with `a` = 1, welcomed to it.
+    /// Starts a welcomed session at version 5.1 with `a` = 1.
     fn new() -> Talk {
         let mut talk = Talk::unwelcome();
         let effects = talk.welcome(5, 1);
@@ -152,7 +152,7 @@ impl Talk {
         }
     }
 
-    /// A whole transfer; what came of its Commit.
+    /// Sends a complete transfer and returns the effects of its Commit.
     fn transfer(&mut self, begin: Begin, changes: &[Change]) -> Vec<Effect> {
         self.transfers = begin.transfer;
         let transfer = begin.transfer;
@@ -195,7 +195,7 @@ fn a_difference_is_applied_and_answered_after_the_agent_said_so() {
     let said = sent(&effects);
     let [Up::Applied(applied)] = &said[..] else { panic!("{effects:?}") };
     assert_eq!((applied.version.unwrap(), &applied.root), (Version::new(5, 2).to_wire(), &raw(transfer.root)));
-    // The list changes without a reload: the verdict is said again.
+    // The ACK is repeated when the list changes without a reload.
     let not_live = vec![proxy_api::admin::NotLive {
         resource: "listener/tcp/80".to_owned(),
         code: "port_taken".to_owned(),
@@ -416,7 +416,7 @@ fn a_duplicate_delivery_gives_the_same_answer() {
     talk.volume.apply(&transfer);
     let effects = talk.applied(transfer.version, transfer.root);
     let first = format!("{:?}", sent(&effects));
-    // The controller lost the answer and begins again from the old base.
+    // The ACK was dropped, so the controller resends from the old base.
     let begin = Begin {
         base_root: beginning(transfer.base_root),
         root: raw(transfer.root),
@@ -434,7 +434,7 @@ fn a_duplicate_delivery_gives_the_same_answer() {
 fn one_application_at_a_time_and_the_next_waits() {
     let mut talk = Talk::new();
     let first = update(talk.push(2, &[put("b", "1", &[])]));
-    // The controller gave up waiting, and begins the next on what it believes comes.
+    // The controller timed out and starts the next transfer on the expected base.
     let changes = [put("c", "1", &[])];
     let mut tree = talk.volume.tree.clone();
     let key = Key::new("fragment", "b");
@@ -492,7 +492,7 @@ fn member_messages_are_numbered_without_gaps_and_acknowledged_in_order() {
     let effects = talk.hear(full(2, 7, "", right()));
     let [Effect::Members { seq: 2, set, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(&**set, "s", "later ones carry the id only");
-    // One that cannot be used is refused by itself, and acknowledged after those before it.
+    // An invalid message is rejected individually and acknowledged in order.
     let effects = talk.hear(full(3, 7, "", beginning(Digest::of(b"wrong"))));
     assert!(matches!(sent(&effects)[..], [Up::MembersRefused(_)]), "{effects:?}");
     let effects = talk.input(Input::MembersApplied { seq: 2, root: Digest::of(b"") });
@@ -573,7 +573,7 @@ fn a_difference_of_a_body_makes_the_body_it_stands_for_or_asks_for_whole_buckets
     assert_eq!(transfer.puts[0].body, new);
     assert_eq!(transfer.puts[0].leaf, leaf(&Key::new("fragment", "b"), new.as_bytes()));
 
-    // A secret that it names is asked for as that of a put.
+    // A patch's secrets are requested like those of a put.
     let mut talk = holding();
     let begin = promised(&talk, &[patch(head, 2, middle(), &[Digest::of(b"key")])]);
     let effects = talk.hear(Down::Begin(begin));
@@ -724,13 +724,13 @@ fn typed_answers_say_what_to_do_next() {
     let effects = talk.hear(Down::Heartbeat(Heartbeat::default()));
     assert!(matches!(sent(&effects)[..], [Up::HeartbeatReply(_)]));
     assert!(matches!(talk.welcome(5, 1)[..], [Effect::Welcomed { .. }, Effect::Adopt { .. }]));
-    // A push before Welcome is nobody's.
+    // A push before Welcome is a protocol error.
     assert!(closed(&Talk::unwelcome().hear(Down::SendBuckets(SendBuckets {}))).is_some());
 }
 
 #[test]
 fn silence_is_measured_with_the_heartbeat_that_the_controller_named_parked_or_served() {
-    // An older controller parks without naming one.
+    // An older controller sends no interval.
     for (heartbeat_ms, silent) in [(0, 15_000), (200, 600), (1, 300)] {
         let mut talk = Talk::unwelcome();
         talk.hear(Down::Standby(Standby { heartbeat_ms }));

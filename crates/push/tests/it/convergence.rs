@@ -1,11 +1,10 @@
-//! Both sessions over a link that loses, doubles, swaps and cuts, with agents that fail and die: in the end every agent
-//! holds exactly what is desired, and none ever goes back (the model asserts that at every application).
+//! Tests that agents converge and never roll back, despite crashes and dropped, duplicated or reordered messages.
 
 use proptest::prelude::*;
 
 use crate::model::{Faults, World};
 
-/// P1 without a clock of its own: 30 s after the faults end.
+/// Virtual milliseconds allowed for convergence after the faults stop.
 const LIMIT: u64 = 60_000;
 
 fn run(seed: u64, agents: usize, faults: Faults, publications: u64, size: u64) -> Result<u64, String> {
@@ -40,7 +39,7 @@ proptest! {
     }
 }
 
-/// One of two secrets that an agent asked for got lost, and the agent refused the configuration for good.
+/// Regression test: a dropped secret caused a permanent rejection.
 #[test]
 fn a_secret_that_got_lost_does_not_keep_a_configuration_away() {
     let faults = Faults { lose: 8, cut: 134, failover: 152, ..Faults::default() };

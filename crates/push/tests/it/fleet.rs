@@ -1,4 +1,4 @@
-//! The desired state of a fleet: generations, differences, what is shared, what is quarantined.
+//! Tests a fleet's generations, deltas and quarantine.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ fn removes(names: &[&str]) -> FleetChange {
     FleetChange { removes: names.iter().map(|name| key(name)).collect(), ..FleetChange::default() }
 }
 
-/// What the chunks say, decoded: `+name body`, `-name` or `*secret`.
+/// Decodes the chunks as `+name body`, `-name` or `*secret`.
 fn said(frames: &Frames) -> Vec<String> {
     let bytes: Vec<u8> = (0..frames.chunks()).flat_map(|at| frames.chunk(at).unwrap().to_vec()).collect();
     assert_eq!(bytes.len() as u64, frames.len());
@@ -77,7 +77,7 @@ fn a_difference_holds_what_changed_and_nothing_else() {
     fleet.publish(removes(&["b"]));
     assert_eq!(said(&fleet.delta(&one).unwrap()), ["+a 2", "-b"]);
     assert_eq!(said(&fleet.delta(&two).unwrap()), ["-b"]);
-    // Something that came and went is not mentioned; something that is as it was is not either.
+    // Changes that cancel out are omitted.
     fleet.publish(puts(vec![put("d", "1"), put("a", "1")]));
     fleet.publish(removes(&["d"]));
     assert_eq!(said(&fleet.delta(&one).unwrap()), ["-b"]);
@@ -107,7 +107,7 @@ fn sessions_that_need_the_same_difference_share_its_bytes() {
     let (first, second) = (fleet.delta(&one).unwrap(), fleet.delta(&one).unwrap());
     assert!(Arc::ptr_eq(&first, &second));
     assert_eq!(first.chunk(0).unwrap().as_ptr(), second.chunk(0).unwrap().as_ptr());
-    // An encoded resource is a part of the chunk as it is when it is alone in it.
+    // A chunk with a single resource shares its buffer.
     fleet.publish(puts(vec![put("a", "3")]));
     let two = fleet.root();
     fleet.publish(puts(vec![put("a", "4")]));
@@ -150,7 +150,7 @@ fn a_secret_travels_with_the_first_body_that_names_it_and_goes_with_the_last() {
     assert_eq!(frames.blobs(&[secret.digest()]).unwrap().len(), 1, "but it may ask");
     let unnamed = Digest::of(b"another fleet's key");
     assert_eq!(frames.blobs(&[unnamed]), Err(unnamed));
-    // Dropped while named: it stays until nobody names it.
+    // A deleted secret stays while it is referenced.
     let drop = FleetChange { drop_secrets: vec![secret.digest()], removes: vec![key("a")], ..FleetChange::default() };
     assert_eq!(fleet.publish(drop).missing_secrets, []);
     let empty = fleet.empty_root();
@@ -263,7 +263,6 @@ fn a_changed_body_travels_as_a_difference_where_that_is_shorter() {
 }
 
 proptest! {
-    /// A difference from any root that was published leads to the present root, and the order of work is irrelevant.
     #[test]
     fn every_difference_leads_to_the_present_root(
         steps in prop::collection::vec(prop::collection::vec((0..12u8, prop::option::of(0..4u8)), 1..5), 1..20),
@@ -278,7 +277,7 @@ proptest! {
                 let name = format!("r{name}");
                 match body {
                     Some(body) => {
-                        // Long and alike, and short: some of both travel as differences.
+                        // Long similar bodies are sent as patches, and short ones as puts.
                         let body = if body < 2 { format!("{body:0100}") } else { body.to_string() };
                         change.puts.push(put(&name, &body));
                         state.insert(name, body);

@@ -1,4 +1,4 @@
-//! The binding over loopback with real TLS: agents are served, and nobody else gets anything.
+//! Tests the gRPC transport and its access control over loopback with real TLS.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -29,7 +29,7 @@ use zeroize::Zeroizing;
 
 use crate::model::Volume;
 
-/// Nothing here takes more than a moment; this only ends a test that hangs.
+/// A timeout that only a hanging test reaches.
 const LIMIT: Duration = Duration::from_secs(20);
 
 async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
@@ -39,7 +39,7 @@ async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
 struct TestHub {
     fleet: SharedFleet,
     role: watch::Sender<Role>,
-    /// Its lead is over by the clock, which nobody was told yet.
+    /// Whether the leadership has expired without a role update.
     lapsed: AtomicBool,
     events: Mutex<Vec<(String, u64, Event)>>,
 }
@@ -140,7 +140,7 @@ impl Controller {
         self.authority.load().bundle().to_vec()
     }
 
-    /// Credentials of an agent, signed by this authority now or back then.
+    /// Returns agent credentials signed by this CA at the given time.
     fn credentials(&self, authority: &Ca, agent: &AgentIdentity, now: SystemTime) -> Credentials {
         let (key, request) = push::grpc::client::key_and_request().unwrap();
         let signed = authority.sign(&request, agent, now).unwrap();
@@ -308,7 +308,7 @@ async fn a_large_transfer_does_not_hold_up_the_member_lane() {
     .await;
     assert!(chunks >= 15 && bytes > 40 * filler.len(), "{chunks} chunks, {bytes} bytes");
     let at = members_after.expect("a member message came before the end of the transfer");
-    // What the connection had taken before: its window, and what the sockets hold.
+    // Only the flow control window and socket buffers can precede it.
     assert!(at <= 1024 * 1024, "it came after {at} of {bytes} bytes");
 }
 
@@ -341,7 +341,7 @@ async fn new_connections_see_a_new_certificate_while_old_streams_go_on() {
     let published = controller.publish("a", "1");
     let mut old = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     old.until("first state", |volume| volume.applied == Some(published.version)).await;
-    // The next authority signs; both are trusted.
+    // The new CA signs, and both are trusted.
     let (_, next_pem, next_key) = mint();
     let (next_authority, _) = {
         let old_pem = {
@@ -401,7 +401,7 @@ fn methods() -> Vec<String> {
     methods
 }
 
-/// Calls a method with an empty message; the fixed string of the refusal, or what came.
+/// Calls a method with an empty message.
 async fn call(channel: tonic::transport::Channel, method: &str) -> Result<EnrollResponse, tonic::Status> {
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.map_err(|error| tonic::Status::from_error(error.into()))?;
@@ -430,7 +430,7 @@ async fn no_method_answers_without_live_credentials_of_a_declared_fleet() {
         ("no certificate", None),
         ("another authority's certificate", Some(controller.credentials(&foreign, &agent("uid-1"), now))),
         ("an ended certificate", Some(controller.credentials(&authority, &agent("uid-1"), now - 2 * day))),
-        // Certificates begin a day before they are made.
+        // Certificates are backdated by a day.
         ("a certificate of the future", Some(controller.credentials(&authority, &agent("uid-1"), now + 2 * day))),
         ("the controller's own certificate", Some(as_client)),
         ("another fleet's certificate", Some(controller.credentials(&authority, &other_fleet, now))),
@@ -439,8 +439,8 @@ async fn no_method_answers_without_live_credentials_of_a_declared_fleet() {
         let own = credentials.as_ref().map(|own| (&*own.chain, &*own.key));
         for method in methods() {
             let config = tls::client(&controller.trust(), own).unwrap();
-            // In TLS 1.3 the client is done before the server has looked at its certificate, so that a refused handshake
-            // may show only here: then the status was made on this side and has a source.
+            // In TLS 1.3 the client finishes before the server verifies its certificate, so a failed handshake may
+            // surface only in the call, as a local status with a source.
             let Ok(channel) = client::channel(&controller.push.to_string(), config).await else { continue };
             let status = within(what, call(channel, &method)).await.unwrap_err();
             let handshake = std::error::Error::source(&status).is_some();
@@ -478,13 +478,13 @@ async fn the_enrollment_listener_answers_one_method_and_a_token_works_once() {
     assert_eq!(attempt("").await.unwrap_err(), refused);
     assert!(attempt("once").await.is_ok());
     assert_eq!(attempt("once").await.unwrap_err(), refused, "a replayed token");
-    // Nonsense in place of a signing request does not spend a token.
+    // An invalid CSR does not consume the token.
     let config = tls::client(&trust, None).unwrap();
     let channel = client::channel(&address, config).await.unwrap();
     let mut raw = proto::v1::enrollment_client::EnrollmentClient::new(channel);
     let request = EnrollRequest { csr: Bytes::from_static(b"nonsense"), token: "x".to_owned() };
     assert_eq!(raw.enroll(request).await.unwrap_err().message(), "the signing request cannot be used");
-    // Whoever is not the controller learns no token.
+    // An untrusted server never receives the token.
     let (foreign, ..) = mint();
     let wrong = client::enroll(&address, foreign.bundle(), Zeroizing::new("x".to_owned())).await;
     assert!(matches!(wrong, Err(client::ClientError::Untrusted { .. })));
@@ -524,7 +524,7 @@ async fn connections_of_one_source_are_bounded() {
     let second = TestAgent::connect(&controller, &controller.good("uid-2")).await;
     let third = client::connect(&controller.push.to_string(), &controller.good("uid-3")).await;
     assert!(third.is_err());
-    // A place is free again when a connection has gone.
+    // Closing a connection frees its permit.
     drop(second);
     within("a free place", async {
         while client::connect(&controller.push.to_string(), &controller.good("uid-3")).await.is_err() {
@@ -574,7 +574,7 @@ async fn a_parked_stream_is_served_the_moment_the_controller_leads() {
     agent.until("first state", |volume| volume.applied == Some(published.version)).await;
 }
 
-/// The messages until the controller says that it is unsure.
+/// Returns the messages received before Unsure.
 async fn until_unsure(agent: &mut TestAgent) -> Vec<ToAgent> {
     let mut before = Vec::new();
     loop {
@@ -592,13 +592,13 @@ async fn a_lead_that_is_over_by_the_clock_pushes_nothing_before_anybody_said_so(
     let first = controller.publish("a", "1");
     let mut agent = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     agent.until("first state", |volume| volume.applied == Some(first.version)).await;
-    // As after SIGCONT: the role is the old one, the change is there, and the clock has gone on.
+    // As after SIGCONT: the role is stale, a change is pending and the Lease has expired.
     controller.hub.lapsed.store(true, Ordering::SeqCst);
     let second = controller.publish("a", "2");
     let pushed = until_unsure(&mut agent).await;
     let quiet = pushed.iter().all(|message| matches!(message, ToAgent::Heartbeat(_)));
     assert!(quiet, "pushed in a lead that is over: {pushed:?}");
-    // It is renewed after all.
+    // The Lease is renewed after all.
     controller.hub.role.send_replace(Role::Unsure);
     controller.hub.lapsed.store(false, Ordering::SeqCst);
     controller.hub.role.send_replace(Role::Leading);
@@ -612,7 +612,7 @@ async fn nothing_of_a_higher_epoch_goes_out_before_the_role_is_back() {
     let mut agent = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     agent.until("first state", |volume| volume.applied == Some(first.version)).await;
     for epoch in 2..40 {
-        // The order of a controller whose agents have seen an epoch that is not its own.
+        // This is the sequence that a controller follows when an agent reports a higher epoch.
         controller.hub.role.send_replace(Role::Standby);
         controller.hub.fleet.raise_epoch(epoch);
         let published = controller.publish("a", &epoch.to_string());
@@ -664,7 +664,7 @@ async fn no_timer_stands_between_a_publication_and_the_wire() {
         agent.until("next state", |volume| volume.applied == Some(next.version)).await;
     }
     let each = start.elapsed() / 200;
-    // Alone on a machine it is about a quarter of a millisecond; the shortest timer of a session has 50.
+    // This takes about 0.25 ms on an idle machine. The shortest session timer is 50 ms.
     assert!(each < Duration::from_millis(25), "{each:?} for each publication");
     eprintln!("{each:?} from a publication to the agent's application");
 }

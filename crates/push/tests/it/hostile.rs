@@ -1,4 +1,4 @@
-//! Peers that send anything at all: no panic, no endless talk, no memory beyond the bounds.
+//! Tests that arbitrary peer messages cause no panic, endless output or unbounded memory use.
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -1,4 +1,4 @@
-//! A model of an agent's volume, of a link that loses things, and a run of both sessions over it in virtual time.
+//! Runs both sessions in virtual time over a lossy link, with a model of the volume.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use push::server_session::{self, Agent, Event, Role, ServerSession};
 use push::{Prefix, Secret, Version};
 use testkit::Rng;
 
-/// What an agent holds on its volume; survives crashes of the agent.
+/// The agent's volume, which survives crashes.
 #[derive(Default)]
 pub struct Volume {
     pub tree: Tree,
@@ -101,7 +101,7 @@ impl Volume {
     }
 }
 
-/// One in so many; 0 is never.
+/// Each fault occurs with probability 1/n, or never for 0.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Faults {
     pub lose: u64,
@@ -220,7 +220,7 @@ impl World {
         assert_eq!(published.missing_secrets, Vec::<Digest>::new());
     }
 
-    /// Another controller takes over, with the same world and a higher epoch.
+    /// Another controller takes over with the same state and a higher epoch.
     pub fn failover(&mut self) {
         let mut fleet = Fleet::new(self.fleet.epoch() + 1);
         if self.fleet.is_published() {
@@ -362,7 +362,7 @@ impl World {
         None
     }
 
-    /// Ends the faults and waits at most so many virtual milliseconds for everything to agree.
+    /// Stops the faults and waits up to `limit` virtual milliseconds for convergence.
     pub fn settle(&mut self, limit: u64) -> Result<u64, String> {
         self.faults = Faults::default();
         let start = self.now;

@@ -1,4 +1,4 @@
-//! Conversations as the controller leads them, message by message.
+//! Tests the controller's session message by message.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ impl Talk {
         self.input(Input::Received(AgentMessage { message: Some(message), ..Default::default() }));
     }
 
-    /// Everything it wants to say now, by name.
+    /// Returns all pending messages.
     fn say(&mut self) -> Vec<Down> {
         let mut said = Vec::new();
         while let Some(message) = self.session.poll(self.now, &mut self.fleet) {
@@ -210,7 +210,7 @@ fn a_push_without_a_verdict_ends_at_its_deadline_in_a_resync() {
     assert!(!begin.replaced_buckets.is_empty(), "whole buckets");
 }
 
-/// An agent whose connection takes one chunk of a transfer in so many milliseconds. `answers`: heartbeats too.
+/// Simulates a connection that accepts one chunk per `ms_per_chunk`, with or without heartbeat replies.
 fn slowly(bytes: usize, ms_per_chunk: u64, answers: bool) -> (Talk, usize) {
     let mut talk = Talk::new(put("a", &"x".repeat(bytes)));
     talk.hear(Up::Hello(hello()));
@@ -246,7 +246,7 @@ const CHUNK_MS: u64 = limits::SENT_CHUNK as u64 * 1_000 / limits::PUSH_BYTES_PER
 #[test]
 fn a_transfer_over_a_slow_link_goes_on_as_long_as_the_connection_takes_parts_of_it() {
     let bytes = 3 << 20;
-    // The agent answers to nothing: what it would answer to waits behind the transfer.
+    // The agent sends no replies, because heartbeats queue behind the transfer.
     let (mut talk, chunks) = slowly(bytes, CHUNK_MS * 9 / 10, false);
     assert_eq!((talk.closed(), overdue(&talk)), (None, 0), "after {chunks} chunks and {} ms", talk.now - 1_000);
     assert!(chunks * limits::SENT_CHUNK >= bytes, "{chunks} chunks");
@@ -270,14 +270,14 @@ fn a_transfer_that_trickles_ends_whether_the_agent_answers_or_not() {
     for (slower, answers) in [(2, true), (2, false), (10, true), (10, false), (60, true), (60, false)] {
         let (mut talk, chunks) = slowly(30 << 20, slower * CHUNK_MS, answers);
         let (took, what) = (talk.now - 1_000, format!("{slower} times too slow, answers: {answers}"));
-        // At half of the lowest rate it has its time twice, and less when it is slower.
+        // At half the minimum rate, the transfer lasts twice its timeout. A slower one lasts less.
         assert!(took <= 2 * patience + 2 * slower * CHUNK_MS, "{what}: {took} ms, {chunks} chunks");
         if answers {
             assert_eq!((talk.closed(), overdue(&talk)), (None, 1), "{what}: after {took} ms");
             assert!(took >= patience, "{what}: {took} ms");
             continue;
         }
-        // It is not waited for what was sent for longer than that may take.
+        // The wait for data in flight is bounded.
         let mut silent = 0;
         while talk.closed().is_none() {
             silent += 1_000;
@@ -305,8 +305,7 @@ fn a_transfer_that_went_fast_has_no_more_time_when_it_stands_still() {
 #[test]
 fn no_agent_holds_a_place_for_longer_than_a_push_has_at_first() {
     type Next = fn(&mut Talk);
-    // One answers heartbeats and gives no verdict, one asks for everything again and again, one takes a chunk in a second,
-    // one may be sent nothing.
+    // One agent never sends an ACK, one keeps resyncing, one reads a chunk per second and one cannot be pushed to.
     let silent: Next = |talk| drop(talk.say());
     let again: Next = |talk| {
         talk.say();
@@ -457,7 +456,7 @@ fn a_leaf_that_killed_scalwsd_is_not_pushed_again_as_it_was() {
     assert!(talk.names().contains(&"Begin"));
 }
 
-/// What kills one `scalwsd` and no other came from outside, or is that one's own fault.
+/// A crash of only one `scalwsd` has a local cause.
 #[test]
 fn what_another_agent_has_live_is_not_quarantined_and_is_tried_again() {
     for said_in_hello in [false, true] {
@@ -658,7 +657,7 @@ fn an_endpoint_that_moves_and_a_route_that_changes_cost_few_bytes_however_much_t
     assert!(bytes <= 200, "{bytes} bytes for a route");
 }
 
-/// The state that a difference starts from is what the agent was sent, not what was the newest a moment later.
+/// The base of a delta is the state that was sent, not a later one.
 #[test]
 fn a_set_that_changed_twice_around_another_goes_on_from_what_was_sent() {
     let all: Vec<String> = (0..50).map(|n| format!("10.0.0.{n}:80")).collect();
@@ -756,7 +755,7 @@ fn a_set_that_is_back_is_not_dropped_though_the_old_root_is_new_again() {
     talk.say();
     talk.ack(1);
     talk.applied();
-    // The pool and its members go, and come back before the agent has answered.
+    // The pool and its members are deleted and recreated before the ACK.
     let mut without = gone("s");
     without.removes.push(Key::new("fragment", "pool"));
     talk.fleet.publish(without);
@@ -778,7 +777,7 @@ fn a_set_is_not_dropped_while_a_configuration_that_names_it_may_be_loading() {
     let loading = talk.fleet.publish(with_pool);
     assert!(talk.names().contains(&"Begin"));
     talk.ack(1);
-    // It goes again before the agent has answered, so that what the agent runs is what is desired.
+    // It is deleted again before the ACK, so the applied root is the desired one.
     let mut without = gone("s");
     without.removes.push(Key::new("fragment", "pool"));
     talk.fleet.publish(without);
@@ -809,7 +808,7 @@ fn a_set_that_changes_while_its_pool_waits_to_be_sent_still_comes_before_it() {
     assert_eq!(before.len(), 2, "b and c come before the pools over them: {names:?}");
     let b = said.iter().filter(|message| matches!(message, Down::Members(members) if members.set_name == "b"));
     assert_eq!(b.count(), 1, "b comes once: {names:?}");
-    // A set that went before its turn comes no more.
+    // A set that was deleted before its turn is not sent.
     talk.applied();
     let mut pools = put("more", "over d and e");
     pools.members = ["d", "e"].iter().flat_map(|name| set(name, &["10.0.0.1:80"]).members).collect();
@@ -837,7 +836,7 @@ fn sets_that_differ_after_a_reconnect_are_found_bucket_by_bucket() {
     talk.hear(Up::Hello(Hello { member_root: raw(tree.root()), applied, applied_root, ..hello() }));
     assert_eq!(talk.names(), ["Welcome", "SendMemberBuckets"]);
     let bucket_digests = tree.bucket_digests().iter().flat_map(|digest| digest.0).collect();
-    // A change goes out at once, whatever else is being found out.
+    // A change is sent immediately, even during a resync.
     talk.fleet.publish(set("s1", &["10.9.9.9:80"]));
     assert_eq!(talk.names(), ["Members"]);
     talk.hear(Up::MemberBuckets(MemberBuckets { bucket_digests }));
@@ -1051,7 +1050,7 @@ fn a_controller_that_stops_leading_sends_its_agents_to_the_leader_whatever_their
     live.input(to_not_leader("10.0.0.2:1"));
     live.fleet.publish(put("a", "2"));
     told(&mut live, "live");
-    // Parked by a follower, which hears who won.
+    // Parked by a follower that then learns of the leader.
     let mut parked = Talk::with(Fleet::new(5));
     parked.input(Input::Role(Role::Standby));
     parked.hear(Up::Hello(hello()));
@@ -1071,7 +1070,7 @@ fn a_controller_that_stops_leading_sends_its_agents_to_the_leader_whatever_their
     waiting.hear(Up::Hello(Hello { highest_epoch: 9, ..hello() }));
     waiting.input(to_not_leader("10.0.0.2:1"));
     told(&mut waiting, "waiting for an epoch");
-    // Before Hello nothing is said; the role counts that it has when Hello comes.
+    // Nothing is sent before Hello, and the role at that time applies.
     let mut early = Talk::new(put("a", "1"));
     early.input(to_not_leader("10.0.0.9:1"));
     assert_eq!(early.names(), Vec::<&str>::new());
@@ -1083,7 +1082,7 @@ fn a_controller_that_stops_leading_sends_its_agents_to_the_leader_whatever_their
     won.input(Input::Role(Role::Leading));
     won.hear(Up::Hello(hello()));
     assert_eq!(won.names(), ["Welcome", "Begin"]);
-    // Who is on the way out is not called back.
+    // A pending redirect is not canceled.
     let mut late = Talk::new(put("a", "1"));
     late.hear(Up::Hello(hello()));
     late.input(to_not_leader("10.0.0.2:1"));
@@ -1110,7 +1109,7 @@ fn a_controller_can_have_a_heartbeat_of_its_own_and_says_so_to_whom_it_serves_an
         talk.applied();
         talk.later(taken);
         assert_eq!(talk.names(), ["Heartbeat"], "served");
-        // Silence is measured with it too.
+        // The heartbeat timeout uses the same interval.
         assert!(talk.session.deadline().is_some_and(|at| at <= talk.now + taken));
         talk.later(limits::MISSES * taken - 1 - taken);
         talk.later(taken + 1);
@@ -1217,7 +1216,7 @@ fn the_end_of_a_fleet_is_told_to_its_agents_and_takes_nothing_from_them() {
     let said = talk.say();
     assert!(matches!(said[..], [Down::RetryAfter(_)]), "a typed answer, and nothing removed: {said:?}");
     assert_eq!(talk.session.closed(), Some(&Close::GoAway(push::server_session::FLEET_ENDED)));
-    // Whoever comes while it ends is told the same, after it said who it is.
+    // A new stream gets the same response after its Hello.
     let mut late = Talk::with(talk.fleet);
     assert!(late.say().is_empty());
     late.hear(Up::Hello(hello()));

@@ -1,4 +1,4 @@
-//! The enrollment listener: a token and a public key in, a short-lived certificate out.
+//! Serves enrollment, which exchanges a token and a CSR for a short-lived certificate.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -20,26 +20,26 @@ use super::{ServeError, serve_on};
 use crate::grpc::tls::TlsSlot;
 use pki::{AgentIdentity, Ca, RequestError};
 
-/// The longest token, in bytes. A bound ServiceAccount token has about 1.2 KiB.
+/// Maximum token size in bytes. A bound ServiceAccount token is about 1.2 KiB.
 const LONGEST_TOKEN: usize = 16 * 1024;
-/// The longest enrollment message, in bytes.
+/// Maximum request size in bytes.
 const LONGEST_MESSAGE: usize = 32 * 1024;
 
-/// Strangers do not keep a connection for longer; one request takes less.
+/// Maximum age of a connection, since clients are unauthenticated.
 const LONGEST_CONNECTION: Duration = Duration::from_secs(60);
 
-/// Turns a token into who presented it.
+/// Verifies enrollment tokens.
 pub trait Authenticator: Send + Sync + 'static {
-    /// Who this token proves, or nobody. Every doubt is nobody. Must have a time limit of its own.
+    /// Returns the token's identity, or `None` on any failure. Implementations must enforce their own timeout.
     fn authenticate(&self, token: Zeroizing<String>) -> impl Future<Output = Option<AgentIdentity>> + Send;
 }
 
-/// How often one source may ask.
+/// A rate limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Rate {
-    /// Requests at once.
+    /// Maximum burst of requests.
     pub burst: u32,
-    /// And again so many each second.
+    /// Sustained requests per second.
     pub per_second: u32,
 }
 
@@ -49,7 +49,7 @@ impl Default for Rate {
     }
 }
 
-/// Serves enrollment until `shutdown`. The authority can be replaced meanwhile.
+/// Serves enrollment until `shutdown`. The CA can be swapped at any time.
 pub async fn serve<R: Authenticator>(
     listener: TcpListener,
     tls: TlsSlot,
@@ -83,7 +83,7 @@ impl<R: Authenticator> Enrollment for Service<R> {
         if token.is_empty() || token.len() > LONGEST_TOKEN {
             return Err(Status::unauthenticated("enrollment refused"));
         }
-        // Before the token is spent: whoever sends nonsense keeps it.
+        // Reject an invalid CSR before using the token.
         pki::check_request(&csr).map_err(bad_request)?;
         let agent = self
             .authenticator
@@ -109,7 +109,7 @@ fn bad_request(error: RequestError) -> Status {
     }
 }
 
-/// What is left of a [`Rate`]; full at first.
+/// A token bucket for a [`Rate`].
 #[derive(Clone, Copy, Debug)]
 pub struct Bucket {
     level: f64,
@@ -117,7 +117,7 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// A full one.
+    /// Creates a full bucket.
     pub fn new(rate: Rate, now: Instant) -> Bucket {
         Bucket { level: f64::from(rate.burst), at: now }
     }
@@ -127,7 +127,7 @@ impl Bucket {
         (self.level + since * f64::from(rate.per_second)).min(f64::from(rate.burst))
     }
 
-    /// Whether there is one more request now, which is taken.
+    /// Takes one token and returns whether one was available.
     pub fn take(&mut self, rate: Rate, now: Instant) -> bool {
         let level = self.level(rate, now);
         let permitted = level >= 1.0;
@@ -142,7 +142,7 @@ struct RateLimit {
     sources: Mutex<HashMap<IpAddr, Bucket>>,
 }
 
-/// Sources that are remembered; when there are more, those whose bucket is full again are forgotten.
+/// Maximum number of tracked source addresses. Full buckets are evicted at the limit.
 const SOURCES: usize = 4_096;
 
 impl RateLimit {

@@ -44,7 +44,7 @@ use signal::Signal;
 pub use auth_layer::Method;
 pub use shared_fleet::SharedFleet;
 
-/// Streams of one connection at a time. An agent needs one.
+/// Maximum concurrent streams per connection. An agent needs one.
 const STREAMS: u32 = 2;
 /// How long a closed session may take to write its last message before the connection is aborted.
 const GRACE: Duration = Duration::from_secs(2);

@@ -11,15 +11,15 @@ use rustls_pki_types::CertificateDer;
 
 use super::{TlsError, provider, roots};
 
-/// A server configuration that is replaced while connections come in: new ones see the new one, old ones go on.
+/// A swappable server configuration. A swap affects only new connections.
 pub type TlsSlot = Arc<ArcSwap<ServerConfig>>;
 
-/// A slot with this configuration.
+/// Creates a slot.
 pub fn slot(config: ServerConfig) -> TlsSlot {
     Arc::new(ArcSwap::from_pointee(config))
 }
 
-/// For the push listener: a client certificate of one of these authorities is a must.
+/// Returns the push listener's configuration, which requires a client certificate signed by the CA bundle.
 pub fn push_server(own: &ServerIdentity, authorities: &[CertificateDer<'static>]) -> Result<ServerConfig, TlsError> {
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(authorities)?), provider());
     let verifier = verifier.build().map_err(|_| TlsError::Authorities)?;
@@ -27,7 +27,7 @@ pub fn push_server(own: &ServerIdentity, authorities: &[CertificateDer<'static>]
     finish(config.with_client_cert_verifier(verifier).with_single_cert(own.chain.clone(), own.private_key())?)
 }
 
-/// For the enrollment listener: the server proves itself, the caller's token comes later.
+/// Returns the enrollment listener's configuration, which has no client authentication.
 pub fn enrollment_server(own: &ServerIdentity) -> Result<ServerConfig, TlsError> {
     let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
     finish(config.with_no_client_auth().with_single_cert(own.chain.clone(), own.private_key())?)
