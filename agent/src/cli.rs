@@ -91,35 +91,37 @@ pub fn main() -> ExitCode {
     match run(&arguments) {
         Ok(code) => code,
         Err(e) => {
-            tracing::error!(error = %format_args!("{e:#}"), "the agent cannot go on");
+            tracing::error!(error = %format_args!("{e:#}"), "agent failed");
             ExitCode::FAILURE
         }
     }
 }
 
 fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
-    process::hardening::disable_core_dumps().context("cannot forbid core dumps")?;
+    process::hardening::disable_core_dumps().context("failed to disable core dumps")?;
     if arguments.supervised {
         process::hardening::signal_on_parent_exit(process::hardening::Signal::HUP)
-            .context("cannot ask to end with the parent process")?;
+            .context("failed to set the parent-death signal")?;
     }
-    let folder = &arguments.volume;
-    let look = || format!("the volume {} cannot be used; it has to be a folder on tmpfs", folder.display());
-    if !volume::is_in_memory(folder).with_context(look)? {
-        bail!("the volume {} is not memory-backed (tmpfs or ramfs), and it holds private keys", folder.display());
+    let directory = &arguments.volume;
+    let context = || format!("cannot access volume {}; it must be a directory on tmpfs", directory.display());
+    if !volume::is_in_memory(directory).with_context(context)? {
+        bail!(
+            "volume {} is not memory-backed; use tmpfs or ramfs, because it stores private keys",
+            directory.display()
+        );
     }
-    if volume::swap::may_reach(folder) {
+    if volume::swap::may_swap(directory) {
         tracing::warn!(
-            volume = %folder.display(),
-            "this machine may swap the volume, and with it private keys, to a disk: turn swap off, or mount the volume with noswap"
+            volume = %directory.display(),
+            "private keys on the volume may be swapped to disk; disable swap or mount the volume with noswap"
         );
     }
     let scalwsd = match &arguments.scalwsd {
         Some(path) => path.clone(),
-        None => crash_check::beside_this_executable()
-            .context("cannot find the scalwsd executable; name it with --scalwsd")?,
+        None => crash_check::default_scalwsd_path().context("cannot find the scalwsd binary; set --scalwsd")?,
     };
-    let options = Options { volume: folder.clone(), admin: arguments.admin.clone(), scalwsd };
+    let options = Options { volume: directory.clone(), admin: arguments.admin.clone(), scalwsd };
     // A single thread avoids cross-core handoffs while a push is applied.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let end = runtime.block_on(serve(arguments, &options))?;
@@ -128,9 +130,9 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     match end {
         Some(End::ForgetEpoch) => {
             tracing::error!(
-                "the controller does not believe the epoch on this volume: starting again with what the volume holds, of no epoch"
+                "controller rejected the volume's epoch; resetting the epoch and restarting with the current configuration"
             );
-            volume::forget_epoch(folder).context("cannot write the volume anew")?;
+            volume::forget_epoch(directory).context("failed to reset the volume's epoch")?;
             Ok(ExitCode::FAILURE)
         }
         Some(End::Restart(why)) => bail!("{why}"),
@@ -141,25 +143,25 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
 async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Option<End>> {
     let name = arguments.name.as_str();
     tracing::info!(name, volume = %options.volume.display(), "starting");
-    let figures = Arc::new(Status::default());
+    let metrics = Arc::new(Status::default());
     if let Some(socket) = &arguments.status_socket {
-        status::serve(socket, figures.clone())
+        status::serve(socket, metrics.clone())
             .with_context(|| format!("cannot serve the status on {}", socket.display()))?;
     }
     if let Some(address) = arguments.metrics_listen {
         let listener = TcpListener::bind(address).await;
-        let listener = listener.with_context(|| format!("--metrics-listen {address}: cannot listen there"))?;
+        let listener = listener.with_context(|| format!("failed to bind --metrics-listen {address}"))?;
         tracing::info!(address = %listener.local_addr()?, "serving health and metrics");
-        status::serve_on(listener, figures.clone(), &options.admin);
+        status::serve_on(listener, metrics.clone(), &options.admin);
     }
-    let driver = Driver::start(options, Arc::clone(&figures))
+    let driver = Driver::start(options, Arc::clone(&metrics))
         .with_context(|| format!("cannot open the volume {}", options.volume.display()))?;
-    let (hand_over, opened) = mpsc::channel(1);
+    let (streams, opened) = mpsc::channel(1);
     let replicas = Replicas::new(arguments.replicas());
-    replicas.check().await.context("cannot join")?;
-    let link = connection::keep(replicas, hand_over, figures);
+    replicas.check().await.context("failed to read the enrollment credentials")?;
+    let link = connection::run(replicas, streams, metrics);
     if !arguments.supervised {
-        return Ok(until_ended(driver, opened, link, asked_to_end()?).await);
+        return Ok(until_ended(driver, opened, link, shutdown_signal()?).await);
     }
     let end = until_ended(driver, opened, link, supervisor_exit()?).await;
     if end.is_none() {
@@ -200,12 +202,12 @@ async fn until_ended(
 }
 
 /// Waits for SIGTERM or SIGINT.
-fn asked_to_end() -> anyhow::Result<impl Future<Output = &'static str>> {
+fn shutdown_signal() -> anyhow::Result<impl Future<Output = &'static str>> {
     let mut terminate = signal(SignalKind::terminate()).context("cannot wait for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot wait for SIGINT")?;
     Ok(async move {
         tokio::select! {
-            _ = terminate.recv() => "asked to stop",
+            _ = terminate.recv() => "terminated",
             _ = interrupt.recv() => "interrupted",
         }
     })
@@ -217,7 +219,7 @@ impl Arguments {
             hosts: self.controller.clone(),
             enroll_port: self.enroll_port,
             push_port: self.push_port,
-            trust: self.ca_file.clone(),
+            ca_file: self.ca_file.clone(),
             token: self.token.clone(),
         }
     }

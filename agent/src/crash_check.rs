@@ -26,7 +26,7 @@ pub struct Checker {
 
 impl Checker {
     /// Returns the resources of a commit that crashed two consecutive children. Each child skips those already found.
-    pub async fn find_deadly(&self, journal: &str, commit: u64) -> Vec<Key> {
+    pub async fn find_crashing(&self, journal: &str, commit: u64) -> Vec<Key> {
         let mut dead: BTreeSet<Key> = BTreeSet::new();
         let mut suspect = None;
         for _ in 0..CHILDREN {
@@ -62,7 +62,7 @@ impl Checker {
             let mut lines = BufReader::new(stdout).lines();
             loop {
                 let Ok(line) = tokio::time::timeout(LIMIT, lines.next_line()).await else {
-                    tracing::warn!(commit, limit_s = LIMIT.as_secs(), "scalwsd check says nothing in time");
+                    tracing::warn!(commit, limit_s = LIMIT.as_secs(), "scalwsd check timed out");
                     return Ok(last);
                 };
                 let Some(line) = line? else { break };
@@ -74,12 +74,12 @@ impl Checker {
             }
         }
         let status = child.wait().await?;
-        Ok(last.filter(|_| !from_outside(status)))
+        Ok(last.filter(|_| !killed_externally(status)))
     }
 }
 
 /// Returns whether the child was killed externally, for example by the OOM killer. That does not implicate a resource.
-fn from_outside(status: std::process::ExitStatus) -> bool {
+fn killed_externally(status: std::process::ExitStatus) -> bool {
     use rustix::process::Signal;
     use std::os::unix::process::ExitStatusExt;
     const OUTSIDE: [Signal; 5] = [Signal::KILL, Signal::TERM, Signal::INT, Signal::HUP, Signal::QUIT];
@@ -87,8 +87,8 @@ fn from_outside(status: std::process::ExitStatus) -> bool {
 }
 
 /// Returns the path of `scalwsd` in the directory of this executable. Fails if that directory is unknown.
-pub fn beside_this_executable() -> std::io::Result<PathBuf> {
+pub fn default_scalwsd_path() -> std::io::Result<PathBuf> {
     Ok(std::env::current_exe()?
         .parent()
-        .map_or_else(|| PathBuf::from("scalwsd"), |folder: &Path| folder.join("scalwsd")))
+        .map_or_else(|| PathBuf::from("scalwsd"), |directory: &Path| directory.join("scalwsd")))
 }

@@ -19,7 +19,7 @@ const CALL: Duration = Duration::from_secs(10);
 /// Timeout for a reload. The watchdog of `scalwsd` fires earlier.
 const RELOAD: Duration = Duration::from_secs(120);
 /// Initial and maximum backoff before an aborted reload is retried on the same process.
-const AGAIN: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
+const RELOAD_BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
 
 /// A call to make on a specific connection.
 #[derive(Debug)]
@@ -35,23 +35,13 @@ pub(crate) struct Call {
 #[derive(Debug)]
 pub(crate) enum Event {
     /// The configuration connection is established.
-    Up {
-        connection: u64,
-        answer: ConfigResponse,
-    },
+    Up { connection: u64, response: ConfigResponse },
     /// The configuration connection closed.
-    Down {
-        connection: u64,
-    },
+    Down { connection: u64 },
     /// A call completed.
-    Answer {
-        connection: u64,
-        input: Input,
-    },
+    Response { connection: u64, input: Input },
     /// The member connection failed during a call, so `scalwsd` may have restarted.
-    MembersGone {
-        connection: u64,
-    },
+    MembersGone { connection: u64 },
 }
 
 /// Maintains the configuration connection and makes its calls until the driver exits.
@@ -61,13 +51,13 @@ pub(crate) async fn configuration_lane(
     mut reconnect: watch::Receiver<u64>,
     events: mpsc::Sender<Event>,
 ) {
-    let mut broken = Broken::default();
+    let mut backoff = ReloadBackoff::default();
     for connection in 1.. {
-        let Some((mut client, answer)) = first_answer(&socket, &events).await else { return };
-        broken.now_runs(&answer.start);
+        let Some((mut client, response)) = connect(&socket, &events).await else { return };
+        backoff.set_process(&response.start);
         reconnect.mark_unchanged();
         let mut closed = client.closed();
-        if events.send(Event::Up { connection, answer }).await.is_err() {
+        if events.send(Event::Up { connection, response }).await.is_err() {
             return;
         }
         loop {
@@ -82,12 +72,12 @@ pub(crate) async fn configuration_lane(
                 // The call was for a previous connection, whose closing was already reported.
                 continue;
             }
-            let pause = if matches!(call.effect, Effect::Reload { .. }) { broken.pause() } else { Duration::ZERO };
+            let pause = if matches!(call.effect, Effect::Reload { .. }) { backoff.pause() } else { Duration::ZERO };
             if !pause.is_zero() {
                 tracing::warn!(
                     ?pause,
                     repeats = true,
-                    "a load broke off and scalwsd lives: it is asked again after a pause"
+                    "reload was aborted but scalwsd is still running; retrying with backoff"
                 );
                 tokio::select! {
                     () = tokio::time::sleep(pause) => {}
@@ -98,9 +88,9 @@ pub(crate) async fn configuration_lane(
             let input = configuration_call(&mut client, call).await;
             let gone = is_gone(&input);
             if matches!(input, Input::Reloaded { .. }) {
-                broken.heard(gone);
+                backoff.record(gone);
             }
-            if events.send(Event::Answer { connection, input }).await.is_err() {
+            if events.send(Event::Response { connection, input }).await.is_err() {
                 return;
             }
             if gone {
@@ -115,27 +105,27 @@ pub(crate) async fn configuration_lane(
 
 /// Counts consecutive aborted reloads of one `scalwsd` process.
 #[derive(Debug, Default)]
-struct Broken {
+struct ReloadBackoff {
     start: String,
     times: u32,
 }
 
-impl Broken {
+impl ReloadBackoff {
     /// Resets the count for a new process. Crashes are handled by the core.
-    fn now_runs(&mut self, start: &str) {
+    fn set_process(&mut self, start: &str) {
         if self.start != start {
             (self.start, self.times) = (start.to_owned(), 0);
         }
     }
 
-    fn heard(&mut self, gone: bool) {
+    fn record(&mut self, gone: bool) {
         self.times = if gone { self.times.saturating_add(1) } else { 0 };
     }
 
     fn pause(&self) -> Duration {
         match self.times {
             0 => Duration::ZERO,
-            n => AGAIN.0.saturating_mul(1 << (n - 1).min(16)).min(AGAIN.1),
+            n => RELOAD_BACKOFF.0.saturating_mul(1 << (n - 1).min(16)).min(RELOAD_BACKOFF.1),
         }
     }
 }
@@ -156,7 +146,7 @@ pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call
         let event = match input {
             Some(input) => {
                 kept = client.map(|client| (connection, client));
-                Event::Answer { connection, input }
+                Event::Response { connection, input }
             }
             None => Event::MembersGone { connection },
         };
@@ -166,19 +156,19 @@ pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call
     }
 }
 
-async fn first_answer(socket: &Path, events: &mpsc::Sender<Event>) -> Option<(AdminClient, ConfigResponse)> {
-    let mut said = false;
+async fn connect(socket: &Path, events: &mpsc::Sender<Event>) -> Option<(AdminClient, ConfigResponse)> {
+    let mut logged = false;
     loop {
         let tried = async {
             let mut client = AdminClient::connect(socket).await?;
-            let answer = client.config().await?;
-            Ok::<_, AdminError>((client, answer))
+            let response = client.config().await?;
+            Ok::<_, AdminError>((client, response))
         };
         match tokio::time::timeout(CALL, tried).await {
             Ok(Ok(connected)) => return Some(connected),
-            Ok(Err(e)) if !said => {
+            Ok(Err(e)) if !logged => {
                 tracing::info!(error = %e, "waiting for scalwsd");
-                said = true;
+                logged = true;
             }
             _ => {}
         }
@@ -217,18 +207,22 @@ async fn members_call(client: &mut AdminClient, effect: Effect) -> Option<Input>
         Effect::DeleteMembers { set } => within(CALL, client.delete_members(&set)).await.map(|()| None),
         _ => {
             let listed = within(CALL, client.upstreams()).await;
-            let listed = listed.map(|answer| {
-                answer.sets.into_iter().map(|(name, digest)| (Arc::from(name), digest)).collect::<Vec<(Arc<str>, _)>>()
+            let listed = listed.map(|response| {
+                response
+                    .sets
+                    .into_iter()
+                    .map(|(name, digest)| (Arc::from(name), digest))
+                    .collect::<Vec<(Arc<str>, _)>>()
             });
             return (listed != Err(CallError::Gone)).then_some(Input::Upstreams(listed));
         }
     };
-    (result != Err(CallError::Gone)).then_some(Input::MembersAnswered(result))
+    (result != Err(CallError::Gone)).then_some(Input::MembersUpdated(result))
 }
 
 async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, AdminError>>) -> Result<T, CallError> {
     match tokio::time::timeout(limit, call).await {
-        Ok(Ok(answer)) => Ok(answer),
+        Ok(Ok(response)) => Ok(response),
         Ok(Err(AdminError::Gone { .. })) | Err(_) => Err(CallError::Gone),
         Ok(Err(AdminError::Conflict { digest })) => Err(CallError::Conflict(digest)),
         Ok(Err(e @ (AdminError::Refused { .. } | AdminError::InvalidResponse { .. }))) => {

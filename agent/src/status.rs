@@ -32,7 +32,7 @@ use tokio_stream::{Stream, StreamExt as _};
 /// Maximum concurrent connections. Further ones wait.
 const CONNECTIONS: usize = 64;
 /// Timeout for reading request headers.
-const HEAD: Duration = Duration::from_secs(10);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for fetching the metrics of `scalwsd`, so that a hang does not hide the agent's own.
 const PROXY_METRICS: Duration = Duration::from_secs(1);
 
@@ -59,7 +59,7 @@ pub struct Status {
     /// Streams opened.
     pub streams: Counter,
     /// The certificate's expiration in Unix seconds, or 0 without a certificate.
-    pub certificate_ends: Gauge,
+    pub certificate_expiration: Gauge,
     /// Time from a complete transfer to its ACK.
     pub apply_seconds: Histogram,
     registry: Registry,
@@ -78,29 +78,28 @@ impl Default for Status {
             refused: Counter::default(),
             members: Counter::default(),
             streams: Counter::default(),
-            certificate_ends: Gauge::default(),
+            certificate_expiration: Gauge::default(),
             apply_seconds: Histogram::new(exponential_buckets(0.000_25, 2.0, 16)),
             registry: Registry::with_prefix("scalws_agent"),
         };
         let registry = &mut status.registry;
-        registry.register("connected", "1 while a controller serves the stream", status.connected.clone());
-        registry.register("scalwsd_up", "1 while scalwsd answers", status.scalwsd_up.clone());
+        registry.register("connected", "1 while connected to the leading controller", status.connected.clone());
+        registry.register("scalwsd_up", "1 while connected to scalwsd", status.scalwsd_up.clone());
         registry.register("epoch", "Highest epoch seen", status.epoch.clone());
-        registry.register("generation", "Generation applied last", status.generation.clone());
+        registry.register("generation", "Last applied generation", status.generation.clone());
         registry.register("not_live_resources", "Resources that are not live", status.not_live.clone());
         registry.register("applied", "Configurations applied", status.applied.clone());
-        registry.register("refused", "Configurations refused", status.refused.clone());
-        registry.register("member_changes", "Member changes done", status.members.clone());
+        registry.register("refused", "Configurations rejected", status.refused.clone());
+        registry.register("member_changes", "Member updates processed", status.members.clone());
         registry.register("streams", "Streams opened", status.streams.clone());
         registry.register(
             "certificate_expiration_timestamp_seconds",
-            "When the newest certificate of the agent ends, since 1970; 0 without one. It is renewed at half of its \
-             life, so less than half of it left for some minutes means that renewal fails",
-            status.certificate_ends.clone(),
+            "Expiration of the agent's certificate in Unix time, or 0 without one. Renewal is failing if less than half of the lifetime remains",
+            status.certificate_expiration.clone(),
         );
         registry.register_with_unit(
             "apply",
-            "From the complete transfer to the verdict",
+            "Time from receiving a complete transfer to sending its ACK",
             Unit::Seconds,
             status.apply_seconds.clone(),
         );
@@ -174,10 +173,10 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEAD);
-    let places = Arc::new(Semaphore::new(CONNECTIONS));
+    builder.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    let permits = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match accepted.next().await {
             None => return,
             Some(Ok(stream)) => {
@@ -185,11 +184,11 @@ where
                     builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router.clone()));
                 tokio::spawn(async move {
                     let _ = connection.await;
-                    drop(place);
+                    drop(permit);
                 });
             }
             Some(Err(error)) => {
-                tracing::warn!(%error, repeats = true, "a connection for the status could not be accepted");
+                tracing::warn!(%error, repeats = true, "failed to accept a status connection");
                 // Probably out of file descriptors. Wait for other connections to close.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -199,8 +198,8 @@ where
 
 /// Uses a separate connection so that a scrape never delays a reload.
 async fn proxy_metrics(admin: &Path) -> Option<String> {
-    let asked = async { AdminClient::connect(admin).await?.metrics().await };
-    tokio::time::timeout(PROXY_METRICS, asked).await.ok()?.ok()
+    let request = async { AdminClient::connect(admin).await?.metrics().await };
+    tokio::time::timeout(PROXY_METRICS, request).await.ok()?.ok()
 }
 
 #[cfg(test)]
@@ -210,21 +209,21 @@ mod tests {
     use tokio::net::TcpStream;
 
     #[tokio::test]
-    async fn over_tcp_it_says_how_it_is_although_scalwsd_hangs() {
+    async fn endpoints_respond_while_scalwsd_hangs() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let status = Arc::new(Status::default());
-        let folder = tempfile::tempdir().unwrap();
-        let admin = folder.path().join("admin.sock");
+        let directory = tempfile::tempdir().unwrap();
+        let admin = directory.path().join("admin.sock");
         let _never_answers = UnixListener::bind(&admin).unwrap();
         let serving = serve_on(listener, Arc::clone(&status), &admin);
         let ask = async |path: &str| {
             let mut stream = TcpStream::connect(address).await.unwrap();
             let head = format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
             stream.write_all(head.as_bytes()).await.unwrap();
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await.unwrap();
-            answer
+            let mut response = String::new();
+            stream.read_to_string(&mut response).await.unwrap();
+            response
         };
         assert!(ask("/readyz").await.starts_with("HTTP/1.1 503 "));
         status.set_ready(true);

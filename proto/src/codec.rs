@@ -9,7 +9,7 @@ use tonic_prost::ProstCodec;
 /// Initial buffer size in bytes. Most messages are small, and a controller has two buffers per agent.
 const BUFFER: usize = 512;
 /// Ready messages are batched up to this many bytes.
-const TOGETHER: usize = 4 * 1024;
+const BATCH: usize = 4 * 1024;
 
 /// A prost codec with small buffers.
 #[derive(Clone, Copy, Debug)]
@@ -32,10 +32,10 @@ where
     type Decoder = <ProstCodec<T, U> as Codec>::Decoder;
 
     fn encoder(&mut self) -> Self::Encoder {
-        ProstCodec::<T, U>::raw_encoder(BufferSettings::new(BUFFER, TOGETHER))
+        ProstCodec::<T, U>::raw_encoder(BufferSettings::new(BUFFER, BATCH))
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstCodec::<T, U>::raw_decoder(BufferSettings::new(BUFFER, TOGETHER))
+        ProstCodec::<T, U>::raw_decoder(BufferSettings::new(BUFFER, BATCH))
     }
 }

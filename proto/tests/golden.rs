@@ -10,7 +10,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn messages_are_encoded_as_they_always_were() {
+fn the_encoding_is_stable() {
     let version = Some(Version { epoch: 3, generation: 9 });
     let begin = controller_message::Message::Begin(Begin {
         version,
@@ -88,7 +88,7 @@ fn messages_are_encoded_as_they_always_were() {
 }
 
 #[test]
-fn what_a_newer_peer_adds_is_skipped() {
+fn unknown_fields_are_skipped() {
     let mut bytes = Commit { transfer: 3 }.encode_to_vec();
     // Field 100, a string.
     bytes.extend([0xa2, 0x06, 0x01, b'x']);

@@ -30,16 +30,16 @@ impl Backoff {
 }
 
 /// Returns the delay after `failures` failures, up to the given maximum. `rng` is a random number.
-pub fn wait_ms(failures: u32, longest: u64, rng: u64) -> u64 {
+pub fn wait_ms(failures: u32, max: u64, rng: u64) -> u64 {
     let (low, high) = match failures {
         0 => FIRST_MS,
-        n => (NEXT_MS.0, NEXT_MS.0.saturating_mul(1 << n.min(16)).min(longest)),
+        n => (NEXT_MS.0, NEXT_MS.0.saturating_mul(1 << n.min(16)).min(max)),
     };
     low + rng % (high.saturating_sub(low) + 1)
 }
 
 /// Caps a delay requested by the controller at one minute and adds up to 20% jitter.
-pub fn asked_for_ms(ms: u64, rng: u64) -> u64 {
+pub fn requested_delay_ms(ms: u64, rng: u64) -> u64 {
     let ms = ms.min(NEXT_MS.1 * 6);
     ms + rng % (ms / 5 + 1)
 }
@@ -68,11 +68,11 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_that_was_asked_for_is_kept_and_bounded() {
+    fn requested_delay_is_honored_and_capped() {
         for ms in [0, 10, 1_000, u64::MAX] {
             for rng in [0, 1, 77, u64::MAX] {
-                let (wait, asked) = (asked_for_ms(ms, rng), ms.min(60_000));
-                assert!((asked..=asked * 6 / 5).contains(&wait), "{ms}: {wait}");
+                let (wait, requested) = (requested_delay_ms(ms, rng), ms.min(60_000));
+                assert!((requested..=requested * 6 / 5).contains(&wait), "{ms}: {wait}");
             }
         }
     }

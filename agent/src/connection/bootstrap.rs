@@ -21,12 +21,12 @@ pub struct Bootstrapped {
     /// The token that authenticates the agent.
     pub token: Zeroizing<String>,
     /// The CA bundle for verifying the controller.
-    pub trust_bundle: Vec<CertificateDer<'static>>,
+    pub ca_bundle: Vec<CertificateDer<'static>>,
 }
 
 impl std::fmt::Debug for Bootstrapped {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Bootstrapped").field("trust_bundle", &self.trust_bundle.len()).finish_non_exhaustive()
+        f.debug_struct("Bootstrapped").field("ca_bundle", &self.ca_bundle.len()).finish_non_exhaustive()
     }
 }
 
@@ -45,5 +45,5 @@ pub trait Bootstrap: Send {
     /// Returns the current token and CA bundle.
     fn credentials(&mut self) -> impl Future<Output = Result<Bootstrapped, BootstrapError>> + Send;
     /// Returns the controller addresses. `refresh` bypasses any cache, because all known addresses have failed.
-    fn candidates(&mut self, anew: bool) -> impl Future<Output = Vec<Addresses>> + Send;
+    fn candidates(&mut self, refresh: bool) -> impl Future<Output = Vec<Addresses>> + Send;
 }

@@ -5,36 +5,36 @@
 
 use std::collections::VecDeque;
 
-use super::backoff::{asked_for_ms, wait_ms};
+use super::backoff::{requested_delay_ms, wait_ms};
 use super::bootstrap::Addresses;
 
 /// Maximum number of candidates.
-pub const MOST: usize = 64;
+pub const MAX_CANDIDATES: usize = 64;
 /// Maximum attempts per second, raised to the number of candidates if that is higher.
 pub const ATTEMPTS_PER_SECOND: usize = 10;
 /// Maximum delay between attempts within a round.
 const JITTER_MS: u64 = 100;
 /// Maximum delay between rounds while any replica responds, because one of them will soon be the leader.
-const LONGEST_ANSWERED_MS: u64 = 2_000;
+const MAX_RESPONDING_BACKOFF_MS: u64 = 2_000;
 /// Maximum delay between rounds otherwise.
-const LONGEST_MS: u64 = 10_000;
+const MAX_BACKOFF_MS: u64 = 10_000;
 /// How long hints to a failed candidate are ignored as stale. A candidate that timed out is also skipped for this long
 /// while others respond.
 const RECENT_MS: u64 = 2_000;
 /// Minimum interval between attempts to leave an unsure leader, since other replicas may redirect back to it.
-const TURN_MS: u64 = 1_000;
+const SEARCH_INTERVAL_MS: u64 = 1_000;
 /// Minimum delay after a NotLeader without a usable hint.
-const LEAST_RETRY_MS: u64 = 50;
+const MIN_RETRY_MS: u64 = 50;
 /// Delay after a newer session with the same identity took over.
 const SUPERSEDED_MS: u64 = 5_000;
 /// Maximum consecutive retries of one candidate at its request.
-const COME_BACK: u32 = 8;
+const MAX_RETRIES: u32 = 8;
 /// Initial timeouts with several candidates. They double with each failed round.
 const CONNECT_MS: u64 = 1_000;
-const ANSWER_MS: u64 = 2_000;
+const RESPONSE_MS: u64 = 2_000;
 /// Maximum timeouts, which also apply to a single candidate.
-const LONGEST_CONNECT_MS: u64 = 10_000;
-const LONGEST_ANSWER_MS: u64 = 15_000;
+const MAX_CONNECT_MS: u64 = 10_000;
+const MAX_RESPONSE_MS: u64 = 15_000;
 
 /// A connection attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,18 +44,18 @@ pub struct Attempt {
     /// Timeout for TCP, TLS and opening the stream together.
     pub connect_ms: u64,
     /// Timeout for the first response to Hello.
-    pub answer_ms: u64,
+    pub response_ms: u64,
 }
 
 /// How an attempt or its stream ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Outcome {
     /// The candidate was unreachable or sent no usable response.
     Failed,
     /// The candidate timed out.
     Silent,
     /// The candidate responded, and the connection dropped later.
-    Lost,
+    Dropped,
     /// The candidate is not the leader.
     NotLeader {
         /// The leader's address, if known.
@@ -85,7 +85,7 @@ struct Candidate {
 }
 
 impl Candidate {
-    fn failed_lately(&self, now: u64) -> bool {
+    fn failed_recently(&self, now: u64) -> bool {
         self.failed_at.is_some_and(|at| now.saturating_sub(at) < RECENT_MS)
     }
 }
@@ -102,12 +102,12 @@ pub struct Candidates {
     /// Failed rounds since the agent was last served.
     rounds: u32,
     /// Whether any candidate responded in this round.
-    answered: bool,
-    came_back: u32,
+    responded: bool,
+    retries: u32,
     /// The unsure leader whose stream stays open, and which is skipped meanwhile.
-    beside: Option<usize>,
+    unsure_leader: Option<usize>,
     /// When the agent last tried to leave an unsure leader.
-    turned_at: Option<u64>,
+    searched_at: Option<u64>,
     /// The times of the last attempts.
     recent: VecDeque<u64>,
 }
@@ -120,10 +120,10 @@ impl Candidates {
         {
             return;
         }
-        let place = |list: &[Candidate], at: usize| list.get(at).map(|candidate| candidate.address.clone());
-        let (current, planned) = (place(&self.list, self.current), place(&self.list, self.planned));
+        let address_at = |list: &[Candidate], at: usize| list.get(at).map(|candidate| candidate.address.clone());
+        let (current, planned) = (address_at(&self.list, self.current), address_at(&self.list, self.planned));
         let mut old = std::mem::take(&mut self.list);
-        for address in addresses.into_iter().take(MOST) {
+        for address in addresses.into_iter().take(MAX_CANDIDATES) {
             if self.list.iter().any(|known| known.address == address) {
                 continue;
             }
@@ -138,10 +138,10 @@ impl Candidates {
         }
         let find =
             |wanted: Option<Addresses>| self.list.iter().position(|known| Some(&known.address) == wanted.as_ref());
-        let anyone = usize::try_from(rng % self.list.len().max(1) as u64).unwrap_or(0);
-        let fresh = self.list.iter().position(|known| !known.tried).unwrap_or(anyone);
+        let random = usize::try_from(rng % self.list.len().max(1) as u64).unwrap_or(0);
+        let fresh = self.list.iter().position(|known| !known.tried).unwrap_or(random);
         let first = planned.is_none();
-        let planned = find(planned).unwrap_or(if first { anyone } else { fresh });
+        let planned = find(planned).unwrap_or(if first { random } else { fresh });
         (self.current, self.planned) = (find(current).unwrap_or(planned), planned);
     }
 
@@ -181,117 +181,118 @@ impl Candidates {
             self.recent.pop_front();
         }
         let several = self.list.len() > 1;
-        let limit = |first: u64, longest: u64| {
-            if several { first.saturating_mul(1 << self.rounds.min(16)).min(longest) } else { longest }
+        let limit = |first: u64, max: u64| {
+            if several { first.saturating_mul(1 << self.rounds.min(16)).min(max) } else { max }
         };
         Some(Attempt {
             address: candidate.address.clone(),
-            connect_ms: limit(CONNECT_MS, LONGEST_CONNECT_MS),
-            answer_ms: limit(ANSWER_MS, LONGEST_ANSWER_MS),
+            connect_ms: limit(CONNECT_MS, MAX_CONNECT_MS),
+            response_ms: limit(RESPONSE_MS, MAX_RESPONSE_MS),
         })
     }
 
     /// Records the outcome of an attempt. `served` is whether the candidate had sent Welcome.
-    pub fn ended(&mut self, now: u64, rng: u64, served: bool, answer: &Answer) {
-        self.beside = None;
-        self.settle(now, rng, served, answer);
+    pub fn ended(&mut self, now: u64, rng: u64, served: bool, outcome: &Outcome) {
+        self.unsure_leader = None;
+        self.settle(now, rng, served, outcome);
     }
 
-    fn settle(&mut self, now: u64, rng: u64, served: bool, answer: &Answer) {
+    fn settle(&mut self, now: u64, rng: u64, served: bool, outcome: &Outcome) {
         if served {
             self.begin_round();
             self.rounds = 0;
         }
         let Some(candidate) = self.list.get_mut(self.current) else { return };
         candidate.tried = true;
-        let failed = matches!(answer, Answer::Failed | Answer::Silent | Answer::Lost);
+        let failed = matches!(outcome, Outcome::Failed | Outcome::Silent | Outcome::Dropped);
         candidate.failed_at = failed.then_some(now);
-        candidate.silent = *answer == Answer::Silent;
-        self.answered |= !matches!(answer, Answer::Failed | Answer::Silent);
-        if !matches!(answer, Answer::NotLeader { .. }) {
+        candidate.silent = *outcome == Outcome::Silent;
+        self.responded |= !matches!(outcome, Outcome::Failed | Outcome::Silent);
+        if !matches!(outcome, Outcome::NotLeader { .. }) {
             self.list.iter_mut().for_each(|candidate| candidate.hinted = false);
         }
-        match answer {
-            Answer::Failed | Answer::Silent | Answer::Lost => self.go_on(now, rng, 0),
-            Answer::NotLeader { leader_address, retry_ms } => {
+        match outcome {
+            Outcome::Failed | Outcome::Silent | Outcome::Dropped => self.advance(now, rng, 0),
+            Outcome::NotLeader { leader_address, retry_ms } => {
                 if let Some(leader) = leader_address.as_deref().and_then(|hint| self.leader(hint, now)) {
                     self.list[self.current].hinted = true;
                     self.plan(leader, now, rng % (JITTER_MS + 1));
                 } else {
                     self.list.iter_mut().for_each(|candidate| candidate.hinted = false);
-                    let wait = asked_for_ms((*retry_ms).clamp(LEAST_RETRY_MS, LONGEST_ANSWERED_MS), rng);
-                    self.go_on(now, rng, wait);
+                    let wait = requested_delay_ms((*retry_ms).clamp(MIN_RETRY_MS, MAX_RESPONDING_BACKOFF_MS), rng);
+                    self.advance(now, rng, wait);
                 }
             }
-            Answer::RetryAfter { ms } => self.come_back(now, rng, asked_for_ms(*ms, rng)),
-            Answer::Superseded => self.come_back(now, rng, asked_for_ms(SUPERSEDED_MS, rng)),
+            Outcome::RetryAfter { ms } => self.retry_current(now, rng, requested_delay_ms(*ms, rng)),
+            Outcome::Superseded => self.retry_current(now, rng, requested_delay_ms(SUPERSEDED_MS, rng)),
         }
     }
 
     /// Schedules an attempt at another candidate while the stream to an unsure leader stays open. Returns `false` if
     /// there is no other candidate.
-    pub fn turn_from_current(&mut self, now: u64, rng: u64) -> bool {
+    pub fn start_search(&mut self, now: u64, rng: u64) -> bool {
         if self.list.len() < 2 {
             return false;
         }
         self.begin_round();
         self.rounds = 0;
-        (self.answered, self.beside) = (true, Some(self.current));
+        (self.responded, self.unsure_leader) = (true, Some(self.current));
         self.list[self.current].tried = true;
         // Avoid a tight loop while there is no leader.
-        let wait = self.turned_at.map_or(0, |at| at.saturating_add(TURN_MS).saturating_sub(now));
-        self.turned_at = Some(now.saturating_add(wait));
-        self.go_on(now, rng, wait);
+        let wait = self.searched_at.map_or(0, |at| at.saturating_add(SEARCH_INTERVAL_MS).saturating_sub(now));
+        self.searched_at = Some(now.saturating_add(wait));
+        self.advance(now, rng, wait);
         true
     }
 
     /// Records a failed attempt made while the stream to an unsure leader stays open.
-    pub fn ended_beside(&mut self, now: u64, rng: u64, answer: &Answer) {
-        self.settle(now, rng, false, answer);
+    pub fn search_failed(&mut self, now: u64, rng: u64, outcome: &Outcome) {
+        self.settle(now, rng, false, outcome);
     }
 
     /// Stops the search and makes this candidate the current one again.
-    pub fn stay_with(&mut self, address: &Addresses) {
+    pub fn cancel_search(&mut self, address: &Addresses) {
         if let Some(at) = self.list.iter().position(|known| known.address == *address) {
             self.current = at;
         }
-        self.beside = None;
+        self.unsure_leader = None;
     }
 
     fn begin_round(&mut self) {
         self.list.iter_mut().for_each(|candidate| candidate.tried = false);
-        self.answered = false;
+        self.responded = false;
     }
 
     fn plan(&mut self, next: usize, now: u64, wait: u64) {
         (self.planned, self.due) = (next, now.saturating_add(wait));
-        self.came_back = 0;
+        self.retries = 0;
     }
 
     /// Retries the same candidate, unless it has requested that too often.
-    fn come_back(&mut self, now: u64, rng: u64, wait: u64) {
-        let came_back = self.came_back + 1;
-        if came_back > COME_BACK && self.list.len() > 1 {
-            return self.go_on(now, rng, wait);
+    fn retry_current(&mut self, now: u64, rng: u64, wait: u64) {
+        let retries = self.retries + 1;
+        if retries > MAX_RETRIES && self.list.len() > 1 {
+            return self.advance(now, rng, wait);
         }
         self.plan(self.current, now, wait);
-        self.came_back = came_back;
+        self.retries = retries;
     }
 
     /// Schedules the next candidate in this round, or starts a new round.
-    fn go_on(&mut self, now: u64, rng: u64, wait: u64) {
+    fn advance(&mut self, now: u64, rng: u64, wait: u64) {
         let count = self.list.len();
-        let following = || (1..=count).map(|step| (self.current + step) % count).filter(|at| Some(*at) != self.beside);
-        let is_shunned = |at: &usize| self.answered && self.list[*at].silent && self.list[*at].failed_lately(now);
-        if let Some(next) = following().find(|at| !self.list[*at].tried && !is_shunned(at)) {
+        let following =
+            || (1..=count).map(|step| (self.current + step) % count).filter(|at| Some(*at) != self.unsure_leader);
+        let is_skipped = |at: &usize| self.responded && self.list[*at].silent && self.list[*at].failed_recently(now);
+        if let Some(next) = following().find(|at| !self.list[*at].tried && !is_skipped(at)) {
             return self.plan(next, now, wait.max(rng % (JITTER_MS + 1)));
         }
-        let first = following().find(|at| !is_shunned(at)).or_else(|| following().next()).unwrap_or(self.current);
-        let longest = if self.answered { LONGEST_ANSWERED_MS } else { LONGEST_MS };
-        let pause = wait_ms(self.rounds, longest, rng);
+        let first = following().find(|at| !is_skipped(at)).or_else(|| following().next()).unwrap_or(self.current);
+        let max = if self.responded { MAX_RESPONDING_BACKOFF_MS } else { MAX_BACKOFF_MS };
+        let pause = wait_ms(self.rounds, max, rng);
         self.begin_round();
         // An open stream counts as a response.
-        self.answered = self.beside.is_some();
+        self.responded = self.unsure_leader.is_some();
         self.rounds = self.rounds.saturating_add(1);
         self.plan(first, now, wait.max(pause));
     }
@@ -304,7 +305,7 @@ impl Candidates {
             || self.list.iter().position(|known| host_of(&known.address.push) == host || known.address.host == host);
         let leader = exact.or_else(named).filter(|at| *at != self.current)?;
         let candidate = &self.list[leader];
-        (!candidate.hinted && !candidate.failed_lately(now)).then_some(leader)
+        (!candidate.hinted && !candidate.failed_recently(now)).then_some(leader)
     }
 }
 

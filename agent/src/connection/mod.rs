@@ -19,16 +19,16 @@ use zeroize::Zeroizing;
 
 use crate::status::Status;
 use bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
-use candidates::{Answer, Attempt, Candidates};
+use candidates::{Attempt, Candidates, Outcome};
 
 /// Polling interval while there is no controller address.
-const NOBODY: Duration = Duration::from_millis(100);
+const NO_CANDIDATES_RETRY: Duration = Duration::from_millis(100);
 /// Delay after a failed certificate renewal.
 const RENEW_RETRY: Duration = Duration::from_secs(30);
 /// Timeout for a renewal while a stream is open.
 const RENEW: Duration = Duration::from_secs(10);
 /// After this many consecutive failures per candidate, the agent discards its certificate and enrolls again.
-const SUSPECT: usize = 3;
+const FAILURES_BEFORE_REENROLL: usize = 3;
 
 /// An open stream for the driver. It replaces the previous stream.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct Opened {
     /// The push listener.
     pub link: Link,
     /// Timeout for the first response to Hello.
-    pub answer_ms: u64,
+    pub response_ms: u64,
     /// Reports how the stream ended.
     pub ended: oneshot::Sender<Ended>,
     /// Reports whether the leader has failed to renew its Lease.
@@ -49,22 +49,22 @@ pub struct Ended {
     /// Whether the controller sent Welcome.
     pub served: bool,
     /// Whether the controller sent any message.
-    pub answered: bool,
+    pub responded: bool,
     /// Why the session closed the stream, or `None` if the connection dropped.
     pub close: Option<Close>,
 }
 
 impl Ended {
-    fn answer(&self) -> Answer {
+    fn outcome(&self) -> Outcome {
         match &self.close {
-            Some(Close::RetryAfter { ms }) => Answer::RetryAfter { ms: *ms },
+            Some(Close::RetryAfter { ms }) => Outcome::RetryAfter { ms: *ms },
             Some(Close::NotLeader { leader_address, retry_ms }) => {
-                Answer::NotLeader { leader_address: leader_address.clone(), retry_ms: *retry_ms }
+                Outcome::NotLeader { leader_address: leader_address.clone(), retry_ms: *retry_ms }
             }
-            Some(Close::Superseded) => Answer::Superseded,
-            Some(Close::Silent) => Answer::Silent,
-            None if self.answered => Answer::Lost,
-            _ => Answer::Failed,
+            Some(Close::Superseded) => Outcome::Superseded,
+            Some(Close::Silent) => Outcome::Silent,
+            None if self.responded => Outcome::Dropped,
+            _ => Outcome::Failed,
         }
     }
 }
@@ -80,7 +80,7 @@ struct Enrollment<B> {
     status: Arc<Status>,
     identity: Option<Identity>,
     /// The CA bundle from the last enrollment. It outlives the certificate because the CA file may predate a rotation.
-    trust: Option<Vec<CertificateDer<'static>>>,
+    cached_bundle: Option<Vec<CertificateDer<'static>>>,
 }
 
 impl<B: Bootstrap> Enrollment<B> {
@@ -90,30 +90,34 @@ impl<B: Bootstrap> Enrollment<B> {
         if due && let Err(e) = self.enroll(&address.enroll, limit).await {
             match &mut self.identity {
                 Some(identity) => {
-                    tracing::warn!(error = %e, repeats = true, "cannot renew the certificate yet");
+                    tracing::warn!(error = %e, repeats = true, "failed to renew the certificate; retrying");
                     identity.renew_at = Instant::now() + RENEW_RETRY;
                 }
                 None => return Err(e),
             }
         }
-        self.identity.as_ref().map(|i| i.credentials.clone()).ok_or(LinkError::Client(ClientError::Answer("none came")))
+        self.identity
+            .as_ref()
+            .map(|i| i.credentials.clone())
+            .ok_or(LinkError::Client(ClientError::Response("no certificate received")))
     }
 
     async fn enroll(&mut self, address: &str, limit: Duration) -> Result<(), LinkError> {
-        let Bootstrapped { token, trust_bundle: given } = self.bootstrap.credentials().await?;
-        let enrolled = timeout(limit, enroll_trusting(address, self.trust.as_deref(), &given, token)).await;
+        let Bootstrapped { token, ca_bundle: configured } = self.bootstrap.credentials().await?;
+        let enrolled =
+            timeout(limit, enroll_with_fallback(address, self.cached_bundle.as_deref(), &configured, token)).await;
         let credentials =
-            enrolled.map_err(|_| LinkError::TooSlow { what: "enrollment", address: address.to_owned() })??;
+            enrolled.map_err(|_| LinkError::Timeout { what: "enrollment", address: address.to_owned() })??;
         tracing::info!(renew_after_s = credentials.renew_after.as_secs(), "enrolled");
-        self.status.certificate_ends.set(end_of(&credentials));
+        self.status.certificate_expiration.set(expiration(&credentials));
         let renew_at = Instant::now() + credentials.renew_after;
-        self.trust = Some(credentials.trust_bundle.clone());
+        self.cached_bundle = Some(credentials.ca_bundle.clone());
         self.identity = Some(Identity { credentials, renew_at });
         Ok(())
     }
 
     /// Renews the certificate in the background at any candidate. An open stream keeps its original certificate.
-    async fn keep_fresh(&mut self, candidates: &[Addresses]) -> std::convert::Infallible {
+    async fn renew_forever(&mut self, candidates: &[Addresses]) -> std::convert::Infallible {
         loop {
             let renew_at = self.identity.as_ref().map_or_else(Instant::now, |identity| identity.renew_at);
             tokio::time::sleep_until(renew_at).await;
@@ -121,7 +125,7 @@ impl<B: Bootstrap> Enrollment<B> {
             for candidate in candidates {
                 match self.enroll(&candidate.enroll, RENEW).await {
                     Ok(()) => renewed = true,
-                    Err(e) => tracing::warn!(error = %e, repeats = true, "cannot renew the certificate yet"),
+                    Err(e) => tracing::warn!(error = %e, repeats = true, "failed to renew the certificate; retrying"),
                 }
                 if renewed {
                     break;
@@ -134,11 +138,12 @@ impl<B: Bootstrap> Enrollment<B> {
     }
 
     async fn open(&mut self, attempt: &Attempt) -> Result<Link, LinkError> {
-        let (connect, answer) = (Duration::from_millis(attempt.connect_ms), Duration::from_millis(attempt.answer_ms));
-        let credentials = self.current(&attempt.address, connect + answer).await?;
+        let (connect, response) =
+            (Duration::from_millis(attempt.connect_ms), Duration::from_millis(attempt.response_ms));
+        let credentials = self.current(&attempt.address, connect + response).await?;
         let opened = timeout(connect, client::connect(&attempt.address.push, &credentials)).await;
-        let opened =
-            opened.map_err(|_| LinkError::TooSlow { what: "the stream", address: attempt.address.push.clone() })?;
+        let opened = opened
+            .map_err(|_| LinkError::Timeout { what: "opening the stream", address: attempt.address.push.clone() })?;
         if let (Err(ClientError::Untrusted { .. }), Some(identity)) = (&opened, &mut self.identity) {
             // The CA may have been replaced, so enroll again at the next attempt. Keep the certificate in case only
             // this address is wrong.
@@ -149,33 +154,33 @@ impl<B: Bootstrap> Enrollment<B> {
 }
 
 /// Returns the certificate's expiration in Unix seconds, or 0 if it is unknown.
-fn end_of(credentials: &Credentials) -> i64 {
+fn expiration(credentials: &Credentials) -> i64 {
     let since = credentials.not_after().and_then(|not_after| not_after.duration_since(SystemTime::UNIX_EPOCH).ok());
     since.and_then(|since| i64::try_from(since.as_secs()).ok()).unwrap_or_default()
 }
 
 /// Enrolls with the cached CA bundle, then falls back to the configured one. The fallback covers a CA that was replaced
 /// without overlap, for example by restoring its Secret.
-async fn enroll_trusting(
+async fn enroll_with_fallback(
     address: &str,
-    learnt: Option<&[CertificateDer<'static>]>,
-    given: &[CertificateDer<'static>],
+    cached: Option<&[CertificateDer<'static>]>,
+    configured: &[CertificateDer<'static>],
     token: Zeroizing<String>,
 ) -> Result<Credentials, ClientError> {
-    if let Some(learnt) = learnt.filter(|learnt| *learnt != given) {
-        match client::enroll(address, learnt, token.clone()).await {
+    if let Some(cached) = cached.filter(|cached| *cached != configured) {
+        match client::enroll(address, cached, token.clone()).await {
             Err(ClientError::Untrusted { cause, .. }) => {
                 tracing::warn!(
                     controller = address,
                     cause,
                     repeats = true,
-                    "not of the authorities of the last enrollment; trying those given"
+                    "controller certificate not signed by the cached CA; retrying with the configured CA bundle"
                 );
             }
-            answer => return answer,
+            outcome => return outcome,
         }
     }
-    client::enroll(address, given, token).await
+    client::enroll(address, configured, token).await
 }
 
 /// An error from enrolling or connecting.
@@ -185,13 +190,13 @@ enum LinkError {
     Bootstrap(#[from] BootstrapError),
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("the controller at {address} took too long: {what}")]
-    TooSlow { what: &'static str, address: String },
+    #[error("{what} timed out at controller {address}")]
+    Timeout { what: &'static str, address: String },
 }
 
 impl LinkError {
-    fn answer(&self) -> Answer {
-        if matches!(self, LinkError::TooSlow { .. }) { Answer::Silent } else { Answer::Failed }
+    fn outcome(&self) -> Outcome {
+        if matches!(self, LinkError::Timeout { .. }) { Outcome::Silent } else { Outcome::Failed }
     }
 }
 
@@ -199,11 +204,11 @@ impl LinkError {
 enum Next {
     Ended(Ended),
     /// The leader is unsure, and a stream to another controller replica is open.
-    Elsewhere(Link, u64),
+    Switched(Link, u64),
 }
 
 /// Finds the leader by trying the candidates in turn.
-struct Seeker<B> {
+struct Connector<B> {
     enrollment: Enrollment<B>,
     candidates: Candidates,
     /// The last resolved addresses, used for renewals.
@@ -215,9 +220,9 @@ struct Seeker<B> {
 }
 
 /// Opens one stream after another and sends each to `opened`, until that channel closes.
-pub async fn keep<B: Bootstrap>(bootstrap: B, opened: mpsc::Sender<Opened>, status: Arc<Status>) {
-    let mut seeker = Seeker {
-        enrollment: Enrollment { bootstrap, status, identity: None, trust: None },
+pub async fn run<B: Bootstrap>(bootstrap: B, opened: mpsc::Sender<Opened>, status: Arc<Status>) {
+    let mut connector = Connector {
+        enrollment: Enrollment { bootstrap, status, identity: None, cached_bundle: None },
         candidates: Candidates::default(),
         named: Vec::new(),
         rng: StdRng::from_os_rng(),
@@ -225,25 +230,25 @@ pub async fn keep<B: Bootstrap>(bootstrap: B, opened: mpsc::Sender<Opened>, stat
         failures: 0,
     };
     while !opened.is_closed() {
-        let Some((mut link, mut answer_ms)) = seeker.attempt().await else { continue };
+        let Some((mut link, mut response_ms)) = connector.attempt().await else { continue };
         loop {
             let (ended, end) = oneshot::channel();
-            let (unsure, doubt) = watch::channel(false);
-            if opened.send(Opened { link, answer_ms, ended, unsure }).await.is_err() {
+            let (unsure, is_unsure) = watch::channel(false);
+            if opened.send(Opened { link, response_ms, ended, unsure }).await.is_err() {
                 return;
             }
-            match seeker.attend(end, doubt).await {
+            match connector.monitor(end, is_unsure).await {
                 Next::Ended(end) => {
-                    seeker.ended(&end);
+                    connector.ended(&end);
                     break;
                 }
-                Next::Elsewhere(other, ms) => (link, answer_ms) = (other, ms),
+                Next::Switched(other, ms) => (link, response_ms) = (other, ms),
             }
         }
     }
 }
 
-impl<B: Bootstrap> Seeker<B> {
+impl<B: Bootstrap> Connector<B> {
     fn now_ms(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
@@ -258,58 +263,58 @@ impl<B: Bootstrap> Seeker<B> {
         self.named = self.enrollment.bootstrap.candidates(self.candidates.all_failed()).await;
         self.candidates.replace(self.named.clone(), self.rng.random());
         let Some(attempt) = self.candidates.next(self.now_ms()) else {
-            tokio::time::sleep(NOBODY).await;
+            tokio::time::sleep(NO_CANDIDATES_RETRY).await;
             return None;
         };
         match self.open(&attempt).await {
-            Ok(link) => Some((link, attempt.answer_ms)),
-            Err(answer) => {
+            Ok(link) => Some((link, attempt.response_ms)),
+            Err(outcome) => {
                 let (now, rng) = (self.now_ms(), self.rng.random());
-                self.candidates.ended(now, rng, false, &answer);
+                self.candidates.ended(now, rng, false, &outcome);
                 None
             }
         }
     }
 
     /// Opens a stream, counting and logging a failure.
-    async fn open(&mut self, attempt: &Attempt) -> Result<Link, Answer> {
+    async fn open(&mut self, attempt: &Attempt) -> Result<Link, Outcome> {
         match self.enrollment.open(attempt).await {
             Ok(link) => Ok(link),
             Err(e) => {
                 self.failures += 1;
-                if self.failures.is_multiple_of(SUSPECT * self.candidates.len().max(1)) {
+                if self.failures.is_multiple_of(FAILURES_BEFORE_REENROLL * self.candidates.len().max(1)) {
                     self.enrollment.identity = None;
                 }
-                tracing::warn!(controller = attempt.address.push, error = %e, repeats = true, "no stream");
-                Err(e.answer())
+                tracing::warn!(controller = attempt.address.push, error = %e, repeats = true, "failed to connect to the controller");
+                Err(e.outcome())
             }
         }
     }
 
     /// Waits until the stream ends, or until its leader is unsure and another controller replica is reachable.
-    async fn attend(&mut self, mut end: oneshot::Receiver<Ended>, mut doubt: watch::Receiver<bool>) -> Next {
-        let lost = Ended { served: false, answered: false, close: None };
-        let Some(here) = self.candidates.current().cloned() else { return Next::Ended(lost) };
+    async fn monitor(&mut self, mut end: oneshot::Receiver<Ended>, mut is_unsure: watch::Receiver<bool>) -> Next {
+        let dropped = Ended { served: false, responded: false, close: None };
+        let Some(here) = self.candidates.current().cloned() else { return Next::Ended(dropped) };
         let mut renew_at = vec![here.clone()];
         renew_at.extend(self.named.iter().filter(|other| **other != here).cloned());
         loop {
             tokio::select! {
-                end = &mut end => return Next::Ended(end.unwrap_or(lost)),
-                never = self.enrollment.keep_fresh(&renew_at) => match never {},
-                () = turns(&mut doubt, true) => {}
+                end = &mut end => return Next::Ended(end.unwrap_or(dropped)),
+                never = self.enrollment.renew_forever(&renew_at) => match never {},
+                () = wait_for_unsure(&mut is_unsure, true) => {}
             }
             let (now, rng) = (self.now_ms(), self.rng.random());
-            let several = self.candidates.turn_from_current(now, rng);
+            let several = self.candidates.start_search(now, rng);
             tokio::select! {
                 end = &mut end => {
                     // Attribute the outcome to the original candidate.
-                    self.candidates.stay_with(&here);
-                    return Next::Ended(end.unwrap_or(lost));
+                    self.candidates.cancel_search(&here);
+                    return Next::Ended(end.unwrap_or(dropped));
                 }
-                () = turns(&mut doubt, false) => self.candidates.stay_with(&here),
+                () = wait_for_unsure(&mut is_unsure, false) => self.candidates.cancel_search(&here),
                 other = self.other(), if several => {
-                    let (link, answer_ms) = other;
-                    return Next::Elsewhere(link, answer_ms);
+                    let (link, response_ms) = other;
+                    return Next::Switched(link, response_ms);
                 }
             }
         }
@@ -321,10 +326,10 @@ impl<B: Bootstrap> Seeker<B> {
             self.sleep_until_due().await;
             let Some(attempt) = self.candidates.next(self.now_ms()) else { return std::future::pending().await };
             match self.open(&attempt).await {
-                Ok(link) => return (link, attempt.answer_ms),
-                Err(answer) => {
+                Ok(link) => return (link, attempt.response_ms),
+                Err(outcome) => {
                     let (now, rng) = (self.now_ms(), self.rng.random());
-                    self.candidates.ended_beside(now, rng, &answer);
+                    self.candidates.search_failed(now, rng, &outcome);
                 }
             }
         }
@@ -332,7 +337,7 @@ impl<B: Bootstrap> Seeker<B> {
 
     fn ended(&mut self, end: &Ended) {
         let (now, rng) = (self.now_ms(), self.rng.random());
-        self.candidates.ended(now, rng, end.served, &end.answer());
+        self.candidates.ended(now, rng, end.served, &end.outcome());
         if end.served {
             self.failures = 0;
         }
@@ -344,21 +349,21 @@ impl<B: Bootstrap> Seeker<B> {
                     wait_ms,
                     leader = leader_address,
                     repeats,
-                    "closed the stream: this controller does not lead"
+                    "closed the stream: controller is not the leader"
                 );
             }
             Some(Close::RetryAfter { .. }) => {
-                tracing::warn!(wait_ms, repeats, "closed the stream: the controller asks to come again later")
+                tracing::warn!(wait_ms, repeats, "closed the stream: controller requested a later retry")
             }
             Some(close) => tracing::warn!(wait_ms, why = ?close, repeats, "closed the stream"),
-            None => tracing::warn!(wait_ms, repeats, "lost the stream"),
+            None => tracing::warn!(wait_ms, repeats, "the stream to the controller dropped"),
         }
     }
 }
 
 /// Waits until the unsure flag equals `to`. Never completes if the stream has closed.
-async fn turns(doubt: &mut watch::Receiver<bool>, to: bool) {
-    if doubt.wait_for(|unsure| *unsure == to).await.is_err() {
+async fn wait_for_unsure(is_unsure: &mut watch::Receiver<bool>, to: bool) {
+    if is_unsure.wait_for(|unsure| *unsure == to).await.is_err() {
         std::future::pending().await
     }
 }

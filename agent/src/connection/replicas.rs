@@ -13,11 +13,11 @@ use zeroize::Zeroizing;
 use super::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
 
 /// How long resolved addresses are cached.
-const BELIEVED: Duration = Duration::from_secs(60);
+const DNS_TTL: Duration = Duration::from_secs(60);
 /// Timeout for a DNS lookup. On failure the previous addresses are kept.
-const LOOK_UP: Duration = Duration::from_secs(2);
+const DNS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum size of the token or CA file, in bytes.
-const LONGEST: u64 = 64 * 1024;
+const MAX_LEN: u64 = 64 * 1024;
 
 /// The connection settings from the command line.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ pub struct Options {
     /// The push port.
     pub push_port: u16,
     /// The CA bundle file, in PEM format.
-    pub trust: PathBuf,
+    pub ca_file: PathBuf,
     /// The token file.
     pub token: PathBuf,
 }
@@ -40,14 +40,14 @@ pub struct Replicas {
     options: Options,
     /// The resolved addresses of each host.
     known: Vec<Vec<SocketAddr>>,
-    looked_up: Option<Instant>,
+    resolved_at: Option<Instant>,
 }
 
 impl Replicas {
     /// Creates the source without reading or resolving anything.
     pub fn new(options: Options) -> Replicas {
         let known = vec![Vec::new(); options.hosts.len()];
-        Replicas { options, known, looked_up: None }
+        Replicas { options, known, resolved_at: None }
     }
 
     /// Checks that both files are usable, so that a wrong path fails at startup.
@@ -59,31 +59,34 @@ impl Replicas {
         let token = read(&self.options.token).await?;
         let token = Zeroizing::new(token.trim().to_owned());
         if token.is_empty() {
-            return Err(file(&self.options.token, "it is empty; `scalwsctl join-token` prints what belongs there"));
+            return Err(file(&self.options.token, "file is empty; create a token with `scalwsctl join-token`"));
         }
-        let trust = read(&self.options.trust).await?;
-        let bundle: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(trust.as_bytes()).collect();
-        let trust_bundle = bundle.ok().filter(|bundle| !bundle.is_empty()).ok_or_else(|| {
-            file(&self.options.trust, "it holds no certificates in PEM; it should be the authority's ca.crt")
-        })?;
-        Ok(Bootstrapped { token, trust_bundle })
+        let ca_file = read(&self.options.ca_file).await?;
+        let bundle: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(ca_file.as_bytes()).collect();
+        let ca_bundle = bundle
+            .ok()
+            .filter(|bundle| !bundle.is_empty())
+            .ok_or_else(|| file(&self.options.ca_file, "no valid PEM certificates found; use the CA's ca.crt"))?;
+        Ok(Bootstrapped { token, ca_bundle })
     }
 
-    async fn look_up(&mut self) {
+    async fn resolve(&mut self) {
         for (host, known) in self.options.hosts.iter().zip(&mut self.known) {
-            let looked =
-                tokio::time::timeout(LOOK_UP, tokio::net::lookup_host((host.as_str(), self.options.push_port)));
-            match looked.await {
+            let lookup =
+                tokio::time::timeout(DNS_TIMEOUT, tokio::net::lookup_host((host.as_str(), self.options.push_port)));
+            match lookup.await {
                 Ok(Ok(addresses)) => {
                     *known = addresses.collect();
                     // Ignore round-robin reordering by the resolver.
                     known.sort();
                 }
-                Ok(Err(e)) => tracing::warn!(%host, error = %e, repeats = true, "cannot look up the controller"),
-                Err(_) => tracing::warn!(%host, repeats = true, "looking up the controller takes too long"),
+                Ok(Err(e)) => {
+                    tracing::warn!(%host, error = %e, repeats = true, "failed to resolve the controller address")
+                }
+                Err(_) => tracing::warn!(%host, repeats = true, "timed out resolving the controller address"),
             }
         }
-        self.looked_up = Some(Instant::now());
+        self.resolved_at = Some(Instant::now());
     }
 }
 
@@ -92,9 +95,9 @@ impl Bootstrap for Replicas {
         self.files().await
     }
 
-    async fn candidates(&mut self, anew: bool) -> Vec<Addresses> {
-        if anew || self.looked_up.is_none_or(|at| at.elapsed() >= BELIEVED) {
-            self.look_up().await;
+    async fn candidates(&mut self, refresh: bool) -> Vec<Addresses> {
+        if refresh || self.resolved_at.is_none_or(|at| at.elapsed() >= DNS_TTL) {
+            self.resolve().await;
         }
         let mut candidates = Vec::new();
         for (host, known) in self.options.hosts.iter().zip(&self.known) {
@@ -116,10 +119,10 @@ fn file(path: &Path, what: impl std::fmt::Display) -> BootstrapError {
 async fn read(path: &Path) -> Result<Zeroizing<String>, BootstrapError> {
     let opened = tokio::fs::File::open(path).await.map_err(|e| file(path, e))?;
     // Allocate up front so that no reallocation leaves an unzeroized copy.
-    let mut text = Zeroizing::new(String::with_capacity(LONGEST as usize + 1));
-    opened.take(LONGEST + 1).read_to_string(&mut text).await.map_err(|e| file(path, e))?;
-    if text.len() as u64 > LONGEST {
-        return Err(file(path, format_args!("it is longer than {LONGEST} bytes")));
+    let mut text = Zeroizing::new(String::with_capacity(MAX_LEN as usize + 1));
+    opened.take(MAX_LEN + 1).read_to_string(&mut text).await.map_err(|e| file(path, e))?;
+    if text.len() as u64 > MAX_LEN {
+        return Err(file(path, format_args!("file exceeds {MAX_LEN} bytes")));
     }
     Ok(text)
 }

@@ -13,11 +13,11 @@ use super::compaction;
 use super::types::{CallError, Effect, File, MemberChange, Report};
 
 /// A set is rejected after crashing `scalwsd` this many times.
-const DEATHS: u32 = 2;
+const MAX_CRASHES: u32 = 2;
 
 /// The operation in progress.
 #[derive(Debug)]
-enum Busy {
+enum Operation {
     Idle,
     Listing,
     /// A change from the stream; `None` drops the set.
@@ -46,11 +46,11 @@ pub struct MemberLane {
     compared: bool,
     queue: VecDeque<MemberChange>,
     repairs: VecDeque<Arc<str>>,
-    busy: Busy,
+    operation: Operation,
     /// The `scalwsd` start ID and the set digest of the call that a disconnect interrupted.
-    cut_off: Option<(Arc<str>, Digest)>,
+    interrupted: Option<(Arc<str>, Digest)>,
     /// The number of `scalwsd` crashes per set digest.
-    deaths: BTreeMap<Digest, u32>,
+    crashes: BTreeMap<Digest, u32>,
 }
 
 impl MemberLane {
@@ -70,18 +70,18 @@ impl MemberLane {
             compared: false,
             queue: VecDeque::new(),
             repairs: VecDeque::new(),
-            busy: Busy::Idle,
-            cut_off: None,
-            deaths: BTreeMap::new(),
+            operation: Operation::Idle,
+            interrupted: None,
+            crashes: BTreeMap::new(),
         };
         lane.tree.root();
         if !replay.named || replay.corrupt.is_some() {
             lane.compact(out);
-            lane.busy = Busy::Idle;
+            lane.operation = Operation::Idle;
             lane.lens_before = None;
         } else if replay.settled != lane.len {
             lane.len = replay.settled;
-            out.push(Effect::Cut { file: File::Members, len: lane.len });
+            out.push(Effect::Truncate { file: File::Members, len: lane.len });
         }
         lane
     }
@@ -90,7 +90,7 @@ impl MemberLane {
         &mut self.tree
     }
 
-    pub(super) fn held(&self) -> &MemberTree {
+    pub(super) fn current(&self) -> &MemberTree {
         &self.tree
     }
 
@@ -100,31 +100,31 @@ impl MemberLane {
 
     pub(super) fn change(&mut self, change: MemberChange, out: &mut Vec<Effect>) {
         self.queue.push_back(change);
-        self.pump(out);
+        self.advance(out);
     }
 
     pub(super) fn stream_ended(&mut self) {
         // Sequence numbers are per stream, so finish a pending update without an ACK. The next Hello reports the root.
         self.queue.clear();
-        if let Busy::Change(change, result) = &self.busy {
-            self.busy = Busy::Repair(change.set.clone(), result.clone());
+        if let Operation::Change(change, result) = &self.operation {
+            self.operation = Operation::Repair(change.set.clone(), result.clone());
         }
     }
 
     pub(super) fn up(&mut self, start: Arc<str>, out: &mut Vec<Effect>) {
-        if let Some((before, digest)) = self.cut_off.take()
+        if let Some((before, digest)) = self.interrupted.take()
             && before != start
         {
-            *self.deaths.entry(digest).or_default() += 1;
+            *self.crashes.entry(digest).or_default() += 1;
         }
         self.up = Some(start);
         self.compared = false;
-        self.pump(out);
+        self.advance(out);
     }
 
     /// Handles a connection that closed before the response arrived.
-    pub(super) fn cut_off(&mut self, loading: bool) {
-        if matches!(self.busy, Busy::Change(..) | Busy::Repair(..)) {
+    pub(super) fn interrupted(&mut self, loading: bool) {
+        if matches!(self.operation, Operation::Change(..) | Operation::Repair(..)) {
             self.down(loading);
         }
     }
@@ -132,26 +132,26 @@ impl MemberLane {
     /// A crash during a reload (`loading`) is not blamed on a concurrent member update.
     pub(super) fn down(&mut self, loading: bool) {
         let Some(start) = self.up.take() else { return };
-        let cut_off = |result: Option<MemberSet>| result.filter(|_| !loading).map(|set| (start, set.digest));
-        match std::mem::replace(&mut self.busy, Busy::Idle) {
-            Busy::Change(change, result) => {
-                self.cut_off = cut_off(result);
+        let interrupted = |result: Option<MemberSet>| result.filter(|_| !loading).map(|set| (start, set.digest));
+        match std::mem::replace(&mut self.operation, Operation::Idle) {
+            Operation::Change(change, result) => {
+                self.interrupted = interrupted(result);
                 self.queue.push_front(change);
             }
-            Busy::Repair(_, result) => self.cut_off = cut_off(result),
-            Busy::Compacting => self.busy = Busy::Compacting,
-            Busy::Idle | Busy::Listing => {}
+            Operation::Repair(_, result) => self.interrupted = interrupted(result),
+            Operation::Compacting => self.operation = Operation::Compacting,
+            Operation::Idle | Operation::Listing => {}
         }
         self.repairs.clear();
     }
 
-    fn pump(&mut self, out: &mut Vec<Effect>) {
-        while matches!(self.busy, Busy::Idle) {
+    fn advance(&mut self, out: &mut Vec<Effect>) {
+        while matches!(self.operation, Operation::Idle) {
             if self.up.is_none() {
                 return;
             }
             if !self.compared {
-                self.busy = Busy::Listing;
+                self.operation = Operation::Listing;
                 out.push(Effect::ListUpstreams);
                 return;
             }
@@ -167,43 +167,43 @@ impl MemberLane {
         }
     }
 
-    fn is_deadly(&self, digest: &Digest) -> bool {
-        self.deaths.get(digest).is_some_and(|n| *n >= DEATHS)
+    fn crashes_proxy(&self, digest: &Digest) -> bool {
+        self.crashes.get(digest).is_some_and(|n| *n >= MAX_CRASHES)
     }
 
     fn repair(&mut self, name: Arc<str>, out: &mut Vec<Effect>) {
         let set = self.sets.get(&name).cloned();
         match &set {
             // This set now crashes scalwsd, so do not resend it.
-            Some(set) if self.is_deadly(&set.digest) => return,
+            Some(set) if self.crashes_proxy(&set.digest) => return,
             Some(set) => out.push(Effect::PutMembers { set: name.clone(), members: set.members.clone() }),
             None => out.push(Effect::DeleteMembers { set: name.clone() }),
         }
-        self.busy = Busy::Repair(name, set);
+        self.operation = Operation::Repair(name, set);
     }
 
     fn begin(&mut self, change: MemberChange, out: &mut Vec<Effect>) {
         let name = change.set.clone();
         if change.change == MembersChange::Drop {
             out.push(Effect::DeleteMembers { set: name });
-            self.busy = Busy::Change(change, None);
+            self.operation = Operation::Change(change, None);
             return;
         }
-        let held = self.sets.get(&name);
-        let result = change.change.result(&name, held).filter(|set| change.digest.fits(&set.digest));
+        let current = self.sets.get(&name);
+        let result = change.change.result(&name, current).filter(|set| change.digest.fits(&set.digest));
         let Some(set) = result else { return self.base_unknown(&change, out) };
-        if self.is_deadly(&set.digest) {
-            let message = format!("scalwsd died {DEATHS} times while it took the set");
+        if self.crashes_proxy(&set.digest) {
+            let message = format!("scalwsd crashed {MAX_CRASHES} times while applying the member set");
             return self.refused(change, rejection::CRASHED, message, out);
         }
-        out.push(match (&change.change, held) {
-            (MembersChange::Delta { add, remove, .. }, Some(held)) => {
-                let removed = remove.iter().filter_map(|at| held.members.get(usize::try_from(*at).ok()?).cloned());
-                Effect::PatchMembers { set: name, base: held.digest, add: add.clone(), remove: removed.collect() }
+        out.push(match (&change.change, current) {
+            (MembersChange::Delta { add, remove, .. }, Some(current)) => {
+                let removed = remove.iter().filter_map(|at| current.members.get(usize::try_from(*at).ok()?).cloned());
+                Effect::PatchMembers { set: name, base: current.digest, add: add.clone(), remove: removed.collect() }
             }
             _ => Effect::PutMembers { set: name, members: set.members.clone() },
         });
-        self.busy = Busy::Change(change, Some(set));
+        self.operation = Operation::Change(change, Some(set));
     }
 
     fn base_unknown(&mut self, change: &MemberChange, out: &mut Vec<Effect>) {
@@ -221,16 +221,16 @@ impl MemberLane {
         out.push(Effect::Report(Report::MembersApplied { seq, root: self.tree.root() }));
     }
 
-    pub(super) fn answered(&mut self, result: Result<Option<Digest>, CallError>, out: &mut Vec<Effect>) {
-        match std::mem::replace(&mut self.busy, Busy::Idle) {
-            Busy::Change(change, wanted) => self.change_answered(change, wanted, result, out),
-            Busy::Repair(name, wanted) => self.repair_answered(name, wanted, result, out),
-            other => self.busy = other,
+    pub(super) fn on_response(&mut self, result: Result<Option<Digest>, CallError>, out: &mut Vec<Effect>) {
+        match std::mem::replace(&mut self.operation, Operation::Idle) {
+            Operation::Change(change, wanted) => self.on_change_response(change, wanted, result, out),
+            Operation::Repair(name, wanted) => self.on_repair_response(name, wanted, result, out),
+            other => self.operation = other,
         }
-        self.pump(out);
+        self.advance(out);
     }
 
-    fn change_answered(
+    fn on_change_response(
         &mut self,
         change: MemberChange,
         wanted: Option<MemberSet>,
@@ -243,30 +243,30 @@ impl MemberLane {
                 self.done(change.seq, out);
             }
             (Ok(Some(digest)), Some(set)) if digest == set.digest => {
-                self.deaths.remove(&digest);
+                self.crashes.remove(&digest);
                 self.record(&change.set, Some(set), out);
                 self.done(change.seq, out);
             }
             (Ok(_), Some(_)) => {
-                let message = "scalwsd has another digest after it took the set".to_owned();
+                let message = "scalwsd reports a different digest for the member set".to_owned();
                 // The set in scalwsd may have changed. Reconcile before the next update.
                 self.compared = false;
                 self.refused(change, rejection::READ_BACK, message, out);
             }
             (Err(CallError::Conflict(_)), Some(set)) => {
                 out.push(Effect::PutMembers { set: change.set.clone(), members: set.members.clone() });
-                self.busy = Busy::Change(change, Some(set));
+                self.operation = Operation::Change(change, Some(set));
             }
             (Err(CallError::Refused(message)), _) => self.refused(change, rejection::UNUSABLE, message, out),
             (Err(CallError::Conflict(_)), None) => {
                 self.refused(change, rejection::READ_BACK, "scalwsd did not drop the set".to_owned(), out);
             }
-            // Handled by [`MemberLane::cut_off`].
+            // Handled by [`MemberLane::interrupted`].
             (Err(CallError::Gone), _) => {}
         }
     }
 
-    fn repair_answered(
+    fn on_repair_response(
         &mut self,
         name: Arc<str>,
         wanted: Option<MemberSet>,
@@ -287,10 +287,10 @@ impl MemberLane {
     }
 
     pub(super) fn listed(&mut self, result: Result<Vec<(Arc<str>, Digest)>, CallError>, out: &mut Vec<Effect>) {
-        if !matches!(self.busy, Busy::Listing) {
+        if !matches!(self.operation, Operation::Listing) {
             return;
         }
-        self.busy = Busy::Idle;
+        self.operation = Operation::Idle;
         match result {
             Ok(theirs) => {
                 self.compared = true;
@@ -305,14 +305,14 @@ impl MemberLane {
             // An older scalwsd lacks this endpoint. Assume that it matches the journal.
             Err(CallError::Refused(_) | CallError::Conflict(_)) => self.compared = true,
         }
-        self.pump(out);
+        self.advance(out);
     }
 
     /// Starts a comparison with `scalwsd` if the lane is idle.
     pub(super) fn poll(&mut self, out: &mut Vec<Effect>) {
-        if matches!(self.busy, Busy::Idle) && self.queue.is_empty() {
+        if matches!(self.operation, Operation::Idle) && self.queue.is_empty() {
             self.compared = false;
-            self.pump(out);
+            self.advance(out);
         }
     }
 
@@ -348,22 +348,22 @@ impl MemberLane {
         self.lens_before = Some((self.len, self.live));
         self.len = content.len() as u64;
         self.live = self.len;
-        self.busy = Busy::Compacting;
+        self.operation = Operation::Compacting;
         out.push(Effect::Replace { file: File::Members, content: content.into() });
     }
 
     pub(super) fn replaced(&mut self, done: bool, out: &mut Vec<Effect>) {
-        if !matches!(self.busy, Busy::Compacting) {
+        if !matches!(self.operation, Operation::Compacting) {
             return;
         }
-        self.busy = Busy::Idle;
+        self.operation = Operation::Idle;
         if let Some((len, live)) = self.lens_before.take()
             && !done
         {
             (self.len, self.live) = (len, live);
             self.compact_from = len.saturating_mul(2);
         }
-        self.pump(out);
+        self.advance(out);
     }
 
     pub(super) fn volume_failed(&mut self, message: &str, out: &mut Vec<Effect>) {

@@ -29,7 +29,7 @@ pub struct AgentCore {
     config: ConfigLane,
     members: MemberLane,
     /// Whether `scalwsd` disconnected during a reload.
-    went_loading: bool,
+    dropped_during_reload: bool,
 }
 
 impl AgentCore {
@@ -40,7 +40,7 @@ impl AgentCore {
         let mut effects = Vec::new();
         let config = ConfigLane::open(&image.config, image.keys, boot_id, &mut effects);
         let members = MemberLane::open(&image.members, boot_id, &mut effects);
-        (AgentCore { config, members, went_loading: false }, effects)
+        (AgentCore { config, members, dropped_during_reload: false }, effects)
     }
 
     /// Sets the minimum journal size for compaction, so that simulations can compact small journals.
@@ -62,30 +62,30 @@ impl AgentCore {
                 self.config.stream_ended();
                 self.members.stream_ended();
             }
-            Input::Up(answer) => {
-                let start: Arc<str> = answer.start.as_str().into();
-                self.went_loading = false;
-                self.config.up(answer, out);
+            Input::Up(response) => {
+                let start: Arc<str> = response.start.as_str().into();
+                self.dropped_during_reload = false;
+                self.config.up(response, out);
                 self.members.up(start, out);
             }
             Input::Down => {
-                self.went_loading |= self.config.is_loading();
+                self.dropped_during_reload |= self.config.is_loading();
                 self.config.down();
-                self.members.down(self.went_loading);
+                self.members.down(self.dropped_during_reload);
             }
             Input::Poll => self.config.poll(out),
             Input::Compare => self.members.poll(out),
             Input::Reloaded { result, timings } => {
-                self.went_loading |= self.config.is_loading() && matches!(result, Err(CallError::Gone));
+                self.dropped_during_reload |= self.config.is_loading() && matches!(result, Err(CallError::Gone));
                 self.config.reloaded(result, timings, out);
             }
             Input::ReadBack { result, took_us } => self.config.read_back(result, took_us, out),
             Input::Checked { dead } => self.config.checked(&dead, out),
             // The lanes use separate connections, which can close in either order.
-            Input::MembersAnswered(Err(CallError::Gone)) => {
-                self.members.cut_off(self.went_loading || self.config.is_loading());
+            Input::MembersUpdated(Err(CallError::Gone)) => {
+                self.members.interrupted(self.dropped_during_reload || self.config.is_loading());
             }
-            Input::MembersAnswered(result) => self.members.answered(result, out),
+            Input::MembersUpdated(result) => self.members.on_response(result, out),
             Input::Upstreams(result) => self.members.listed(result, out),
             Input::Replaced { file: File::Config, len } => self.config.replaced(len, out),
             Input::Replaced { file: File::Members, len } => self.members.replaced(len.is_some(), out),
@@ -143,11 +143,11 @@ impl AgentCore {
 
 impl LocalState for AgentCore {
     fn tree(&self) -> &Tree {
-        self.config.held()
+        self.config.current()
     }
 
     fn members(&self) -> &MemberTree {
-        self.members.held()
+        self.members.current()
     }
 
     fn has_secret(&self, digest: &Digest) -> bool {

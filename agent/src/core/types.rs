@@ -99,7 +99,7 @@ pub enum Input {
         dead: Vec<Key>,
     },
     /// The result of a member update: the new digest of the set, or `None` after a deletion.
-    MembersAnswered(Result<Option<Digest>, CallError>),
+    MembersUpdated(Result<Option<Digest>, CallError>),
     /// The result of [`Effect::ListUpstreams`].
     Upstreams(Result<Vec<(Arc<str>, Digest)>, CallError>),
     /// The result of [`Effect::Replace`] or [`Effect::Compact`].
@@ -138,7 +138,7 @@ pub enum Effect {
         lines: Bytes,
     },
     /// Truncate a journal.
-    Cut {
+    Truncate {
         /// The journal.
         file: File,
         /// The new length.
@@ -177,14 +177,14 @@ pub enum Effect {
     },
     /// Call `GET /v1/upstreams`, then report [`Input::Upstreams`].
     ListUpstreams,
-    /// Call `PUT /v1/upstreams/{set}`, then report [`Input::MembersAnswered`].
+    /// Call `PUT /v1/upstreams/{set}`, then report [`Input::MembersUpdated`].
     PutMembers {
         /// The name of the set.
         set: Arc<str>,
         /// All members.
         members: Arc<[Arc<str>]>,
     },
-    /// Call `PATCH /v1/upstreams/{set}`, then report [`Input::MembersAnswered`].
+    /// Call `PATCH /v1/upstreams/{set}`, then report [`Input::MembersUpdated`].
     PatchMembers {
         /// The name of the set.
         set: Arc<str>,
@@ -195,7 +195,7 @@ pub enum Effect {
         /// Members to remove.
         remove: Vec<Arc<str>>,
     },
-    /// Call `DELETE /v1/upstreams/{set}`, then report [`Input::MembersAnswered`].
+    /// Call `DELETE /v1/upstreams/{set}`, then report [`Input::MembersUpdated`].
     DeleteMembers {
         /// The name of the set.
         set: Arc<str>,
@@ -210,7 +210,7 @@ impl Effect {
     /// Returns the journal that the effect depends on. A failed write cancels later effects for that journal.
     pub fn file(&self) -> Option<File> {
         match self {
-            Effect::Append { file, .. } | Effect::Cut { file, .. } | Effect::Replace { file, .. } => Some(*file),
+            Effect::Append { file, .. } | Effect::Truncate { file, .. } | Effect::Replace { file, .. } => Some(*file),
             Effect::WriteKey { .. }
             | Effect::UnlinkKeys(_)
             | Effect::Compact { .. }

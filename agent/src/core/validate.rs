@@ -10,10 +10,10 @@ use push::agent_session::Transfer;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
     /// The base or the resulting root does not match.
-    #[error("it does not lead to its root from what is held")]
+    #[error("the transfer does not apply to the agent's current root")]
     BaseLost,
     /// Referenced secrets are in neither the volume nor the transfer.
-    #[error("{} secrets that it names are not there", .0.len())]
+    #[error("{} referenced secrets are missing", .0.len())]
     SecretsMissing(Vec<Digest>),
     /// A body cannot be stored in the journal.
     #[error(transparent)]
@@ -37,11 +37,11 @@ pub fn plan(
     // Remove absent resources from the journal unless the transfer puts them again.
     changes.extend(absent.iter().map(|key| (key.clone(), None)));
     changes.extend(transfer.removes.iter().map(|key| (key.clone(), None)));
-    let came: BTreeSet<Digest> = transfer.blobs.iter().map(|(digest, _)| *digest).collect();
+    let included: BTreeSet<Digest> = transfer.blobs.iter().map(|(digest, _)| *digest).collect();
     let mut missing = BTreeSet::new();
     for put in &transfer.puts {
         check_body(&put.key, &put.body).map_err(TransferError::Body)?;
-        missing.extend(put.secrets.iter().filter(|d| !came.contains(d) && !keys.contains(d)));
+        missing.extend(put.secrets.iter().filter(|d| !included.contains(d) && !keys.contains(d)));
         let stored = Stored { body: put.body.clone(), secrets: put.secrets.as_slice().into() };
         changes.insert(put.key.clone(), Some(stored));
     }
@@ -49,7 +49,7 @@ pub fn plan(
         return Err(TransferError::SecretsMissing(missing.into_iter().collect()));
     }
     let undo: Vec<_> = changes.keys().map(|key| (key.clone(), tree.get(key))).collect();
-    plant(tree, &changes);
+    apply_to_tree(tree, &changes);
     let root = tree.root();
     for (key, leaf) in undo {
         match leaf {
@@ -64,7 +64,7 @@ pub fn plan(
     Ok(changes)
 }
 
-pub(super) fn plant(tree: &mut Tree, changes: &BTreeMap<Key, Option<Stored>>) {
+pub(super) fn apply_to_tree(tree: &mut Tree, changes: &BTreeMap<Key, Option<Stored>>) {
     for (key, change) in changes {
         match change {
             Some(stored) => tree.insert(key.clone(), digest::leaf(key, &stored.body)),

@@ -39,7 +39,7 @@ impl Driver {
                 Some(len)
             }
             Err(e) => {
-                tracing::error!(error = %e, repeats = true, "the configuration journal cannot be written anew");
+                tracing::error!(error = %e, repeats = true, "failed to compact the configuration journal");
                 None
             }
         };

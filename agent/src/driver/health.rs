@@ -10,28 +10,28 @@ use super::Driver;
 use crate::core::ScalwsdState;
 
 /// Interval between health checks.
-const EVERY: Duration = Duration::from_secs(1);
+const INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a health check.
 const LIMIT: Duration = Duration::from_secs(1);
 
 /// Reports whether `scalwsd` hangs. A stopped process keeps its connections open, so nothing else detects this.
 pub(super) fn watch_for_hangs(socket: PathBuf) -> watch::Receiver<bool> {
-    let (hangs, told) = watch::channel(false);
+    let (hangs, receiver) = watch::channel(false);
     tokio::spawn(async move {
         while !hangs.is_closed() {
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(INTERVAL).await;
             // An error also counts as a response. The client tasks detect a crash.
             let mut call = std::pin::pin!(async { AdminClient::connect(&socket).await?.ready().await });
             if tokio::time::timeout(LIMIT, &mut call).await.is_err() {
-                tracing::warn!("scalwsd hangs");
+                tracing::warn!("scalwsd is not responding");
                 hangs.send_replace(true);
                 let _ended = call.await;
-                tracing::info!("scalwsd hangs no more");
+                tracing::info!("scalwsd is responding again");
                 hangs.send_replace(false);
             }
         }
     });
-    told
+    receiver
 }
 
 impl Driver {

@@ -43,7 +43,7 @@ struct Stream {
     ended: oneshot::Sender<Ended>,
     unsure: watch::Sender<bool>,
     served: bool,
-    answered: bool,
+    responded: bool,
     close: Option<Close>,
 }
 
@@ -91,15 +91,15 @@ impl Driver {
         let (volume, image) = Volume::open(&options.volume)?;
         let (config_calls, config_queue) = mpsc::channel(8);
         let (member_calls, member_queue) = mpsc::channel(8);
-        let (reconnect, reconnect_asked) = watch::channel(0);
-        let (say, events) = mpsc::channel(64);
+        let (reconnect, reconnect_requests) = watch::channel(0);
+        let (event_sender, events) = mpsc::channel(64);
         tokio::spawn(proxy_client::configuration_lane(
             options.admin.clone(),
             config_queue,
-            reconnect_asked,
-            say.clone(),
+            reconnect_requests,
+            event_sender.clone(),
         ));
-        tokio::spawn(proxy_client::members_lane(options.admin.clone(), member_queue, say));
+        tokio::spawn(proxy_client::members_lane(options.admin.clone(), member_queue, event_sender));
         let mut driver = Driver {
             agent: Agent::open(image, &boot_id, 0),
             volume,
@@ -170,11 +170,11 @@ impl Driver {
     /// Ignores events of a closed connection, because the core has already abandoned its calls.
     fn on_proxy_event(&mut self, event: Event) {
         match event {
-            Event::Up { connection, answer } => {
-                tracing::info!(start = %answer.start, root = %answer.root.short(), "scalwsd answers");
+            Event::Up { connection, response } => {
+                tracing::info!(start = %response.start, root = %response.root.short(), "connected to scalwsd");
                 self.connection = Some(connection);
                 self.status.scalwsd_up.set(1);
-                self.complete(core::Input::Up(answer));
+                self.complete(core::Input::Up(response));
             }
             Event::Down { connection } if self.connection == Some(connection) => {
                 tracing::warn!("the connection to scalwsd dropped");
@@ -182,7 +182,7 @@ impl Driver {
                 self.status.scalwsd_up.set(0);
                 self.complete(core::Input::Down);
             }
-            Event::Answer { connection, input } if self.connection == Some(connection) => self.complete(input),
+            Event::Response { connection, input } if self.connection == Some(connection) => self.complete(input),
             // Reconnect, so that both lanes restart from the state that scalwsd reports.
             Event::MembersGone { connection } if self.connection == Some(connection) => {
                 self.reconnect.send_modify(|n| *n += 1)
@@ -197,19 +197,19 @@ impl Driver {
         if close == Some(Close::EpochRejected) {
             self.end = Some(End::ForgetEpoch);
         }
-        let _ = stream.ended.send(Ended { served: stream.served, answered: stream.answered, close });
+        let _ = stream.ended.send(Ended { served: stream.served, responded: stream.responded, close });
         self.agent.handle(Input::Disconnected);
     }
 
     fn send_hello(&mut self) {
         let ready = self.agent.is_ready_for_hello();
         let Some((opened, _)) = self.opening.take_if(|(_, at)| ready || Instant::now() >= *at) else { return };
-        let Opened { link, answer_ms, ended, unsure } = opened;
+        let Opened { link, response_ms, ended, unsure } = opened;
         self.end_stream(None);
         self.stream =
-            Some(Stream { link, outbox: VecDeque::new(), ended, unsure, served: false, answered: false, close: None });
+            Some(Stream { link, outbox: VecDeque::new(), ended, unsure, served: false, responded: false, close: None });
         self.status.streams.inc();
-        self.agent.handle(Input::Connected { response_ms: answer_ms });
+        self.agent.handle(Input::Connected { response_ms: response_ms });
         self.drain();
     }
 
@@ -226,13 +226,13 @@ impl Driver {
                 (Output::Queued(_), _) | (_, None) => {}
                 (Output::Send(message), Some(stream)) => stream.outbox.push_back(message),
                 (Output::Welcomed(version, root), Some(stream)) => {
-                    tracing::info!(%version, root = %root.short(), "a controller serves this agent");
+                    tracing::info!(%version, root = %root.short(), "connected to the leader");
                     stream.served = true;
                     stream.unsure.send_replace(false);
                     self.status.connected.set(1);
                 }
                 (Output::LeaderUnsure, Some(stream)) => {
-                    tracing::warn!("the leader is not sure to lead; what runs goes on");
+                    tracing::warn!("leader failed to renew its Lease; keeping the current configuration");
                     stream.unsure.send_replace(true);
                 }
                 (Output::Close(close), Some(stream)) => stream.close = Some(close),
@@ -247,7 +247,7 @@ impl Driver {
         if let (Some(result), Some(file)) = (self.volume.perform(&effect), effect.file()) {
             self.journal_us += micros_since(began);
             if let Err(e) = &result {
-                tracing::error!(error = %e, repeats = true, "the volume cannot be written");
+                tracing::error!(error = %e, repeats = true, "failed to write to the volume");
             }
             if let Effect::Replace { content, .. } = effect {
                 self.complete(core::Input::Replaced { file, len: result.is_ok().then_some(content.len() as u64) });
@@ -274,15 +274,15 @@ impl Driver {
         let Some(connection) = self.connection else { return };
         let lane = if configuration { &self.config_calls } else { &self.member_calls };
         if lane.try_send(Call { connection, effect, journal_us }).is_err() {
-            self.end = Some(End::Restart("a lane to scalwsd does not take calls".to_owned()));
+            self.end = Some(End::Restart("the scalwsd call queue is full or closed".to_owned()));
         }
     }
 
     fn check(&self, journal: Arc<str>, commit: u64) {
-        tracing::error!(commit, "scalwsd died while it loaded a commit: looking for the resource");
+        tracing::error!(commit, "scalwsd crashed during a reload; searching for the resource that caused it");
         let (checker, checked) = (self.checker.clone(), self.checked.0.clone());
         tokio::spawn(async move {
-            let dead = checker.find_deadly(&journal, commit).await;
+            let dead = checker.find_crashing(&journal, commit).await;
             let _gone = checked.send(dead).await;
         });
     }
@@ -337,12 +337,12 @@ async fn recv(stream: &mut Option<Stream>) -> Option<Input> {
     tokio::select! {
         message = stream.link.receive.message() => Some(match message {
             Ok(Some(message)) => {
-                stream.answered = true;
+                stream.responded = true;
                 Input::Received(message)
             }
             Ok(None) => Input::Disconnected,
             Err(status) => {
-                tracing::info!(error = status.message(), repeats = !stream.served, "the stream broke");
+                tracing::info!(error = status.message(), repeats = !stream.served, "the stream failed");
                 Input::Disconnected
             }
         }),

@@ -27,8 +27,8 @@ pub struct Volume {
 
 impl Volume {
     /// Opens a volume and reads its contents. Removes invalid files from `keys/`.
-    pub fn open(folder: &Path) -> io::Result<(Volume, VolumeImage)> {
-        let keys = folder.join(KEYS_DIR);
+    pub fn open(directory: &Path) -> io::Result<(Volume, VolumeImage)> {
+        let keys = directory.join(KEYS_DIR);
         match DirBuilder::new().mode(0o700).create(&keys) {
             // Restrict an existing directory too.
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
@@ -36,7 +36,7 @@ impl Volume {
             }
             made => made?,
         }
-        let (config, members) = (folder.join(CONFIG_FILE), folder.join(MEMBERS_FILE));
+        let (config, members) = (directory.join(CONFIG_FILE), directory.join(MEMBERS_FILE));
         let image =
             VolumeImage { config: read_or_empty(&config)?, members: read_or_empty(&members)?, keys: read_keys(&keys)? };
         let volume = Volume { keys, config: JournalFile::open(&config)?, members: JournalFile::open(&members)? };
@@ -49,7 +49,7 @@ impl Volume {
             Effect::WriteKey { digest, bytes } => self.write_key(digest, bytes.bytes()),
             Effect::UnlinkKeys(digests) => self.unlink_keys(digests),
             Effect::Append { file, lines } => self.file(*file).append(lines),
-            Effect::Cut { file, len } => self.file(*file).cut(*len),
+            Effect::Truncate { file, len } => self.file(*file).cut(*len),
             Effect::Replace { file, content } => self.file(*file).replace(content),
             _ => return None,
         })
@@ -75,7 +75,7 @@ impl Volume {
 
     fn write_key(&self, digest: &Digest, bytes: &[u8]) -> io::Result<()> {
         if Digest::of(bytes) != *digest {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a secret does not have the digest that names it"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "secret does not match its digest"));
         }
         // The file name is a hex digest, never untrusted text.
         let path = self.keys.join(digest.to_string());
@@ -108,25 +108,25 @@ impl Volume {
 
 /// Rewrites the configuration journal without its epoch, so that the agent keeps its configuration and accepts any
 /// controller. On error, including a corrupt journal, the file is unchanged.
-pub fn forget_epoch(folder: &Path) -> io::Result<()> {
-    let path = folder.join(CONFIG_FILE);
+pub fn forget_epoch(directory: &Path) -> io::Result<()> {
+    let path = directory.join(CONFIG_FILE);
     let text = read_or_empty(&path)?;
-    let mut anew = Vec::new();
-    Rewrite::without_epoch(&text, &format!("{:032x}-forgot", rand::random::<u128>()))?.write_to(&mut anew)?;
-    JournalFile::open(&path)?.replace(&anew)
+    let mut rewritten = Vec::new();
+    Rewrite::without_epoch(&text, &format!("{:032x}-forgot", rand::random::<u128>()))?.write_to(&mut rewritten)?;
+    JournalFile::open(&path)?.replace(&rewritten)
 }
 
 /// Removes all keys from a volume that will not be used again.
-pub fn remove_keys(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(folder.join(KEYS_DIR)) {
+pub fn remove_keys(directory: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(directory.join(KEYS_DIR)) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
         _ => Ok(()),
     }
 }
 
 /// Returns whether a directory is on tmpfs or ramfs.
-pub fn is_in_memory(folder: &Path) -> io::Result<bool> {
-    let kind = rustix::fs::statfs(folder)?.f_type;
+pub fn is_in_memory(directory: &Path) -> io::Result<bool> {
+    let kind = rustix::fs::statfs(directory)?.f_type;
     // The type of the field differs between architectures; the magic numbers have 32 bits.
     #[allow(clippy::cast_sign_loss, clippy::unnecessary_cast)]
     let kind = kind as u64 & 0xffff_ffff;
@@ -141,9 +141,9 @@ fn read_or_empty(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the digests of the valid secret files, and removes partial or corrupt files.
-fn read_keys(folder: &Path) -> io::Result<BTreeSet<Digest>> {
+fn read_keys(directory: &Path) -> io::Result<BTreeSet<Digest>> {
     let mut found = BTreeSet::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let named: Option<Digest> = entry.file_name().to_str().and_then(|name| name.parse().ok());
         let is_file = entry.file_type()?.is_file();

@@ -16,7 +16,7 @@ struct Facts {
 }
 
 /// Returns whether a memory-backed directory may be swapped to disk.
-pub(crate) fn may_reach(folder: &Path) -> bool {
+pub(crate) fn may_swap(directory: &Path) -> bool {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let group = read("/proc/self/cgroup");
     let group = group.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or("/");
@@ -25,7 +25,7 @@ pub(crate) fn may_reach(folder: &Path) -> bool {
         mounts: read("/proc/self/mountinfo"),
         most: read(&format!("/sys/fs/cgroup{group}/memory.swap.max")),
     };
-    let device = fs::metadata(folder).map_or(0, |data| data.dev());
+    let device = fs::metadata(directory).map_or(0, |data| data.dev());
     facts.swap(&format!("{}:{}", rustix::fs::major(device), rustix::fs::minor(device)))
 }
 
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_volume_may_be_swapped_unless_machine_control_group_or_mount_forbid_it() {
+    fn swap_detection_honors_host_cgroup_and_mount() {
         let none = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n";
         let one = format!("{none}/dev/vdb  partition\t8388604\t0\t-2\n");
         let mount = |options: &str| {
@@ -68,6 +68,6 @@ mod tests {
             assert_eq!(facts.swap("0:27"), may, "{facts:?}");
         }
         let facts = Facts { swaps: one, mounts: mount("rw,noswap"), most: String::new() };
-        assert!(facts.swap("0:28"), "another mount says nothing of this one");
+        assert!(facts.swap("0:28"), "another mount's options do not apply");
     }
 }

@@ -15,20 +15,20 @@ use tokio::sync::mpsc;
 use zeroize::Zeroizing;
 
 use crate::fake_controller::{Controller, SharedAddresses, item};
-use crate::fake_proxy::Fake;
+use crate::fake_proxy::FakeProxy;
 use crate::until;
 
 /// The lifetime of agent certificates. Renewal happens at half of it.
 const LIFETIME: Duration = Duration::from_secs(2);
 
-fn mint() -> CaPem {
+fn generate() -> CaPem {
     Ca::generate("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap()
 }
 
 /// The first signs, all are trusted.
-fn authority(signer: &CaPem, also: &[&CaPem]) -> Ca {
+fn ca(signer: &CaPem, also: &[&CaPem]) -> Ca {
     let certificates: String =
-        std::iter::once(&signer).chain(also).map(|minted| minted.certificate_pem.as_str()).collect();
+        std::iter::once(&signer).chain(also).map(|generated| generated.certificate_pem.as_str()).collect();
     Ca::from_pem(&certificates, &signer.key_pem).unwrap().with_lifetime(LIFETIME)
 }
 
@@ -40,8 +40,8 @@ struct Files {
 
 impl Bootstrap for Files {
     async fn credentials(&mut self) -> Result<Bootstrapped, BootstrapError> {
-        let trust_bundle = bundle_from_pem(&self.trust.lock().unwrap()).unwrap();
-        Ok(Bootstrapped { token: Zeroizing::new("right".to_owned()), trust_bundle })
+        let ca_bundle = bundle_from_pem(&self.trust.lock().unwrap()).unwrap();
+        Ok(Bootstrapped { token: Zeroizing::new("right".to_owned()), ca_bundle })
     }
 
     async fn candidates(&mut self, _: bool) -> Vec<Addresses> {
@@ -52,7 +52,7 @@ impl Bootstrap for Files {
 /// An agent that runs for the whole test without a restart.
 struct Agent {
     _dir: tempfile::TempDir,
-    _fake: Fake,
+    _fake: FakeProxy,
     status: Arc<Status>,
     addresses: SharedAddresses,
     trust: Arc<Mutex<String>>,
@@ -62,7 +62,7 @@ struct Agent {
 impl Agent {
     fn start(trusted: &CaPem) -> Agent {
         let dir = tempfile::tempdir().unwrap();
-        let mut fake = Fake::new(dir.path());
+        let mut fake = FakeProxy::new(dir.path());
         fake.start();
         let options =
             Options { volume: dir.path().to_owned(), admin: fake.socket(), scalwsd: "/nonexistent/scalwsd".into() };
@@ -73,13 +73,13 @@ impl Agent {
         let files = Files { addresses: Arc::clone(&addresses), trust: Arc::clone(&trust) };
         let tasks = vec![
             tokio::spawn(driver.run(opened)).abort_handle(),
-            tokio::spawn(connection::keep(files, hand_over, Arc::clone(&status))).abort_handle(),
+            tokio::spawn(connection::run(files, hand_over, Arc::clone(&status))).abort_handle(),
         ];
         Agent { _dir: dir, _fake: fake, status, addresses, trust, tasks }
     }
 
-    fn controller(&self, authority: Ca, epoch: u64) -> Controller {
-        Controller::start(&Arc::new(ArcSwap::from_pointee(authority)), &self.addresses, epoch)
+    fn controller(&self, ca: Ca, epoch: u64) -> Controller {
+        Controller::start(&Arc::new(ArcSwap::from_pointee(ca)), &self.addresses, epoch)
     }
 }
 
@@ -91,73 +91,70 @@ impl Drop for Agent {
 
 async fn applies(controller: &Controller, what: &str) {
     let change = FleetChange { puts: vec![item("a", what, &[])], ..FleetChange::default() };
-    let published = controller.hub.fleet.publish(change);
+    let published = controller.handler.fleet.publish(change);
     until(what, || controller.applied(published.root)).await;
 }
 
 /// Asserts that streams closed only because their certificate expired.
-fn lost_none(controller: &Controller) {
-    let events = controller.hub.events.lock().unwrap();
+fn assert_no_stream_dropped(controller: &Controller) {
+    let events = controller.handler.events.lock().unwrap();
     let closes = events.iter().filter(|event| matches!(event, Event::Closed(_)));
     let other: Vec<_> = closes.filter(|event| !matches!(event, Event::Closed(Close::Expired))).collect();
     assert!(other.is_empty(), "{other:?}");
 }
 
 #[tokio::test]
-async fn an_authority_is_replaced_under_a_stream_and_a_file_that_knows_only_the_first_one_is_no_obstacle_later() {
-    let (old, new) = (mint(), mint());
+async fn ca_rotation_succeeds_with_a_stale_ca_file() {
+    let (old, new) = (generate(), generate());
     let agent = Agent::start(&old);
-    let controller = agent.controller(authority(&old, &[]), 1);
+    let controller = agent.controller(ca(&old, &[]), 1);
     applies(&controller, "under the old one").await;
-    let first_ends = agent.status.certificate_ends.get();
-    for (what, next) in [
-        ("announced", authority(&old, &[&new])),
-        ("promoted", authority(&new, &[&old])),
-        ("dropped", authority(&new, &[])),
-    ] {
+    let first_ends = agent.status.certificate_expiration.get();
+    for (what, next) in [("announced", ca(&old, &[&new])), ("promoted", ca(&new, &[&old])), ("dropped", ca(&new, &[]))]
+    {
         controller.swap(next);
         // The first enrollment may have started before the swap.
         controller.enrolls(what, 2).await;
         applies(&controller, what).await;
     }
-    lost_none(&controller);
-    let ends = agent.status.certificate_ends.get();
+    assert_no_stream_dropped(&controller);
+    let ends = agent.status.certificate_expiration.get();
     assert!(0 < first_ends && first_ends < ends, "the metrics follow the certificate: {first_ends}, then {ends}");
 
     // Fail often enough that the agent discards its certificate. It keeps the cached CA bundle.
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let at = nobody.local_addr().unwrap().to_string();
+    let unused = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let at = unused.local_addr().unwrap().to_string();
     let nowhere = Addresses { host: "127.0.0.1".to_owned(), enroll: at.clone(), push: at };
-    nobody.set_nonblocking(true).unwrap();
+    unused.set_nonblocking(true).unwrap();
     *agent.addresses.lock().unwrap() = Some(nowhere);
     drop(controller);
     let mut dialled = 0;
     // The first attempt also renews, so it counts twice. The fourth starts without a certificate.
     until("attempts that fail", || {
-        dialled += usize::from(nobody.accept().is_ok());
+        dialled += usize::from(unused.accept().is_ok());
         dialled >= 5
     })
     .await;
-    let controller = agent.controller(authority(&new, &[]), 2);
+    let controller = agent.controller(ca(&new, &[]), 2);
     applies(&controller, "under the new one alone, after a loss").await;
     assert_eq!(*agent.trust.lock().unwrap(), old.certificate_pem);
 }
 
 #[tokio::test]
-async fn an_authority_that_nobody_announced_is_taken_from_the_trust_file_with_a_stream_or_without_one() {
-    let (first, second, third) = (mint(), mint(), mint());
+async fn a_ca_replaced_without_overlap_is_read_from_the_ca_file() {
+    let (first, second, third) = (generate(), generate(), generate());
     let agent = Agent::start(&first);
-    let controller = agent.controller(authority(&first, &[]), 1);
+    let controller = agent.controller(ca(&first, &[]), 1);
     applies(&controller, "under the first").await;
     agent.trust.lock().unwrap().clone_from(&second.certificate_pem);
-    controller.swap(authority(&second, &[]));
+    controller.swap(ca(&second, &[]));
     controller.enrolls("renewed under the second, beside the stream", 2).await;
     applies(&controller, "under the second").await;
-    lost_none(&controller);
+    assert_no_stream_dropped(&controller);
 
     drop(controller);
     until("the stream is lost", || agent.status.connected.get() == 0).await;
     agent.trust.lock().unwrap().clone_from(&third.certificate_pem);
-    let controller = agent.controller(authority(&third, &[]), 2);
+    let controller = agent.controller(ca(&third, &[]), 2);
     applies(&controller, "under the third").await;
 }

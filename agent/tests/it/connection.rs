@@ -16,20 +16,17 @@ use tokio::sync::mpsc;
 use zeroize::Zeroizing;
 
 use crate::fake_controller::{Controller, SharedAddresses, item, members};
-use crate::fake_proxy::Fake;
+use crate::fake_proxy::FakeProxy;
 use crate::until;
 
 struct TestBootstrap {
     addresses: SharedAddresses,
-    authority: Arc<ArcSwap<Ca>>,
+    ca: Arc<ArcSwap<Ca>>,
 }
 
 impl Bootstrap for TestBootstrap {
     async fn credentials(&mut self) -> Result<Bootstrapped, BootstrapError> {
-        Ok(Bootstrapped {
-            token: Zeroizing::new("right".to_owned()),
-            trust_bundle: self.authority.load().bundle().to_vec(),
-        })
+        Ok(Bootstrapped { token: Zeroizing::new("right".to_owned()), ca_bundle: self.ca.load().bundle().to_vec() })
     }
 
     async fn candidates(&mut self, _: bool) -> Vec<Addresses> {
@@ -40,13 +37,13 @@ impl Bootstrap for TestBootstrap {
 /// A fixed list of controller addresses.
 struct Fixed {
     list: Vec<Addresses>,
-    authority: Arc<ArcSwap<Ca>>,
+    ca: Arc<ArcSwap<Ca>>,
 }
 
 impl Bootstrap for Fixed {
     async fn credentials(&mut self) -> Result<Bootstrapped, BootstrapError> {
-        let trust_bundle = self.authority.load().bundle().to_vec();
-        Ok(Bootstrapped { token: Zeroizing::new("right".to_owned()), trust_bundle })
+        let ca_bundle = self.ca.load().bundle().to_vec();
+        Ok(Bootstrapped { token: Zeroizing::new("right".to_owned()), ca_bundle })
     }
 
     async fn candidates(&mut self, _: bool) -> Vec<Addresses> {
@@ -57,14 +54,14 @@ impl Bootstrap for Fixed {
 /// An agent among several controllers.
 struct Agent {
     _dir: tempfile::TempDir,
-    _fake: Fake,
+    _fake: FakeProxy,
     tasks: Vec<tokio::task::AbortHandle>,
 }
 
 impl Agent {
-    fn start(list: Vec<Addresses>, authority: &Arc<ArcSwap<Ca>>) -> Agent {
+    fn start(list: Vec<Addresses>, ca: &Arc<ArcSwap<Ca>>) -> Agent {
         let dir = tempfile::tempdir().unwrap();
-        let mut fake = Fake::new(dir.path());
+        let mut fake = FakeProxy::new(dir.path());
         fake.start();
         let options =
             Options { volume: dir.path().to_owned(), admin: fake.socket(), scalwsd: "/nonexistent/scalwsd".into() };
@@ -72,8 +69,7 @@ impl Agent {
         let driver = Driver::start(&options, Arc::default()).unwrap();
         let driver = tokio::spawn(driver.run(opened)).abort_handle();
         let link =
-            tokio::spawn(connection::keep(Fixed { list, authority: authority.clone() }, hand_over, Arc::default()))
-                .abort_handle();
+            tokio::spawn(connection::run(Fixed { list, ca: ca.clone() }, hand_over, Arc::default())).abort_handle();
         Agent { _dir: dir, _fake: fake, tasks: vec![driver, link] }
     }
 }
@@ -99,40 +95,40 @@ fn dead(host: &str) -> Addresses {
 }
 
 #[tokio::test]
-async fn among_dead_and_following_replicas_the_leader_is_found_and_followed_when_another_one_wins() {
-    let (_, authority) = crate::fake_controller::authority();
-    let first = Controller::replica(&authority, "127.0.0.3", 1, Role::Leading, 300);
-    let second = Controller::replica(&authority, "127.0.0.2", 2, follower_of(&first), 300);
+async fn finds_the_leader_and_handles_a_leader_change() {
+    let (_, ca) = crate::fake_controller::ca();
+    let first = Controller::replica(&ca, "127.0.0.3", 1, Role::Leading, 300);
+    let second = Controller::replica(&ca, "127.0.0.2", 2, follower_of(&first), 300);
     let list = vec![dead("127.0.0.4"), second.addresses.clone(), first.addresses.clone()];
-    let published = first.hub.fleet.publish(change("1"));
-    let _agent = Agent::start(list, &authority);
+    let published = first.handler.fleet.publish(change("1"));
+    let _agent = Agent::start(list, &ca);
     until("the leader's configuration is applied", || first.applied(published.root)).await;
     assert!(!second.heard(|event| matches!(event, Event::Welcomed)), "a follower served");
     // The second replica becomes the leader, and the first redirects to it.
-    let published = second.hub.fleet.publish(change("2"));
-    second.hub.role.send_replace(Role::Leading);
-    first.hub.role.send_replace(follower_of(&second));
+    let published = second.handler.fleet.publish(change("2"));
+    second.handler.role.send_replace(Role::Leading);
+    first.handler.role.send_replace(follower_of(&second));
     until("the new leader's configuration is applied", || second.applied(published.root)).await;
 }
 
 #[tokio::test]
-async fn a_leader_that_dies_or_falls_silent_is_left_for_another_replica() {
+async fn fails_over_when_the_leader_exits_or_hangs() {
     for silent in [false, true] {
-        let (_, authority) = crate::fake_controller::authority();
-        let mut leader = Controller::replica(&authority, "127.0.0.3", 1, Role::Leading, 200);
-        let next = Controller::replica(&authority, "127.0.0.2", 2, Role::Standby, 200);
-        let stopped = Controller::replica(&authority, "127.0.0.5", 1, Role::Leading, 200);
+        let (_, ca) = crate::fake_controller::ca();
+        let mut leader = Controller::replica(&ca, "127.0.0.3", 1, Role::Leading, 200);
+        let next = Controller::replica(&ca, "127.0.0.2", 2, Role::Standby, 200);
+        let stopped = Controller::replica(&ca, "127.0.0.5", 1, Role::Leading, 200);
         let list = vec![leader.addresses.clone(), next.addresses.clone(), stopped.addresses.clone()];
         let mut stopped = stopped;
         stopped.silence();
-        let published = leader.hub.fleet.publish(change("1"));
-        next.hub.fleet.publish(change("2"));
+        let published = leader.handler.fleet.publish(change("1"));
+        next.handler.fleet.publish(change("2"));
         // A follower that knows of no leader would park the agent.
-        next.hub.role.send_replace(follower_of(&leader));
-        let _agent = Agent::start(list, &authority);
+        next.handler.role.send_replace(follower_of(&leader));
+        let _agent = Agent::start(list, &ca);
         until("the leader's configuration is applied", || leader.applied(published.root)).await;
-        let published = next.hub.fleet.publish(change("3"));
-        next.hub.role.send_replace(Role::Leading);
+        let published = next.handler.fleet.publish(change("3"));
+        next.handler.role.send_replace(Role::Leading);
         if silent {
             leader.silence();
         } else {
@@ -143,56 +139,56 @@ async fn a_leader_that_dies_or_falls_silent_is_left_for_another_replica() {
 }
 
 #[tokio::test]
-async fn a_leader_that_is_not_sure_keeps_its_agent_until_another_one_can_be_reached() {
-    let (_, authority) = crate::fake_controller::authority();
-    let leader = Controller::replica(&authority, "127.0.0.3", 1, Role::Leading, 200);
+async fn stays_with_an_unsure_leader_until_another_replica_is_reachable() {
+    let (_, ca) = crate::fake_controller::ca();
+    let leader = Controller::replica(&ca, "127.0.0.3", 1, Role::Leading, 200);
     // This listener accepts connections but never responds.
     let hole = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
     hole.set_nonblocking(true).unwrap();
     let at = hole.local_addr().unwrap().to_string();
     let other = Addresses { host: "127.0.0.2".to_owned(), enroll: at.clone(), push: at };
-    let published = leader.hub.fleet.publish(change("1"));
-    let agent = Agent::start(vec![leader.addresses.clone(), other.clone()], &authority);
+    let published = leader.handler.fleet.publish(change("1"));
+    let agent = Agent::start(vec![leader.addresses.clone(), other.clone()], &ca);
     until("the leader's configuration is applied", || leader.applied(published.root)).await;
     while hole.accept().is_ok() {}
-    leader.hub.role.send_replace(Role::Unsure);
+    leader.handler.role.send_replace(Role::Unsure);
     until("another replica is looked for", || hole.accept().is_ok()).await;
-    let published = leader.hub.fleet.publish(change("2"));
-    leader.hub.role.send_replace(Role::Leading);
-    until("a leader that is sure again goes on", || leader.applied(published.root)).await;
+    let published = leader.handler.fleet.publish(change("2"));
+    leader.handler.role.send_replace(Role::Leading);
+    until("a recovered leader resumes pushing", || leader.applied(published.root)).await;
     assert!(!leader.heard(|event| matches!(event, Event::Closed(_))), "the stream was given up for nothing");
     drop(agent);
 
-    let second = Controller::replica(&authority, "127.0.0.2", 2, Role::Standby, 200);
-    let _agent = Agent::start(vec![leader.addresses.clone(), second.addresses.clone()], &authority);
-    second.hub.role.send_replace(follower_of(&leader));
+    let second = Controller::replica(&ca, "127.0.0.2", 2, Role::Standby, 200);
+    let _agent = Agent::start(vec![leader.addresses.clone(), second.addresses.clone()], &ca);
+    second.handler.role.send_replace(follower_of(&leader));
     until("the leader serves again", || {
-        leader.hub.events.lock().unwrap().iter().filter(|event| matches!(event, Event::Welcomed)).count() >= 3
+        leader.handler.events.lock().unwrap().iter().filter(|event| matches!(event, Event::Welcomed)).count() >= 3
     })
     .await;
-    leader.hub.role.send_replace(Role::Unsure);
-    let published = second.hub.fleet.publish(change("3"));
-    second.hub.role.send_replace(Role::Leading);
+    leader.handler.role.send_replace(Role::Unsure);
+    let published = second.handler.fleet.publish(change("3"));
+    second.handler.role.send_replace(Role::Leading);
     until("the one that is sure is followed", || second.applied(published.root)).await;
 }
 
 #[tokio::test]
-async fn what_is_published_runs_and_a_restarted_controller_is_found() {
-    let (_, authority) = crate::fake_controller::authority();
+async fn applies_publications_and_reconnects_after_a_controller_restart() {
+    let (_, ca) = crate::fake_controller::ca();
     let addresses: SharedAddresses = Arc::default();
     let dir = tempfile::tempdir().unwrap();
-    let mut fake = Fake::new(dir.path());
+    let mut fake = FakeProxy::new(dir.path());
     fake.start();
     let status = Arc::new(Status::default());
     let options =
         Options { volume: dir.path().to_owned(), admin: fake.socket(), scalwsd: "/nonexistent/scalwsd".into() };
     let (hand_over, opened) = mpsc::channel(1);
     let driver = tokio::spawn(Driver::start(&options, status.clone()).unwrap().run(opened));
-    let bootstrap = TestBootstrap { addresses: addresses.clone(), authority: authority.clone() };
-    let link = tokio::spawn(connection::keep(bootstrap, hand_over, status.clone()));
+    let bootstrap = TestBootstrap { addresses: addresses.clone(), ca: ca.clone() };
+    let link = tokio::spawn(connection::run(bootstrap, hand_over, status.clone()));
 
-    let controller = Controller::start(&authority, &addresses, 1);
-    let fleet = &controller.hub.fleet;
+    let controller = Controller::start(&ca, &addresses, 1);
+    let fleet = &controller.handler.fleet;
     let secret = push::Secret::new(b"a private key".to_vec());
     let published = fleet.publish(FleetChange {
         puts: vec![item("a", "1", &[]), item("b", "1", &[secret.digest()])],
@@ -225,10 +221,10 @@ async fn what_is_published_runs_and_a_restarted_controller_is_found() {
     drop(controller);
     until("the stream is lost", || status.connected.get() == 0).await;
     assert!(status.is_ready(), "without a controller it stays ready");
-    let controller = Controller::start(&authority, &addresses, 2);
+    let controller = Controller::start(&ca, &addresses, 2);
     let began = Instant::now();
     let published =
-        controller.hub.fleet.publish(FleetChange { puts: vec![item("c", "1", &[])], ..FleetChange::default() });
+        controller.handler.fleet.publish(FleetChange { puts: vec![item("c", "1", &[])], ..FleetChange::default() });
     until("the new controller's configuration is applied", || controller.applied(published.root)).await;
     assert!(began.elapsed() < Duration::from_secs(2), "it was found after {:?}", began.elapsed());
     assert_eq!(fake.scalwsd.lock().unwrap().root(), published.root);
@@ -239,23 +235,23 @@ async fn what_is_published_runs_and_a_restarted_controller_is_found() {
     fake.start();
     until("it is found again", || status.scalwsd_up.get() == 1 && status.is_ready()).await;
     let published =
-        controller.hub.fleet.publish(FleetChange { puts: vec![item("d", "1", &[])], ..FleetChange::default() });
-    until("changes go on", || controller.applied(published.root)).await;
+        controller.handler.fleet.publish(FleetChange { puts: vec![item("d", "1", &[])], ..FleetChange::default() });
+    until("changes still apply", || controller.applied(published.root)).await;
 
     // A push that scalwsd rejects does not block the next one.
     let bad = item("bad", "refuse me", &[]);
     fake.scalwsd.lock().unwrap().refused.insert(bad.body.clone());
-    controller.hub.fleet.publish(FleetChange { puts: vec![bad.clone()], ..FleetChange::default() });
+    controller.handler.fleet.publish(FleetChange { puts: vec![bad.clone()], ..FleetChange::default() });
     until("it is refused", || {
-        controller.hub.events.lock().unwrap().iter().any(|event| matches!(event, Event::Refused { .. }))
+        controller.handler.events.lock().unwrap().iter().any(|event| matches!(event, Event::Refused { .. }))
     })
     .await;
-    let published = controller.hub.fleet.publish(FleetChange {
+    let published = controller.handler.fleet.publish(FleetChange {
         removes: vec![bad.key],
         puts: vec![item("e", "1", &[])],
         ..FleetChange::default()
     });
-    until("the mended configuration is applied", || controller.applied(published.root)).await;
+    until("the fixed configuration is applied", || controller.applied(published.root)).await;
     assert_eq!(fake.scalwsd.lock().unwrap().root(), published.root);
     driver.abort();
     link.abort();

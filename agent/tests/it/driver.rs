@@ -14,8 +14,8 @@ use proxy_api::record::encode_transaction;
 use proxy_api::{AdminClient, Digest, Record, Replay, Tree, digest};
 use tokio::sync::mpsc;
 
-use crate::fake_proxy::Fake;
-use crate::model::{Wanted, resource, root_of};
+use crate::fake_proxy::FakeProxy;
+use crate::model::{Desired, resource, root_of};
 use crate::until;
 
 struct Running {
@@ -24,9 +24,10 @@ struct Running {
     driver: tokio::task::JoinHandle<End>,
 }
 
-fn start(fake: &Fake, folder: &std::path::Path) -> Running {
+fn start(fake: &FakeProxy, directory: &std::path::Path) -> Running {
     let status = Arc::new(Status::default());
-    let options = Options { volume: folder.to_owned(), admin: fake.socket(), scalwsd: "/nonexistent/scalwsd".into() };
+    let options =
+        Options { volume: directory.to_owned(), admin: fake.socket(), scalwsd: "/nonexistent/scalwsd".into() };
     let driver = Driver::start(&options, status.clone()).unwrap();
     let (streams, opened) = mpsc::channel(1);
     Running { status, streams, driver: tokio::spawn(driver.run(opened)) }
@@ -39,13 +40,13 @@ fn line(record: Record) -> Vec<u8> {
 }
 
 /// A journal with one accepted transaction and an open one.
-fn journal_with_an_open_commit(tries: &[&str]) -> (Vec<u8>, Wanted) {
+fn journal_with_an_open_commit(tries: &[&str]) -> (Vec<u8>, Desired) {
     let mut text = line(Record::Journal { id: "j".to_owned() });
-    let mut wanted = Wanted::new();
+    let mut desired = Desired::new();
     let mut tree = Tree::default();
     for id in 1..=2u64 {
-        resource(&mut wanted, &format!("r{id}"), "body", &[]);
-        let (key, (body, _)) = wanted.last_key_value().unwrap();
+        resource(&mut desired, &format!("r{id}"), "body", &[]);
+        let (key, (body, _)) = desired.last_key_value().unwrap();
         tree.insert(key.clone(), digest::leaf(key, body));
         let put = Record::Put { key: key.clone(), secrets: Vec::new().into(), body: body.clone() };
         encode_transaction([put], id, (1, id), tree.root(), &mut text);
@@ -56,37 +57,37 @@ fn journal_with_an_open_commit(tries: &[&str]) -> (Vec<u8>, Wanted) {
     for start in tries {
         text.extend(line(Record::Try { commit: 2, start: (*start).to_owned() }));
     }
-    (text, wanted)
+    (text, desired)
 }
 
 #[tokio::test]
 async fn an_open_commit_is_loaded_and_accepted_at_start() {
     for tries in [&[][..], &["start-1"], &["an earlier start"]] {
         let dir = tempfile::tempdir().unwrap();
-        let (text, wanted) = journal_with_an_open_commit(tries);
+        let (text, desired) = journal_with_an_open_commit(tries);
         std::fs::write(dir.path().join("config.jsonl"), text).unwrap();
-        let mut fake = Fake::new(dir.path());
+        let mut fake = FakeProxy::new(dir.path());
         fake.start();
         let running = start(&fake, dir.path());
         until("the commit is accepted", || Replay::of(&fake.volume().config).head.is_some_and(|head| head.commit == 2))
             .await;
-        assert_eq!(fake.scalwsd.lock().unwrap().root(), root_of(&wanted));
+        assert_eq!(fake.scalwsd.lock().unwrap().root(), root_of(&desired));
         until("it is ready", || running.status.is_ready()).await;
         drop(running.streams);
-        assert_eq!(running.driver.await.unwrap(), End::Restart("the link ended".to_owned()));
+        assert_eq!(running.driver.await.unwrap(), End::Restart("the connection task exited".to_owned()));
     }
 }
 
 #[tokio::test]
-async fn a_restarted_scalwsd_is_found_and_its_members_are_put_right() {
+async fn members_are_restored_after_scalwsd_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let mut members = line(Record::Journal { id: "m".to_owned() });
     let set = MemberSet::new("ns/svc:80/tcp", vec!["10.0.0.1:80".into()]);
     members.extend(line(set.record(&"ns/svc:80/tcp".into())));
     std::fs::write(dir.path().join("members.jsonl"), members).unwrap();
-    let (text, wanted) = journal_with_an_open_commit(&[]);
+    let (text, desired) = journal_with_an_open_commit(&[]);
     std::fs::write(dir.path().join("config.jsonl"), text).unwrap();
-    let mut fake = Fake::new(dir.path());
+    let mut fake = FakeProxy::new(dir.path());
     fake.start();
     let running = start(&fake, dir.path());
     until("it is ready", || running.status.is_ready()).await;
@@ -99,36 +100,36 @@ async fn a_restarted_scalwsd_is_found_and_its_members_are_put_right() {
         scalwsd.sets.clear();
     }
     fake.start_as_it_is();
-    until("the accepted state runs again", || fake.scalwsd.lock().unwrap().root() == root_of(&wanted)).await;
+    until("the accepted state runs again", || fake.scalwsd.lock().unwrap().root() == root_of(&desired)).await;
     until("the member set is there again", || fake.scalwsd.lock().unwrap().sets.contains_key("ns/svc:80/tcp")).await;
     until("it is ready again", || running.status.is_ready()).await;
 }
 
 #[tokio::test]
-async fn a_load_that_breaks_off_is_asked_for_again_ever_more_slowly_and_the_journal_does_not_grow() {
+async fn an_aborted_reload_is_retried_with_backoff_without_growing_the_journal() {
     let dir = tempfile::tempdir().unwrap();
-    let (text, wanted) = journal_with_an_open_commit(&[]);
+    let (text, desired) = journal_with_an_open_commit(&[]);
     std::fs::write(dir.path().join("config.jsonl"), text).unwrap();
-    let mut fake = Fake::new(dir.path());
+    let mut fake = FakeProxy::new(dir.path());
     fake.start();
-    let (body, _) = &wanted[&proxy_api::Key::new("fragment", "r2")];
-    fake.scalwsd.lock().unwrap().deadly.insert(body.clone());
+    let (body, _) = &desired[&proxy_api::Key::new("fragment", "r2")];
+    fake.scalwsd.lock().unwrap().crashing.insert(body.clone());
     let began = std::time::Instant::now();
     let running = start(&fake, dir.path());
-    until("it was asked three times", || fake.scalwsd.lock().unwrap().broken_off >= 3).await;
+    until("it was asked three times", || fake.scalwsd.lock().unwrap().aborted_reloads >= 3).await;
     assert!(began.elapsed() >= Duration::from_millis(750), "three times within {:?}", began.elapsed());
-    let tries = |fake: &Fake| String::from_utf8_lossy(&fake.volume().config).matches("\"try\"").count();
+    let tries = |fake: &FakeProxy| String::from_utf8_lossy(&fake.volume().config).matches("\"try\"").count();
     assert_eq!(tries(&fake), 1, "{}", String::from_utf8_lossy(&fake.volume().config));
-    fake.scalwsd.lock().unwrap().deadly.clear();
+    fake.scalwsd.lock().unwrap().crashing.clear();
     until("the commit is accepted", || Replay::of(&fake.volume().config).head.is_some_and(|head| head.commit == 2))
         .await;
     until("it is ready", || running.status.is_ready()).await;
 }
 
 #[tokio::test]
-async fn the_admin_client_tells_answers_apart() {
+async fn the_admin_client_distinguishes_errors() {
     let dir = tempfile::tempdir().unwrap();
-    let mut fake = Fake::new(dir.path());
+    let mut fake = FakeProxy::new(dir.path());
     let gone = AdminClient::connect(&fake.socket()).await;
     assert!(matches!(gone, Err(AdminError::Gone { .. })));
     fake.start();
@@ -158,7 +159,7 @@ async fn the_admin_client_tells_answers_apart() {
 }
 
 #[test]
-fn a_volume_keeps_only_right_secret_files() {
+fn opening_a_volume_removes_invalid_secret_files() {
     let dir = tempfile::tempdir().unwrap();
     let keys = dir.path().join("keys");
     std::fs::create_dir(&keys).unwrap();

@@ -23,10 +23,10 @@ use zeroize::Zeroizing;
 
 use crate::until;
 
-pub fn authority() -> (String, Arc<ArcSwap<Ca>>) {
-    let minted = Ca::generate("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
-    let authority = Ca::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap();
-    (minted.certificate_pem, Arc::new(ArcSwap::from_pointee(authority)))
+pub fn ca() -> (String, Arc<ArcSwap<Ca>>) {
+    let generated = Ca::generate("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
+    let ca = Ca::from_pem(&generated.certificate_pem, &generated.key_pem).unwrap();
+    (generated.certificate_pem, Arc::new(ArcSwap::from_pointee(ca)))
 }
 
 pub type SharedAddresses = Arc<Mutex<Option<Addresses>>>;
@@ -46,14 +46,14 @@ impl Authenticator for Tokens {
     }
 }
 
-pub struct TestHub {
+pub struct TestHandler {
     pub fleet: SharedFleet,
     pub role: watch::Sender<Role>,
     heartbeat_ms: u64,
     pub events: Mutex<Vec<Event>>,
 }
 
-impl SessionHandler for TestHub {
+impl SessionHandler for TestHandler {
     type Context = ();
 
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<()>> {
@@ -74,18 +74,18 @@ impl SessionHandler for TestHub {
     }
 }
 
-fn slots(authority: &Ca) -> [tls::TlsSlot; 2] {
+fn slots(ca: &Ca) -> [tls::TlsSlot; 2] {
     let (now, lifetime) = (SystemTime::now(), Duration::from_secs(600));
-    let own = authority.server_identity(tls::CONTROLLER_NAME, now, lifetime).unwrap();
-    [tls::slot(tls::push_server(&own, authority.bundle()).unwrap()), tls::slot(tls::enrollment_server(&own).unwrap())]
+    let own = ca.server_identity(tls::CONTROLLER_NAME, now, lifetime).unwrap();
+    [tls::slot(tls::push_server(&own, ca.bundle()).unwrap()), tls::slot(tls::enrollment_server(&own).unwrap())]
 }
 
 /// A controller that stops when dropped.
 pub struct Controller {
-    pub hub: Arc<TestHub>,
+    pub handler: Arc<TestHandler>,
     pub addresses: Addresses,
     enrolled: Arc<AtomicUsize>,
-    authority: Arc<ArcSwap<Ca>>,
+    ca: Arc<ArcSwap<Ca>>,
     /// The TLS configurations of the push and enrollment listeners.
     slots: [tls::TlsSlot; 2],
     /// Blocks the runtime's only thread until dropped.
@@ -111,24 +111,24 @@ impl Controller {
         ]
     }
 
-    pub fn start(authority: &Arc<ArcSwap<Ca>>, addresses: &SharedAddresses, epoch: u64) -> Controller {
-        let controller = Controller::replica(authority, "127.0.0.1", epoch, Role::Leading, push::limits::HEARTBEAT_MS);
+    pub fn start(ca: &Arc<ArcSwap<Ca>>, addresses: &SharedAddresses, epoch: u64) -> Controller {
+        let controller = Controller::replica(ca, "127.0.0.1", epoch, Role::Leading, push::limits::HEARTBEAT_MS);
         *addresses.lock().unwrap() = Some(controller.addresses.clone());
         controller
     }
 
     /// Starts a controller replica on the given host.
-    pub fn replica(authority: &Arc<ArcSwap<Ca>>, host: &str, epoch: u64, role: Role, heartbeat_ms: u64) -> Controller {
-        let hub = Arc::new(TestHub {
+    pub fn replica(ca: &Arc<ArcSwap<Ca>>, host: &str, epoch: u64, role: Role, heartbeat_ms: u64) -> Controller {
+        let handler = Arc::new(TestHandler {
             fleet: SharedFleet::new(Fleet::new(epoch)),
             role: watch::Sender::new(role),
             heartbeat_ms,
             events: Mutex::default(),
         });
-        let slots = slots(&authority.load());
+        let slots = slots(&ca.load());
         let [push_tls, enroll_tls] = slots.clone();
         let enrolled = Arc::new(AtomicUsize::new(0));
-        let (counted, held) = (enrolled.clone(), authority.clone());
+        let (counted, held) = (enrolled.clone(), ca.clone());
         let bind = || {
             let listener = std::net::TcpListener::bind((host, 0)).unwrap();
             listener.set_nonblocking(true).unwrap();
@@ -138,7 +138,7 @@ impl Controller {
         let text = |address: std::io::Result<SocketAddr>| address.unwrap().to_string();
         let (enroll_at, push_at) = (text(enroll.local_addr()), text(push.local_addr()));
         let here = Addresses { host: host.to_owned(), enroll: enroll_at, push: push_at };
-        let (served, authority) = (hub.clone(), authority.clone());
+        let (served, ca) = (handler.clone(), ca.clone());
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         runtime.spawn(async move {
             let push = TcpListener::from_std(push).unwrap();
@@ -147,18 +147,18 @@ impl Controller {
         runtime.spawn(async move {
             let enroll = TcpListener::from_std(enroll).unwrap();
             let (limits, rate) = (Limits::default(), Rate::default());
-            let tokens = Tokens(JoinKey::of(&authority.load()), counted);
-            enroll::serve(enroll, enroll_tls, limits, rate, authority, tokens, std::future::pending()).await.unwrap();
+            let tokens = Tokens(JoinKey::of(&ca.load()), counted);
+            enroll::serve(enroll, enroll_tls, limits, rate, ca, tokens, std::future::pending()).await.unwrap();
         });
-        Controller { hub, addresses: here, enrolled, authority: held, slots, silenced: None, runtime: Some(runtime) }
+        Controller { handler, addresses: here, enrolled, ca: held, slots, silenced: None, runtime: Some(runtime) }
     }
 
     /// Replaces the CA without closing existing connections.
-    pub fn swap(&self, authority: Ca) {
-        for (slot, new) in self.slots.iter().zip(slots(&authority)) {
+    pub fn swap(&self, ca: Ca) {
+        for (slot, new) in self.slots.iter().zip(slots(&ca)) {
             slot.store(new.load_full());
         }
-        self.authority.store(Arc::new(authority));
+        self.ca.store(Arc::new(ca));
     }
 
     /// Waits for this many further enrollments.
@@ -175,12 +175,12 @@ impl Controller {
         self.runtime.as_ref().unwrap().spawn(async move { receiver.recv().unwrap_or_default() });
     }
 
-    pub fn heard(&self, wanted: impl Fn(&Event) -> bool) -> bool {
-        self.hub.events.lock().unwrap().iter().any(wanted)
+    pub fn heard(&self, desired: impl Fn(&Event) -> bool) -> bool {
+        self.handler.events.lock().unwrap().iter().any(desired)
     }
 
     pub fn applied(&self, root: Digest) -> bool {
-        let events = self.hub.events.lock().unwrap();
+        let events = self.handler.events.lock().unwrap();
         events.iter().any(|event| matches!(event, Event::Applied { root: applied, .. } if *applied == root))
     }
 }

@@ -21,23 +21,23 @@ use tokio::task::JoinSet;
 
 use crate::model::{Scalwsd, Volume};
 
-pub struct Fake {
-    folder: PathBuf,
+pub struct FakeProxy {
+    directory: PathBuf,
     pub scalwsd: Arc<Mutex<Scalwsd>>,
     server: Option<tokio::task::JoinHandle<()>>,
 }
 
-impl Fake {
-    pub fn new(folder: &Path) -> Fake {
-        Fake { folder: folder.to_owned(), scalwsd: Arc::default(), server: None }
+impl FakeProxy {
+    pub fn new(directory: &Path) -> FakeProxy {
+        FakeProxy { directory: directory.to_owned(), scalwsd: Arc::default(), server: None }
     }
 
     pub fn socket(&self) -> PathBuf {
-        self.folder.join("admin.sock")
+        self.directory.join("admin.sock")
     }
 
     pub fn volume(&self) -> Volume {
-        read_volume(&self.folder)
+        read_volume(&self.directory)
     }
 
     /// Starts from the contents of the volume.
@@ -50,17 +50,17 @@ impl Fake {
     pub fn start_as_it_is(&mut self) {
         let _absent = std::fs::remove_file(self.socket());
         let listener = UnixListener::bind(self.socket()).unwrap();
-        let (folder, scalwsd) = (self.folder.clone(), self.scalwsd.clone());
+        let (directory, scalwsd) = (self.directory.clone(), self.scalwsd.clone());
         self.server = Some(tokio::spawn(async move {
             // Dropped with this task, and so are the connections.
             let mut connections = JoinSet::new();
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
-                let (folder, scalwsd) = (folder.clone(), scalwsd.clone());
+                let (directory, scalwsd) = (directory.clone(), scalwsd.clone());
                 connections.spawn(async move {
                     let service = service_fn(move |request| {
-                        let (folder, scalwsd) = (folder.clone(), scalwsd.clone());
-                        async move { Ok::<_, Infallible>(answer(&folder, &scalwsd, request).await) }
+                        let (directory, scalwsd) = (directory.clone(), scalwsd.clone());
+                        async move { Ok::<_, Infallible>(response(&directory, &scalwsd, request).await) }
                     });
                     hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await
                 });
@@ -75,16 +75,16 @@ impl Fake {
     }
 }
 
-fn read_volume(folder: &Path) -> Volume {
-    let read = |name: &str| std::fs::read(folder.join(name)).unwrap_or_default();
+fn read_volume(directory: &Path) -> Volume {
+    let read = |name: &str| std::fs::read(directory.join(name)).unwrap_or_default();
     let mut keys = BTreeMap::new();
-    for entry in std::fs::read_dir(folder.join("keys")).into_iter().flatten() {
+    for entry in std::fs::read_dir(directory.join("keys")).into_iter().flatten() {
         let entry = entry.unwrap();
         if let Ok(digest) = entry.file_name().to_str().unwrap().parse::<Digest>() {
             keys.insert(digest, std::fs::read(entry.path()).unwrap());
         }
     }
-    Volume { config: read("config.jsonl"), beside: None, members: read("members.jsonl"), keys, limit: None }
+    Volume { config: read("config.jsonl"), compacted: None, members: read("members.jsonl"), keys, limit: None }
 }
 
 fn json(status: StatusCode, body: &impl Serialize) -> Response<Full<Bytes>> {
@@ -93,7 +93,7 @@ fn json(status: StatusCode, body: &impl Serialize) -> Response<Full<Bytes>> {
     response
 }
 
-async fn answer(folder: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<Incoming>) -> Response<Full<Bytes>> {
+async fn response(directory: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<Incoming>) -> Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     let mut scalwsd = scalwsd.lock().unwrap();
@@ -103,15 +103,15 @@ async fn answer(folder: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<Incomi
         (&Method::GET, "/v1/config") => json(StatusCode::OK, &scalwsd.config()),
         (&Method::POST, "/v1/reload") => {
             let request: ReloadRequest = serde_json::from_slice(&body).unwrap();
-            let volume = read_volume(folder);
+            let volume = read_volume(directory);
             match scalwsd.reload(&volume, &request.journal.unwrap(), request.commit.unwrap()) {
-                Ok(answer) => json(StatusCode::OK, &answer),
+                Ok(response) => json(StatusCode::OK, &response),
                 Err(CallError::Refused(why)) => {
                     json(StatusCode::UNPROCESSABLE_ENTITY, &ErrorResponse { errors: vec![why] })
                 }
                 Err(_) => {
                     // Abort the connection without a crash.
-                    scalwsd.broken_off += 1;
+                    scalwsd.aborted_reloads += 1;
                     drop(scalwsd);
                     panic!("this connection breaks");
                 }

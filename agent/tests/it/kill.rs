@@ -9,12 +9,12 @@ use push::fleet::FleetChange;
 use tokio::process::{Child, Command};
 
 use crate::fake_controller::{Controller, SharedAddresses, item, members};
-use crate::fake_proxy::Fake;
+use crate::fake_proxy::FakeProxy;
 use crate::until;
 
-fn spawn(fake: &Fake, folder: &std::path::Path, kill_at: Option<u64>, args: &[String]) -> Child {
+fn spawn(fake: &FakeProxy, directory: &std::path::Path, kill_at: Option<u64>, args: &[String]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_scalws-agent"));
-    command.args(["--name", "replica-0", "--scalwsd", "/nonexistent/scalwsd", "--volume"]).arg(folder);
+    command.args(["--name", "replica-0", "--scalwsd", "/nonexistent/scalwsd", "--volume"]).arg(directory);
     command.arg("--admin").arg(fake.socket()).args(args).stderr(Stdio::null());
     if let Some(n) = kill_at {
         command.env("SCALWS_FAULT", format!("kill@{n}"));
@@ -24,17 +24,17 @@ fn spawn(fake: &Fake, folder: &std::path::Path, kill_at: Option<u64>, args: &[St
 
 #[tokio::test]
 async fn an_agent_killed_before_any_effect_loses_nothing() {
-    let (ca, authority) = crate::fake_controller::authority();
+    let (ca_pem, ca) = crate::fake_controller::ca();
     let mut kill_at = 0;
     loop {
         kill_at += 1;
         let addresses: SharedAddresses = Arc::new(Mutex::default());
         let dir = tempfile::tempdir_in("/dev/shm").unwrap();
-        let mut fake = Fake::new(dir.path());
+        let mut fake = FakeProxy::new(dir.path());
         fake.start();
-        let controller = Controller::start(&authority, &addresses, 1);
-        let fleet = &controller.hub.fleet;
-        let args = controller.agent_args(dir.path(), &ca);
+        let controller = Controller::start(&ca, &addresses, 1);
+        let fleet = &controller.handler.fleet;
+        let args = controller.agent_args(dir.path(), &ca_pem);
         let mut agent = spawn(&fake, dir.path(), Some(kill_at), &args);
         let secret = push::Secret::new(b"a private key".to_vec());
         let steps = [
@@ -59,7 +59,7 @@ async fn an_agent_killed_before_any_effect_loses_nothing() {
                     && fake.volume().keys.len() == keys
                     && fake.scalwsd.lock().unwrap().sets.values().any(|set| set.members.contains(&member.into()))
             };
-            let what = format!("a death before effect {kill_at} loses nothing");
+            let what = format!("convergence after a crash before effect {kill_at}");
             loop {
                 tokio::select! {
                     () = until(&what, done) => break,

@@ -12,14 +12,14 @@ use push::agent_session::{MembersChange, Timings, Transfer, TransferPut};
 use push::{Prefix, Secret, Version};
 
 /// A desired configuration: bodies with the secrets that they reference.
-pub type Wanted = BTreeMap<Key, (Bytes, Vec<Digest>)>;
+pub type Desired = BTreeMap<Key, (Bytes, Vec<Digest>)>;
 
 /// The files of a volume.
 #[derive(Clone, Debug, Default)]
 pub struct Volume {
     pub config: Vec<u8>,
     /// A compacted journal that has not been renamed yet.
-    pub beside: Option<Vec<u8>>,
+    pub compacted: Option<Vec<u8>>,
     pub members: Vec<u8>,
     pub keys: BTreeMap<Digest, Vec<u8>>,
     /// Writes that make the volume larger than this fail half-way.
@@ -66,7 +66,7 @@ impl Volume {
                 self.file(*file).extend_from_slice(&lines[..fits]);
                 fits == lines.len()
             }
-            Effect::Cut { file, len } => {
+            Effect::Truncate { file, len } => {
                 let len = usize::try_from(*len).expect("a file in memory");
                 assert!(len <= self.file(*file).len(), "a cut never makes a file longer");
                 self.file(*file).truncate(len);
@@ -86,17 +86,17 @@ impl Volume {
     /// Writes a compacted journal. Returns `false` if the volume is full.
     fn compact(&mut self, journal: &str, settled: u64) -> bool {
         let settled = usize::try_from(settled).expect("a file in memory");
-        let anew = Rewrite::of(&self.config[..settled], journal).expect("what settled can be read");
+        let rewritten = Rewrite::of(&self.config[..settled], journal).expect("what settled can be read");
         let mut new = Vec::new();
-        anew.write_to(&mut new).unwrap();
-        assert_eq!(new.len() as u64, anew.len(), "it is as long as it said");
-        self.beside = (new.len() <= self.room()).then_some(new);
-        self.beside.is_some()
+        rewritten.write_to(&mut new).unwrap();
+        assert_eq!(new.len() as u64, rewritten.len(), "it is as long as it said");
+        self.compacted = (new.len() <= self.room()).then_some(new);
+        self.compacted.is_some()
     }
 
     /// Renames the compacted journal into place and returns its length.
     fn adopt(&mut self) -> Option<u64> {
-        self.config = self.beside.take()?;
+        self.config = self.compacted.take()?;
         Some(self.config.len() as u64)
     }
 }
@@ -105,22 +105,22 @@ impl Volume {
 #[derive(Clone, Debug, Default)]
 pub struct Scalwsd {
     pub starts: u64,
-    pub deaths: u64,
+    pub crashes: u64,
     journal: Option<String>,
     commit: u64,
     pub state: BTreeMap<Key, Bytes>,
     pub sets: BTreeMap<Arc<str>, MemberSet>,
     pub not_live: Vec<NotLive>,
     /// Bodies that crash it.
-    pub deadly: BTreeSet<Bytes>,
+    pub crashing: BTreeSet<Bytes>,
     /// Whether `check` fails to find them.
     pub check_is_blind: bool,
     /// The number of reloads aborted without a crash.
-    pub broken_off: u64,
+    pub aborted_reloads: u64,
     /// Bodies that make it reject a reload.
     pub refused: BTreeSet<Bytes>,
     /// A member that crashes it.
-    pub deadly_member: Option<Arc<str>>,
+    pub crashing_member: Option<Arc<str>>,
 }
 
 impl Scalwsd {
@@ -186,7 +186,7 @@ impl Scalwsd {
         let Some((state, _)) = Scalwsd::read(volume, journal, commit) else {
             return Err(CallError::Refused(format!("no commit {commit}")));
         };
-        if state.values().any(|body| self.deadly.contains(body)) {
+        if state.values().any(|body| self.crashing.contains(body)) {
             return Err(CallError::Gone);
         }
         if state.values().any(|body| self.refused.contains(body)) {
@@ -200,7 +200,7 @@ impl Scalwsd {
 
 /// The process that crashes before an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Death {
+pub enum Crash {
     Agent,
     /// The agent, in the middle of a write.
     AgentTorn,
@@ -209,25 +209,25 @@ pub enum Death {
 }
 
 /// An agent core with its volume and its `scalwsd`.
-pub struct World {
+pub struct Model {
     pub core: AgentCore,
     pub volume: Volume,
     pub scalwsd: Scalwsd,
     pub reports: Vec<Report>,
     pub effects: u64,
-    pub kill: Option<(u64, Death)>,
+    pub kill: Option<(u64, Crash)>,
     pub fatal: Option<String>,
     pub secrets: BTreeMap<Digest, Vec<u8>>,
-    /// Whether a compaction lasts until [`World::end_compaction`].
+    /// Whether a compaction lasts until [`Model::end_compaction`].
     pub slow_compaction: bool,
     pub compacting: Option<(Arc<str>, u64)>,
     boots: u64,
 }
 
-impl World {
-    pub fn new() -> World {
+impl Model {
+    pub fn new() -> Model {
         let (core, effects) = AgentCore::open(VolumeImage::default(), "boot-0");
-        let mut world = World {
+        let mut model = Model {
             core,
             volume: Volume::default(),
             scalwsd: Scalwsd::default(),
@@ -240,25 +240,25 @@ impl World {
             compacting: None,
             boots: 0,
         };
-        world.perform(effects);
-        world.scalwsd.start(&world.volume);
-        world.feed(Input::Up(world.scalwsd.config()));
-        world
+        model.perform(effects);
+        model.scalwsd.start(&model.volume);
+        model.feed(Input::Up(model.scalwsd.config()));
+        model
     }
 
     pub fn restart_agent(&mut self) {
         self.boots += 1;
         // Opening the volume removes an unfinished compaction.
-        (self.compacting, self.volume.beside) = (None, None);
+        (self.compacting, self.volume.compacted) = (None, None);
         let (core, effects) = AgentCore::open(self.volume.image(), &format!("boot-{}", self.boots));
         self.core = core;
         self.perform(effects);
-        let answer = self.scalwsd.config();
-        self.feed(Input::Up(answer));
+        let response = self.scalwsd.config();
+        self.feed(Input::Up(response));
     }
 
     pub fn restart_scalwsd(&mut self) {
-        self.scalwsd.deaths += 1;
+        self.scalwsd.crashes += 1;
         self.scalwsd.start(&self.volume);
     }
 
@@ -280,32 +280,32 @@ impl World {
         let mut answers: VecDeque<Input> = VecDeque::new();
         loop {
             let Some(effect) = queue.pop_front() else {
-                let Some(answer) = answers.pop_front() else { return };
+                let Some(response) = answers.pop_front() else { return };
                 failed.clear();
-                queue = self.core.step(answer).into();
+                queue = self.core.step(response).into();
                 continue;
             };
             if effect.file().is_some_and(|file| failed.contains(&file)) {
                 continue;
             }
             self.effects += 1;
-            if let Some((_, death)) = self.kill.take_if(|(at, _)| *at == self.effects) {
-                match (death, &effect) {
-                    (Death::AgentTorn, Effect::Append { file, lines }) => {
+            if let Some((_, crash)) = self.kill.take_if(|(at, _)| *at == self.effects) {
+                match (crash, &effect) {
+                    (Crash::AgentTorn, Effect::Append { file, lines }) => {
                         self.volume.file(*file).extend_from_slice(&lines[..lines.len() / 2]);
                     }
-                    (Death::AgentTorn, Effect::Compact { journal, settled }) => {
+                    (Crash::AgentTorn, Effect::Compact { journal, settled }) => {
                         self.volume.compact(journal, *settled);
                     }
                     _ => {}
                 }
-                match death {
-                    Death::Both => {
+                match crash {
+                    Crash::Both => {
                         self.restart_scalwsd();
                         return self.restart_agent();
                     }
-                    Death::Agent | Death::AgentTorn => return self.restart_agent(),
-                    Death::Scalwsd => {
+                    Crash::Agent | Crash::AgentTorn => return self.restart_agent(),
+                    Crash::Scalwsd => {
                         self.restart_scalwsd();
                         answers.push_back(Input::Down);
                         answers.push_back(Input::Up(self.scalwsd.config()));
@@ -336,12 +336,12 @@ impl World {
                 self.effects += 1;
                 match self.kill.take_if(|(at, _)| *at == self.effects) {
                     None => {}
-                    Some((_, Death::Agent | Death::AgentTorn)) => return self.restart_agent(),
-                    Some((_, Death::Both)) => {
+                    Some((_, Crash::Agent | Crash::AgentTorn)) => return self.restart_agent(),
+                    Some((_, Crash::Both)) => {
                         self.restart_scalwsd();
                         return self.restart_agent();
                     }
-                    Some((_, Death::Scalwsd)) => {
+                    Some((_, Crash::Scalwsd)) => {
                         self.restart_scalwsd();
                         answers.push_back(Input::Down);
                         answers.push_back(Input::Up(self.scalwsd.config()));
@@ -371,10 +371,10 @@ impl World {
     }
 
     fn call(&mut self, effect: Effect, answers: &mut VecDeque<Input>) {
-        let died = |world: &mut World, answers: &mut VecDeque<Input>| {
-            world.restart_scalwsd();
+        let died = |model: &mut Model, answers: &mut VecDeque<Input>| {
+            model.restart_scalwsd();
             answers.push_back(Input::Down);
-            answers.push_back(Input::Up(world.scalwsd.config()));
+            answers.push_back(Input::Up(model.scalwsd.config()));
         };
         match effect {
             Effect::Reload { journal, commit } => {
@@ -391,20 +391,20 @@ impl World {
             Effect::Check { journal, commit } => {
                 let read = Scalwsd::read(&self.volume, &journal, commit);
                 let (state, _) = read.expect("a commit that is checked is in the journal");
-                let deadly = |key: &Key| !self.scalwsd.check_is_blind && self.scalwsd.deadly.contains(&state[key]);
-                answers.push_back(Input::Checked { dead: state.keys().filter(|key| deadly(key)).cloned().collect() });
+                let crashing = |key: &Key| !self.scalwsd.check_is_blind && self.scalwsd.crashing.contains(&state[key]);
+                answers.push_back(Input::Checked { dead: state.keys().filter(|key| crashing(key)).cloned().collect() });
             }
             Effect::ListUpstreams => {
                 let sets = self.scalwsd.sets.iter().map(|(name, set)| (name.clone(), set.digest)).collect();
                 answers.push_back(Input::Upstreams(Ok(sets)));
             }
             Effect::PutMembers { set, members } => {
-                if self.scalwsd.deadly_member.as_ref().is_some_and(|m| members.contains(m)) {
-                    answers.push_back(Input::MembersAnswered(Err(CallError::Gone)));
+                if self.scalwsd.crashing_member.as_ref().is_some_and(|m| members.contains(m)) {
+                    answers.push_back(Input::MembersUpdated(Err(CallError::Gone)));
                     return died(self, answers);
                 }
                 let taken = MemberSet::new(&set, members.to_vec());
-                answers.push_back(Input::MembersAnswered(Ok(Some(taken.digest))));
+                answers.push_back(Input::MembersUpdated(Ok(Some(taken.digest))));
                 self.scalwsd.sets.insert(set, taken);
             }
             Effect::PatchMembers { set, base, add, remove } => {
@@ -412,18 +412,18 @@ impl World {
                 match held {
                     Some(held) if held.digest == base => {
                         let taken = held.changed(&set, &add, &remove);
-                        answers.push_back(Input::MembersAnswered(Ok(Some(taken.digest))));
+                        answers.push_back(Input::MembersUpdated(Ok(Some(taken.digest))));
                         self.scalwsd.sets.insert(set, taken);
                     }
                     held => {
                         let has = held.map_or(digest::members(&set, []), |held| held.digest);
-                        answers.push_back(Input::MembersAnswered(Err(CallError::Conflict(has))));
+                        answers.push_back(Input::MembersUpdated(Err(CallError::Conflict(has))));
                     }
                 }
             }
             Effect::DeleteMembers { set } => {
                 self.scalwsd.sets.remove(&set);
-                answers.push_back(Input::MembersAnswered(Ok(None)));
+                answers.push_back(Input::MembersUpdated(Ok(None)));
             }
             Effect::Report(report) => self.reports.push(report),
             Effect::Fatal(why) => self.fatal = Some(why),
@@ -432,14 +432,14 @@ impl World {
     }
 
     /// Returns a transfer from the agent's state to the desired state.
-    pub fn transfer_to(&mut self, wanted: &Wanted, version: (u64, u64)) -> Transfer {
+    pub fn transfer_to(&mut self, desired: &Desired, version: (u64, u64)) -> Transfer {
         let held: BTreeMap<Key, Bytes> = {
             use push::agent_session::LocalState;
             let resources = Replay::of(&self.volume.config).resources;
             LocalState::tree(&self.core).iter().map(|(key, _)| (key.clone(), resources[key].body.clone())).collect()
         };
         let base_root = self.core.facts().root;
-        let puts: Vec<TransferPut> = wanted
+        let puts: Vec<TransferPut> = desired
             .iter()
             .filter(|(key, (body, _))| held.get(*key) != Some(body))
             .map(|(key, (body, secrets))| TransferPut {
@@ -455,15 +455,15 @@ impl World {
         Transfer {
             version: Version::new(version.0, version.1),
             base_root,
-            root: root_of(wanted),
+            root: root_of(desired),
             puts,
-            removes: held.keys().filter(|key| !wanted.contains_key(*key)).cloned().collect(),
+            removes: held.keys().filter(|key| !desired.contains_key(*key)).cloned().collect(),
             blobs,
         }
     }
 
-    pub fn push(&mut self, wanted: &Wanted, version: (u64, u64)) {
-        let transfer = self.transfer_to(wanted, version);
+    pub fn push(&mut self, desired: &Desired, version: (u64, u64)) {
+        let transfer = self.transfer_to(desired, version);
         self.feed(Input::Transfer(Box::new(transfer)));
     }
 
@@ -480,7 +480,7 @@ impl World {
     }
 
     /// Asserts the invariants of an idle agent.
-    pub fn assert_in_step(&mut self) {
+    pub fn assert_consistent(&mut self) {
         assert_eq!(self.fatal, None);
         let facts = self.core.facts();
         let resources = Replay::of(&self.volume.config).resources;
@@ -504,15 +504,15 @@ impl World {
     }
 }
 
-pub fn root_of(wanted: &Wanted) -> Digest {
+pub fn root_of(desired: &Desired) -> Digest {
     let mut tree = Tree::default();
-    for (key, (body, _)) in wanted {
+    for (key, (body, _)) in desired {
         tree.insert(key.clone(), digest::leaf(key, body));
     }
     tree.root()
 }
 
-pub fn resource(wanted: &mut Wanted, name: &str, body: &str, secrets: &[Digest]) {
+pub fn resource(desired: &mut Desired, name: &str, body: &str, secrets: &[Digest]) {
     let body = Bytes::from(format!("{{\"body\":\"{body}\"}}"));
-    wanted.insert(Key::new("fragment", name), (body, secrets.to_vec()));
+    desired.insert(Key::new("fragment", name), (body, secrets.to_vec()));
 }

@@ -30,9 +30,9 @@ fn end(mut child: Child) -> Output {
 
 #[test]
 fn a_supervised_agent_disables_core_dumps_and_exits_when_stdin_closes() {
-    let (certificate, authority) = crate::fake_controller::authority();
-    let accepting = crate::fake_controller::Controller::replica(&authority, "127.0.0.1", 1, Role::Leading, 5_000);
-    accepting.hub.fleet.publish(FleetChange::default());
+    let (certificate, ca) = crate::fake_controller::ca();
+    let accepting = crate::fake_controller::Controller::replica(&ca, "127.0.0.1", 1, Role::Leading, 5_000);
+    accepting.handler.fleet.publish(FleetChange::default());
     let dir = volume();
     let mut child = agent()
         .args(["--supervised", "--name", "replica-0", "--volume"])
@@ -53,15 +53,15 @@ fn a_supervised_agent_disables_core_dumps_and_exits_when_stdin_closes() {
 }
 
 #[test]
-fn it_refuses_a_volume_that_is_not_in_memory_and_a_start_without_a_controller() {
+fn startup_requires_a_memory_backed_volume_and_a_controller() {
     // /proc is neither tmpfs nor ramfs.
     let output = agent()
         .args(["--controller=c", "--ca-file=c", "--token=t", "--volume=/proc", "--admin=/proc/a.sock"])
         .output()
         .unwrap();
     assert!(!output.status.success());
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(said.contains("not memory-backed"), "{said}");
+    let reported = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(reported.contains("not memory-backed"), "{reported}");
     let dir = volume();
     let output = agent().arg("--volume").arg(dir.path()).args(["--admin", "a.sock"]).output().unwrap();
     assert!(!output.status.success());
@@ -70,14 +70,14 @@ fn it_refuses_a_volume_that_is_not_in_memory_and_a_start_without_a_controller() 
 
 /// One controller address serves, and the other is unreachable.
 #[test]
-fn with_a_join_token_it_finds_the_controller_by_itself_and_ends_when_it_is_asked_to() {
-    let (certificate, authority) = crate::fake_controller::authority();
-    let accepting = crate::fake_controller::Controller::replica(&authority, "127.0.0.1", 1, Role::Leading, 5_000);
-    accepting.hub.fleet.publish(FleetChange::default());
+fn enrolls_with_a_join_token_and_exits_on_sigterm() {
+    let (certificate, ca) = crate::fake_controller::ca();
+    let accepting = crate::fake_controller::Controller::replica(&ca, "127.0.0.1", 1, Role::Leading, 5_000);
+    accepting.handler.fleet.publish(FleetChange::default());
     let dir = volume();
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
     let claims = Claims { agent: crate::fake_controller::identity(), not_after: now + 60 };
-    let token = JoinKey::of(&authority.load()).issue(&claims).unwrap();
+    let token = JoinKey::of(&ca.load()).issue(&claims).unwrap();
     let (token_file, trust_file) = (dir.path().join("token"), dir.path().join("ca.crt"));
     std::fs::write(&trust_file, certificate).unwrap();
     let start = || {
@@ -91,12 +91,12 @@ fn with_a_join_token_it_finds_the_controller_by_itself_and_ends_when_it_is_asked
     };
     // A wrong path fails at startup.
     let output = end(start());
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(!output.status.success() && said.contains("token"), "{said}");
+    let reported = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(!output.status.success() && reported.contains("token"), "{reported}");
 
     std::fs::write(&token_file, format!("{}\n", *token)).unwrap();
     for signal in [rustix::process::Signal::TERM, rustix::process::Signal::INT] {
-        accepting.hub.events.lock().unwrap().clear();
+        accepting.handler.events.lock().unwrap().clear();
         let mut child = start();
         // Closing stdin does not stop an unsupervised agent.
         drop(child.stdin.take());
@@ -109,19 +109,19 @@ fn with_a_join_token_it_finds_the_controller_by_itself_and_ends_when_it_is_asked
         }
         rustix::process::kill_process(rustix::process::Pid::from_child(&child), signal).unwrap();
         let output = end(child);
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(0), "{said}");
-        assert!(!said.contains(&**token), "the token is in the log");
+        let reported = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(0), "{reported}");
+        assert!(!reported.contains(&**token), "the token is in the log");
     }
 }
 
 #[test]
 fn its_help_shows_examples() {
     let output = agent().arg("--help").output().unwrap();
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    let reported = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success());
     for word in ["--volume", "--admin", "--status-socket", "--controller", "--token", "Examples:", "curl --unix-socket"]
     {
-        assert!(said.contains(word), "{word} in {said}");
+        assert!(reported.contains(word), "{word} in {reported}");
     }
 }

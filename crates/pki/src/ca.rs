@@ -24,16 +24,16 @@ const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
 /// The `name` attribute (X.520, 6.2.1). A common name is too short for a pod name.
 const NAME: [u64; 4] = [2, 5, 4, 41];
 /// Maximum CSR size in bytes. A P-256 CSR has about 250.
-const LONGEST_CSR: usize = 4_096;
+const MAX_CSR_LEN: usize = 4_096;
 
 /// An error from loading or using the CA.
 #[derive(Debug, thiserror::Error)]
 pub enum CaError {
     /// The CA certificate or key is invalid.
-    #[error("the authority's {0} cannot be used")]
+    #[error("invalid CA {0}")]
     Material(&'static str),
     /// Key generation or signing failed.
-    #[error("no certificate could be made")]
+    #[error("failed to generate a certificate")]
     Sign,
 }
 
@@ -41,13 +41,13 @@ pub enum CaError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// It is not a correctly signed PKCS#10 request.
-    #[error("not a signing request, or its signature is wrong")]
+    #[error("malformed CSR or invalid signature")]
     Request,
     /// Only P-256 keys are signed.
     #[error("the key is not an ECDSA P-256 key")]
     Key,
     /// Signing failed.
-    #[error("the certificate could not be made")]
+    #[error("failed to sign the certificate")]
     Sign,
 }
 
@@ -116,10 +116,10 @@ impl Ca {
         let (_, parsed) =
             x509_parser::parse_x509_certificate(&certificate).map_err(|_| CaError::Material("certificate"))?;
         if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
-            return Err(CaError::Material("key: it does not belong to the certificate"));
+            return Err(CaError::Material("key: does not match the certificate"));
         }
         if !parsed.is_ca() {
-            return Err(CaError::Material("certificate: it is not an authority's"));
+            return Err(CaError::Material("certificate: basicConstraints does not allow signing"));
         }
         let issuer = Issuer::from_ca_cert_der(&certificate, key).map_err(|_| CaError::Material("certificate"))?;
         Ok(Ca { issuer, certificate, bundle, lifetime: LIFETIME })
@@ -232,7 +232,7 @@ pub fn check_request(request: &[u8]) -> Result<(), RequestError> {
 }
 
 fn public_key(request: &[u8]) -> Result<impl PublicKeyData, RequestError> {
-    if request.len() > LONGEST_CSR {
+    if request.len() > MAX_CSR_LEN {
         return Err(RequestError::Request);
     }
     let request = CertificateSigningRequestDer::from(request);

@@ -15,7 +15,7 @@ pub const CERTIFICATE: &str = "ca.crt";
 /// The key file, in PKCS#8 PEM format.
 pub const KEY: &str = "ca.key";
 /// Maximum file size in bytes.
-const LONGEST: u64 = 256 * 1024;
+const MAX_LEN: u64 = 256 * 1024;
 
 /// An error from reading or creating a CA directory.
 #[derive(Debug, thiserror::Error)]
@@ -29,21 +29,21 @@ pub enum CaDirError {
         cause: io::Error,
     },
     /// The key file is accessible to other users.
-    #[error("{} has mode {mode:04o}, so others than its owner can get at the key; run: chmod 600 {}", path.display(), path.display())]
-    Open {
+    #[error("{} has mode {mode:04o} and is accessible to other users; run: chmod 600 {}", path.display(), path.display())]
+    Permissions {
         /// The key file.
         path: PathBuf,
         /// Its permissions.
         mode: u32,
     },
     /// A file exceeds the size limit.
-    #[error("{} is longer than {LONGEST} bytes", path.display())]
+    #[error("{} exceeds {MAX_LEN} bytes", path.display())]
     TooLong {
         /// The file.
         path: PathBuf,
     },
     /// A file already exists.
-    #[error("{} exists already; an authority is never overwritten: choose another folder, or move the two files away", path.display())]
+    #[error("{} already exists; choose another directory or remove the existing CA", path.display())]
     Exists {
         /// The file.
         path: PathBuf,
@@ -59,27 +59,27 @@ pub enum CaDirError {
 }
 
 /// Loads a CA. Fails if a file is missing or invalid, or if other users can access the key.
-pub fn read(folder: &Path) -> Result<Ca, CaDirError> {
-    let certificates = read_file(&folder.join(CERTIFICATE), false)?;
-    let key = read_file(&folder.join(KEY), true)?;
-    Ca::from_pem(&certificates, &key).map_err(|cause| CaDirError::Ca { path: folder.to_owned(), cause })
+pub fn read(directory: &Path) -> Result<Ca, CaDirError> {
+    let certificates = read_file(&directory.join(CERTIFICATE), false)?;
+    let key = read_file(&directory.join(KEY), true)?;
+    Ca::from_pem(&certificates, &key).map_err(|cause| CaDirError::Ca { path: directory.to_owned(), cause })
 }
 
 /// Generates a CA and writes its files, creating the directory with mode 0700 if needed.
 ///
 /// # Errors
 /// Fails if a file exists or cannot be written. No partial CA is left behind.
-pub fn create(folder: &Path, name: &str, now: SystemTime, lifetime: Duration) -> Result<(), CaDirError> {
+pub fn create(directory: &Path, name: &str, now: SystemTime, lifetime: Duration) -> Result<(), CaDirError> {
     let io = |path: &Path, cause: io::Error| match cause.kind() {
         io::ErrorKind::AlreadyExists => CaDirError::Exists { path: path.to_owned() },
         _ => CaDirError::Io { path: path.to_owned(), cause },
     };
-    DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(|cause| io(folder, cause))?;
-    let minted =
-        Ca::generate(name, now, lifetime).map_err(|cause| CaDirError::Ca { path: folder.to_owned(), cause })?;
-    let (certificate, key) = (folder.join(CERTIFICATE), folder.join(KEY));
-    write_new(&certificate, minted.certificate_pem.as_bytes()).map_err(|cause| io(&certificate, cause))?;
-    write_new(&key, minted.key_pem.as_bytes()).map_err(|cause| {
+    DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(|cause| io(directory, cause))?;
+    let generated =
+        Ca::generate(name, now, lifetime).map_err(|cause| CaDirError::Ca { path: directory.to_owned(), cause })?;
+    let (certificate, key) = (directory.join(CERTIFICATE), directory.join(KEY));
+    write_new(&certificate, generated.certificate_pem.as_bytes()).map_err(|cause| io(&certificate, cause))?;
+    write_new(&key, generated.key_pem.as_bytes()).map_err(|cause| {
         // Remove the certificate that was just written.
         let _ = std::fs::remove_file(&certificate);
         io(&key, cause)
@@ -97,23 +97,23 @@ fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
 fn read_file(path: &Path, secret: bool) -> Result<Zeroizing<String>, CaDirError> {
     let io = |cause| CaDirError::Io { path: path.to_owned(), cause };
     let file = File::open(path).map_err(io)?;
-    let about = file.metadata().map_err(io)?;
-    let mode = about.mode() & 0o7777;
-    if secret && is_open(mode, about.uid() == rustix::process::geteuid().as_raw()) {
-        return Err(CaDirError::Open { path: path.to_owned(), mode });
+    let metadata = file.metadata().map_err(io)?;
+    let mode = metadata.mode() & 0o7777;
+    if secret && is_too_permissive(mode, metadata.uid() == rustix::process::geteuid().as_raw()) {
+        return Err(CaDirError::Permissions { path: path.to_owned(), mode });
     }
-    if about.len() > LONGEST {
+    if metadata.len() > MAX_LEN {
         return Err(CaDirError::TooLong { path: path.to_owned() });
     }
     // Allocate up front so that no reallocation leaves an unzeroized copy.
-    let mut text = Zeroizing::new(String::with_capacity(LONGEST as usize + 1));
-    file.take(LONGEST + 1).read_to_string(&mut text).map_err(io)?;
-    if text.len() as u64 > LONGEST { Err(CaDirError::TooLong { path: path.to_owned() }) } else { Ok(text) }
+    let mut text = Zeroizing::new(String::with_capacity(MAX_LEN as usize + 1));
+    file.take(MAX_LEN + 1).read_to_string(&mut text).map_err(io)?;
+    if text.len() as u64 > MAX_LEN { Err(CaDirError::TooLong { path: path.to_owned() }) } else { Ok(text) }
 }
 
 /// Returns whether a key file's mode is too permissive. A file owned by another user may be group-readable, because
 /// that is how the kubelet mounts a Secret with `fsGroup`.
-fn is_open(mode: u32, ours: bool) -> bool {
+fn is_too_permissive(mode: u32, ours: bool) -> bool {
     mode & if ours { 0o077 } else { 0o037 } != 0
 }
 
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_file_is_for_its_owner_or_for_the_group_that_a_kubelet_gave_it() {
+    fn key_permissions_allow_only_the_owner_or_an_fs_group() {
         for (mode, ours, open) in [
             (0o600, true, false),
             (0o400, true, false),
@@ -134,7 +134,7 @@ mod tests {
             (0o660, false, true),
             (0o644, false, true),
         ] {
-            assert_eq!(is_open(mode, ours), open, "{mode:o}, ours: {ours}");
+            assert_eq!(is_too_permissive(mode, ours), open, "{mode:o}, ours: {ours}");
         }
     }
 }

@@ -66,7 +66,7 @@ impl AgentIdentity {
     /// Creates an identity. Fails if a name is invalid.
     pub fn new(fleet: FleetId, pod: &str, uid: &str) -> Result<AgentIdentity, IdentityError> {
         let parts = [(&*fleet.namespace, 63), (&*fleet.name, 253), (uid, 253)];
-        if !parts.iter().all(|(part, longest)| is_name(part, *longest)) || !(pod.is_empty() || is_name(pod, 253)) {
+        if !parts.iter().all(|(part, max_len)| is_name(part, *max_len)) || !(pod.is_empty() || is_name(pod, 253)) {
             return Err(IdentityError::Name);
         }
         Ok(AgentIdentity { fleet, pod: pod.to_owned(), uid: uid.to_owned(), workload: String::new() })
@@ -117,9 +117,9 @@ impl FromStr for AgentIdentity {
 
 /// Allows only lowercase letters, digits, `-` and `.`, which rules out separators, escapes and case variants. Full RFC
 /// 1123 validation is left to the API server.
-fn is_name(text: &str, longest: usize) -> bool {
+fn is_name(text: &str, max_len: usize) -> bool {
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.';
     let edge = |b: Option<&u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
     let bytes = text.as_bytes();
-    bytes.len() <= longest && bytes.iter().all(|b| inner(*b)) && edge(bytes.first()) && edge(bytes.last())
+    bytes.len() <= max_len && bytes.iter().all(|b| inner(*b)) && edge(bytes.first()) && edge(bytes.last())
 }

@@ -11,7 +11,7 @@ use crate::identity::{AgentIdentity, FleetId};
 /// The context for `blake3::derive_key`. Changing it invalidates all tokens.
 const CONTEXT: &str = "scalws 2026-11-30 join tokens: key of the keyed hash over the claims";
 /// Maximum token size in bytes, enough for names of maximum length.
-const LONGEST: usize = 2_048;
+const MAX_LEN: usize = 2_048;
 
 /// The contents of a join token.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,19 +29,19 @@ pub enum JoinError {
     #[error("not a join token")]
     Form,
     /// The token was modified or issued with another CA.
-    #[error("the join token is not of this authority")]
+    #[error("the join token was not issued by this CA")]
     Foreign,
     /// The token has expired.
     #[error("the join token has expired")]
     Expired,
     /// The token contains an invalid identity.
-    #[error("the join token names no valid agent")]
+    #[error("the join token contains an invalid agent identity")]
     Name,
 }
 
 /// The JSON form of the claims.
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct WireClaims {
     namespace: String,
     fleet: String,
     pod: String,
@@ -60,55 +60,55 @@ impl std::fmt::Debug for JoinKey {
 
 impl JoinKey {
     /// Derives the key from the CA's private key.
-    pub fn of(authority: &Ca) -> JoinKey {
-        JoinKey(Zeroizing::new(blake3::derive_key(CONTEXT, &authority.key_bytes())))
+    pub fn of(ca: &Ca) -> JoinKey {
+        JoinKey(Zeroizing::new(blake3::derive_key(CONTEXT, &ca.key_bytes())))
     }
 
     /// Returns a token: the JSON claims and their MAC, each in base64url. Fails if the identity is invalid.
     pub fn issue(&self, claims: &Claims) -> Result<Zeroizing<String>, JoinError> {
         let Claims { agent, not_after } = claims;
-        let written = Written {
+        let wire = WireClaims {
             namespace: agent.fleet.namespace.clone(),
             fleet: agent.fleet.name.clone(),
             pod: agent.pod.clone(),
             uid: agent.uid.clone(),
             not_after: *not_after,
         };
-        let json = serde_json::to_vec(&written).map_err(|_| JoinError::Form)?;
-        written.agent()?;
+        let json = serde_json::to_vec(&wire).map_err(|_| JoinError::Form)?;
+        wire.agent()?;
         let mut token = Zeroizing::new(URL_SAFE_NO_PAD.encode(json));
-        let code = self.code(&token);
+        let mac = self.mac(&token);
         token.push('.');
-        token.push_str(&URL_SAFE_NO_PAD.encode(code.as_bytes()));
+        token.push_str(&URL_SAFE_NO_PAD.encode(mac.as_bytes()));
         Ok(token)
     }
 
     /// Returns the identity in a valid, unexpired token. The claims are parsed only after the MAC is verified.
     pub fn verify(&self, token: &str, now_unix_s: u64) -> Result<AgentIdentity, JoinError> {
-        if token.len() > LONGEST {
+        if token.len() > MAX_LEN {
             return Err(JoinError::Form);
         }
-        let (claims, code) = token.split_once('.').ok_or(JoinError::Form)?;
-        let code = URL_SAFE_NO_PAD.decode(code).map_err(|_| JoinError::Form)?;
-        let code = blake3::Hash::from_bytes(code.try_into().map_err(|_| JoinError::Form)?);
+        let (claims, mac) = token.split_once('.').ok_or(JoinError::Form)?;
+        let mac = URL_SAFE_NO_PAD.decode(mac).map_err(|_| JoinError::Form)?;
+        let mac = blake3::Hash::from_bytes(mac.try_into().map_err(|_| JoinError::Form)?);
         // `blake3::Hash` compares in constant time.
-        if self.code(claims) != code {
+        if self.mac(claims) != mac {
             return Err(JoinError::Foreign);
         }
         let json = URL_SAFE_NO_PAD.decode(claims).map_err(|_| JoinError::Form)?;
-        let written: Written = serde_json::from_slice(&json).map_err(|_| JoinError::Form)?;
-        if now_unix_s > written.not_after {
+        let wire: WireClaims = serde_json::from_slice(&json).map_err(|_| JoinError::Form)?;
+        if now_unix_s > wire.not_after {
             return Err(JoinError::Expired);
         }
-        written.agent()
+        wire.agent()
     }
 
-    fn code(&self, claims: &str) -> blake3::Hash {
+    fn mac(&self, claims: &str) -> blake3::Hash {
         blake3::keyed_hash(&self.0, claims.as_bytes())
     }
 }
 
-impl Written {
+impl WireClaims {
     fn agent(&self) -> Result<AgentIdentity, JoinError> {
         if self.pod.is_empty() {
             return Err(JoinError::Name);

@@ -33,15 +33,15 @@ pub const PUSH_MS_PER_MIB: u64 = 1_000;
 /// Minimum average rate. A slower push times out even if it makes progress.
 pub const PUSH_BYTES_PER_S: u64 = 16 * 1024;
 /// Maximum bytes in flight on a stream, enforced by flow control.
-pub const UNDER_WAY: u64 = 512 * 1024;
+pub const IN_FLIGHT: u64 = 512 * 1024;
 /// Maximum number of times that the timeout doubles after consecutive timeouts.
-pub const PATIENCE: u32 = 6;
+pub const TIMEOUT_DOUBLINGS: u32 = 6;
 /// How long a configuration waits for the member sets that it references.
 pub const MEMBER_WAIT_MS: u64 = 1_000;
 /// Timeout for Hello on a new stream.
 pub const HELLO_MS: u64 = 10_000;
 /// Maximum delay before the controller's first message, so that the agent does not fail over.
-pub const FIRST_WORD_MS: u64 = 500;
+pub const FIRST_RESPONSE_MS: u64 = 500;
 /// How long a Hello waits for the controller to raise its epoch, in milliseconds.
 pub const EPOCH_MS: u64 = 5_000;
 /// Maximum plausible lead of an agent's epoch over the controller's.

@@ -37,7 +37,7 @@ mod tests {
     use crate::wire;
 
     #[test]
-    fn a_beginning_has_sixteen_bytes_and_fits_its_digest_only() {
+    fn a_prefix_has_sixteen_bytes_and_matches_only_its_digest() {
         let (one, other) = (Digest::of(b"one"), Digest::of(b"other"));
         let prefix = Prefix::of(&one);
         assert!(prefix.fits(&one) && !prefix.fits(&other));

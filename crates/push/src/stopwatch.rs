@@ -39,10 +39,10 @@ impl Stopwatch {
 
     /// Sets `took_us` if the message is the response to a traced push.
     pub fn stamp(&mut self, message: &mut AgentMessage, now_us: u64) {
-        let mut verdict = |on| self.transfer.take_if(|(version, ..)| *version == on).map(|(_, since, _)| since);
+        let mut take_start = |on| self.transfer.take_if(|(version, ..)| *version == on).map(|(_, since, _)| since);
         let since = match &message.message {
-            Some(ToController::Applied(applied)) => verdict(applied.version),
-            Some(ToController::Refused(refused)) => verdict(refused.version),
+            Some(ToController::Applied(applied)) => take_start(applied.version),
+            Some(ToController::Refused(refused)) => take_start(refused.version),
             Some(ToController::MembersAck(ack)) => {
                 let since = self.members.map(|(_, since)| since);
                 self.members.take_if(|(seq, _)| *seq <= ack.seq);
@@ -62,7 +62,7 @@ mod tests {
     use crate::wire;
 
     #[test]
-    fn only_the_answer_to_a_traced_push_tells_a_time() {
+    fn only_responses_to_traced_pushes_carry_a_duration() {
         let traced = format!("00-{}-{}-01", "a".repeat(32), "b".repeat(16));
         let version = |generation| Some(Version { epoch: 1, generation });
         let applied =
@@ -74,12 +74,12 @@ mod tests {
             for push in [begin, FromController::Members(Members { seq: 1, ..Members::default() })] {
                 watch.received(&ControllerMessage { message: Some(push), traceparent: traceparent.to_owned() }, 100);
             }
-            let told = [applied(1), applied(2), applied(2), ack(1), ack(2)].map(|answer| {
-                let mut answer = wire::to_controller(answer);
-                watch.stamp(&mut answer, 130);
-                answer.took_us
+            let durations = [applied(1), applied(2), applied(2), ack(1), ack(2)].map(|response| {
+                let mut response = wire::to_controller(response);
+                watch.stamp(&mut response, 130);
+                response.took_us
             });
-            assert_eq!(told, expected, "with {traceparent:?}");
+            assert_eq!(durations, expected, "with {traceparent:?}");
         }
     }
 }

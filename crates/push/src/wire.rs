@@ -10,47 +10,47 @@ use {crate::limits, proxy_api::admin::NotLive};
 
 /// A description of a peer's protocol violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Broken(pub(crate) &'static str);
+pub(crate) struct ProtocolError(pub(crate) &'static str);
 
-pub(crate) fn digest(bytes: &[u8]) -> Result<Digest, Broken> {
-    Digest::from_slice(bytes).ok_or(Broken("a digest is not 32 bytes long"))
+pub(crate) fn digest(bytes: &[u8]) -> Result<Digest, ProtocolError> {
+    Digest::from_slice(bytes).ok_or(ProtocolError("a digest is not 32 bytes long"))
 }
 
 /// Parses a digest prefix of exactly 16 bytes.
-pub(crate) fn prefix(bytes: &[u8]) -> Result<Prefix, Broken> {
-    bytes.try_into().map(Prefix).map_err(|_| Broken("digest prefix is not 16 bytes long"))
+pub(crate) fn prefix(bytes: &[u8]) -> Result<Prefix, ProtocolError> {
+    bytes.try_into().map(Prefix).map_err(|_| ProtocolError("digest prefix is not 16 bytes long"))
 }
 
-pub(crate) fn digests(list: &[Bytes], most: usize) -> Result<Vec<Digest>, Broken> {
-    if list.len() > most {
-        return Err(Broken("too many digests"));
+pub(crate) fn digests(list: &[Bytes], limit: usize) -> Result<Vec<Digest>, ProtocolError> {
+    if list.len() > limit {
+        return Err(ProtocolError("too many digests"));
     }
     list.iter().map(|bytes| digest(bytes)).collect()
 }
 
 /// Parses the concatenated digests of all 256 buckets.
 #[cfg(feature = "server")]
-pub(crate) fn buckets(bytes: &[u8]) -> Result<Vec<Digest>, Broken> {
+pub(crate) fn buckets(bytes: &[u8]) -> Result<Vec<Digest>, ProtocolError> {
     if bytes.len() != 256 * 32 {
-        return Err(Broken("not the digests of 256 buckets"));
+        return Err(ProtocolError("not the digests of 256 buckets"));
     }
     bytes.chunks_exact(32).map(digest).collect()
 }
 
 /// Checks that bucket numbers are strictly ascending.
-pub(crate) fn bucket_numbers(bytes: &[u8]) -> Result<&[u8], Broken> {
-    if bytes.is_sorted_by(|a, b| a < b) { Ok(bytes) } else { Err(Broken("bucket numbers are not ascending")) }
+pub(crate) fn bucket_numbers(bytes: &[u8]) -> Result<&[u8], ProtocolError> {
+    if bytes.is_sorted_by(|a, b| a < b) { Ok(bytes) } else { Err(ProtocolError("bucket numbers are not ascending")) }
 }
 
 /// Checks that a name is neither empty nor too long.
-pub(crate) fn name(text: &str, longest: usize) -> Result<(), Broken> {
-    if text.is_empty() || text.len() > longest { Err(Broken("a name is empty or too long")) } else { Ok(()) }
+pub(crate) fn name(text: &str, max: usize) -> Result<(), ProtocolError> {
+    if text.is_empty() || text.len() > max { Err(ProtocolError("a name is empty or too long")) } else { Ok(()) }
 }
 
 /// Truncates text at a character boundary.
-pub(crate) fn cut(mut text: String, longest: usize) -> String {
-    if text.len() > longest {
-        let end = (0..=longest).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+pub(crate) fn truncate(mut text: String, max: usize) -> String {
+    if text.len() > max {
+        let end = (0..=max).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
         text.truncate(end);
     }
     text
@@ -61,7 +61,7 @@ pub(crate) fn raw(digest: &Digest) -> Bytes {
 }
 
 #[cfg(feature = "server")]
-pub(crate) fn beginning(digest: &Digest) -> Bytes {
+pub(crate) fn raw_prefix(digest: &Digest) -> Bytes {
     Bytes::copy_from_slice(Prefix::of(digest).bytes())
 }
 
@@ -72,14 +72,14 @@ pub(crate) fn raw_all(digests: &[Digest]) -> Bytes {
 
 /// Converts a not-live list, truncating long strings.
 #[cfg(feature = "server")]
-pub(crate) fn not_live(list: Vec<v1::NotLive>) -> Result<Vec<NotLive>, Broken> {
+pub(crate) fn not_live(list: Vec<v1::NotLive>) -> Result<Vec<NotLive>, ProtocolError> {
     if list.len() > limits::NOT_LIVE {
-        return Err(Broken("too many resources are not live"));
+        return Err(ProtocolError("too many resources are not live"));
     }
     let entry = |entry: v1::NotLive| NotLive {
-        resource: cut(entry.resource, 2 * limits::NAME),
-        code: cut(entry.code, 64),
-        message: cut(entry.message, limits::TEXT),
+        resource: truncate(entry.resource, 2 * limits::NAME),
+        code: truncate(entry.code, 64),
+        message: truncate(entry.message, limits::TEXT),
     };
     Ok(list.into_iter().map(entry).collect())
 }

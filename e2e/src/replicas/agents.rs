@@ -23,15 +23,15 @@ pub struct AgentGroup {
 }
 
 struct Linked {
-    answer_ms: u64,
+    response_ms: u64,
     unsure: tokio::sync::watch::Sender<bool>,
     opened: mpsc::Receiver<Opened>,
     next: Option<Opened>,
 }
 
 impl StreamControl for Linked {
-    fn answer_ms(&self) -> Option<u64> {
-        Some(self.answer_ms)
+    fn response_ms(&self) -> Option<u64> {
+        Some(self.response_ms)
     }
 
     fn unsure(&mut self, unsure: bool) {
@@ -69,14 +69,14 @@ impl AgentGroup {
             let (hand_over, mut opened) = mpsc::channel(1);
             let member = SwarmAgent::new(number, Arc::clone(&progress));
             tasks.push(runtime.spawn(async move {
-                connection::keep(bootstrap, hand_over, Arc::default()).await;
+                connection::run(bootstrap, hand_over, Arc::default()).await;
             }));
             tasks.push(runtime.spawn(async move {
                 let mut member = member;
                 let mut next = opened.recv().await;
                 let mut opened = opened;
-                while let Some(Opened { link, answer_ms, ended, unsure }) = next {
-                    let mut linked = Linked { answer_ms, unsure, opened, next: None };
+                while let Some(Opened { link, response_ms, ended, unsure }) = next {
+                    let mut linked = Linked { response_ms, unsure, opened, next: None };
                     let end = member.run_session(link, &mut linked).await;
                     // A replaced stream has no receiver.
                     let _ = ended.send(end);

@@ -216,7 +216,7 @@ impl Node {
                 input,
                 Input::Reloaded { .. }
                     | Input::ReadBack { .. }
-                    | Input::MembersAnswered(_)
+                    | Input::MembersUpdated(_)
                     | Input::Upstreams(_)
                     | Input::Up(_)
                     | Input::Down
@@ -394,16 +394,16 @@ impl Node {
             }
             Effect::PutMembers { set, members } => {
                 self.members_changed_at = now;
-                Input::MembersAnswered(Ok(Some(self.proxy.put(set, &members))))
+                Input::MembersUpdated(Ok(Some(self.proxy.put(set, &members))))
             }
             Effect::PatchMembers { set, base, add, remove } => {
                 self.members_changed_at = now;
-                Input::MembersAnswered(self.proxy.patch(set, base, &add, &remove).map(Some))
+                Input::MembersUpdated(self.proxy.patch(set, base, &add, &remove).map(Some))
             }
             Effect::DeleteMembers { set } => {
                 self.look_at_drop(&set, readings);
                 self.proxy.sets.remove(&set);
-                Input::MembersAnswered(Ok(None))
+                Input::MembersUpdated(Ok(None))
             }
             Effect::Compact { journal, settled } => {
                 assert!(self.compaction.is_none(), "{}: two concurrent compactions", self.name);

@@ -88,7 +88,7 @@ impl Volume {
                 self.file(*file).extend_from_slice(lines);
                 Some(true)
             }
-            Effect::Cut { file, len } => {
+            Effect::Truncate { file, len } => {
                 let len = usize::try_from(*len).unwrap_or(usize::MAX);
                 self.file(*file).truncate(len);
                 Some(true)

@@ -150,7 +150,7 @@ impl Enrolled {
 /// Lets the connection logic control a running stream.
 pub(crate) trait StreamControl {
     /// Returns the timeout for the first response in milliseconds.
-    fn answer_ms(&self) -> Option<u64> {
+    fn response_ms(&self) -> Option<u64> {
         None
     }
     /// Reports whether the controller's leadership is uncertain.
@@ -173,7 +173,7 @@ impl SwarmAgent {
 
     /// Runs until the stream closes or is replaced.
     pub(crate) async fn run_session(&mut self, link: Link, control: &mut impl StreamControl) -> Ended {
-        let mut ended = Ended { served: false, answered: false, close: None };
+        let mut ended = Ended { served: false, responded: false, close: None };
         self.drive(link, control, &mut ended).await;
         self.progress.ended(self.number);
         ended
@@ -183,8 +183,8 @@ impl SwarmAgent {
         let begun = Instant::now();
         let now = || u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         let mut session = AgentSession::new(limits::STAGING);
-        if let Some(answer_ms) = control.answer_ms() {
-            session = session.with_response_timeout(answer_ms);
+        if let Some(response_ms) = control.response_ms() {
+            session = session.with_response_timeout(response_ms);
         }
         let hello = HelloFacts {
             boot_id: format!("boot-{}", self.number),
@@ -239,7 +239,7 @@ impl SwarmAgent {
             };
             input = match message {
                 Ok(Ok(Some(message))) => {
-                    ended.answered = true;
+                    ended.responded = true;
                     match &message.message {
                         Some(ToAgent::Begin(_) | ToAgent::Chunk(_) | ToAgent::Commit(_) | ToAgent::Members(_)) => {
                             let length = message.encoded_len() as u64;

@@ -127,7 +127,7 @@ async fn certificates_rejected_by_clock_skew_are_logged_and_recover() -> Result<
     edit(&fixture, &mut number).await?;
     let text = fixture.up.logs();
     ensure!(
-        text.contains("refused because of the time"),
+        text.contains("agent certificate is expired or not yet valid"),
         "the controller did not log the rejected certificate\n{text}"
     );
     fixture.end()?.ensure_undisturbed()

@@ -80,7 +80,7 @@ async fn a_full_volume_keeps_serving_and_recovers() -> Result<()> {
     ensure!(text.contains("replica-0"), "wait does not name the lagging proxy: {text}");
     let refusing = fixture.controller_metric("scalws_controller_agents", "state=\"refused\"").await?;
     ensure!(refusing == 1.0, "{refusing} agents are counted as refusing\n{}", fixture.up.logs());
-    ensure!(fixture.up.logs().contains("the volume cannot be written"), "{}", fixture.up.logs());
+    ensure!(fixture.up.logs().contains("failed to write to the volume"), "{}", fixture.up.logs());
     fixture.wait_responses(200)?;
 
     fixture.traffic.set_phase("the volume has free space");

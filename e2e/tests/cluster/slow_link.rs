@@ -67,7 +67,7 @@ fn over_a_slow_and_lossy_link_everything_converges_without_flapping() -> Result<
     }
     for (replica, what) in [(0, "the agent behind the link"), (1, "the agent before it")] {
         let (served, lost) = (
-            count_log_lines(&fixture.up, replica, "a controller serves this agent"),
+            count_log_lines(&fixture.up, replica, "connected to the leader"),
             count_log_lines(&fixture.up, replica, "the stream"),
         );
         ensure!(
@@ -196,7 +196,7 @@ fn members_change_while_20_mb_of_configuration_are_under_way() -> Result<()> {
         worst(|change| change.served),
         link.packets()
     );
-    let once = count_log_lines(&fixture.up, 0, "a controller serves this agent");
+    let once = count_log_lines(&fixture.up, 0, "connected to the leader");
     ensure!(once == 1, "the agent was served {once} times\n{}", fixture.up.logs());
     let report = fixture.end()?;
     ensure!(carried > 19e6, "only {carried} bytes of configuration were sent");

@@ -36,7 +36,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Each fleet has one resource that contains the fleet's name.
 const FLEETS: [&str; 2] = ["default", "second"];
 /// The only messages that a rejection may carry.
-const FIXED: [&str; 3] = ["no credentials", "not permitted", "the certificate has ended"];
+const FIXED: [&str; 3] = ["no credentials", "not permitted", "certificate expired"];
 /// The two real methods, and some that other gRPC servers expose.
 const METHODS: [&str; 7] = [
     "/scalws.push.v1.Push/Sync",

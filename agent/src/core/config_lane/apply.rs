@@ -9,10 +9,10 @@ use push::Version;
 use push::agent_session::{Timings, Transfer};
 use push::rejection;
 
-use super::{ConfigLane, Phase, Work, leaves, pair, version_of};
+use super::{ConfigLane, OpenCommit, Phase, leaves, pair, version_of};
 use crate::core::compaction;
 use crate::core::types::{CallError, Effect, Report};
-use crate::core::validate::{TransferError, plan, plant};
+use crate::core::validate::{TransferError, apply_to_tree, plan};
 
 impl ConfigLane {
     pub(super) fn start(&mut self, transfer: Transfer, out: &mut Vec<Effect>) {
@@ -33,7 +33,7 @@ impl ConfigLane {
         };
         let known: Vec<Digest> = leaves(&changes).filter(|leaf| self.quarantined.contains(leaf)).collect();
         if !known.is_empty() {
-            let message = "scalwsd died on it before".to_owned();
+            let message = "the configuration contains a resource that previously crashed scalwsd".to_owned();
             let report = Report::Refused {
                 version,
                 root: transfer.root,
@@ -44,18 +44,18 @@ impl ConfigLane {
             };
             return out.push(Effect::Report(report));
         }
-        self.cut_to(self.settled, out);
-        let named: BTreeSet<Digest> = transfer.puts.iter().flat_map(|put| put.secrets.iter().copied()).collect();
+        self.truncate_to(self.settled, out);
+        let referenced: BTreeSet<Digest> = transfer.puts.iter().flat_map(|put| put.secrets.iter().copied()).collect();
         for (digest, bytes) in transfer.blobs {
-            if named.contains(&digest) && self.keys.insert(digest) {
+            if referenced.contains(&digest) && self.keys.insert(digest) {
                 out.push(Effect::WriteKey { digest, bytes });
             }
         }
-        self.begin_work(version, transfer.root, changes, out);
+        self.begin_commit(version, transfer.root, changes, out);
     }
 
     /// Journals the changes and starts the reload.
-    fn begin_work(
+    fn begin_commit(
         &mut self,
         version: Version,
         root: Digest,
@@ -73,7 +73,7 @@ impl ConfigLane {
         let mut lines = Vec::new();
         encode_transaction(records, head.commit, head.version, head.root, &mut lines);
         self.append(lines, out);
-        self.work = Some(Work {
+        self.pending = Some(OpenCommit {
             head,
             changes,
             tries: Vec::new(),
@@ -88,22 +88,22 @@ impl ConfigLane {
 
     /// Requests a reload of the open commit.
     pub(super) fn attempt(&mut self, out: &mut Vec<Effect>) {
-        let (Some(up), Some(work)) = (&self.up, &mut self.work) else { return };
+        let (Some(up), Some(pending)) = (&self.up, &mut self.pending) else { return };
         let start = up.start.clone();
         // Record each process once, because the records are used to count crashes.
-        let new = !work.tries.contains(&start);
+        let new = !pending.tries.contains(&start);
         if new {
-            work.tries.push(start.clone());
+            pending.tries.push(start.clone());
         }
-        let (commit, end) = (work.head.commit, work.end);
-        self.cut_to(end, out);
+        let (commit, end) = (pending.head.commit, pending.end);
+        self.truncate_to(end, out);
         if new {
             let mut lines = Vec::new();
             Record::Try { commit, start }.encode_into(&mut lines);
             self.append(lines, out);
         }
-        if let Some(work) = &mut self.work {
-            work.end = self.len;
+        if let Some(pending) = &mut self.pending {
+            pending.end = self.len;
         }
         self.phase = Phase::Reloading;
         out.push(Effect::Reload { journal: self.journal.clone(), commit });
@@ -120,21 +120,21 @@ impl ConfigLane {
             Phase::Repairing => return self.repaired(result, out),
             _ => return,
         }
-        let Some(work) = &mut self.work else { return };
+        let Some(pending) = &mut self.pending else { return };
         match result {
-            Ok(answer) if answer.root == work.head.root => {
-                work.timings = timings;
+            Ok(response) if response.root == pending.head.root => {
+                pending.timings = timings;
                 self.phase = Phase::ReadingBack;
                 out.push(Effect::ReadBack);
             }
-            Ok(answer) => {
-                let message = format!("scalwsd loaded root {} instead of {}", answer.root, work.head.root);
+            Ok(response) => {
+                let message = format!("scalwsd loaded root {} instead of {}", response.root, pending.head.root);
                 if let Some(up) = &mut self.up {
-                    up.root = answer.root;
+                    up.root = response.root;
                 }
-                self.abandon(rejection::READ_BACK, message, Vec::new(), false, out);
+                self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
             }
-            Err(CallError::Refused(message)) => self.abandon(rejection::UNUSABLE, message, Vec::new(), false, out),
+            Err(CallError::Refused(message)) => self.roll_back(rejection::UNUSABLE, message, Vec::new(), false, out),
             Err(CallError::Gone | CallError::Conflict(_)) => self.down(),
         }
     }
@@ -151,48 +151,48 @@ impl ConfigLane {
             _ => return,
         };
         match result {
-            Ok(answer) => {
+            Ok(response) => {
                 self.phase = Phase::Idle;
-                let same = self.up.as_ref().is_some_and(|up| up.start == answer.start);
-                self.heard(&answer);
+                let same = self.up.as_ref().is_some_and(|up| up.start == response.start);
+                self.set_running(&response);
                 if waited
                     && same
-                    && let Some(work) = &mut self.work
+                    && let Some(pending) = &mut self.pending
                 {
-                    work.timings.read_back_us = took_us;
-                    self.not_live = answer.not_live;
-                    if answer.root == work.head.root && answer.commit == work.head.commit {
+                    pending.timings.read_back_us = took_us;
+                    self.not_live = response.not_live;
+                    if response.root == pending.head.root && response.commit == pending.head.commit {
                         return self.accept(out);
                     }
-                    let message = format!("scalwsd runs root {} instead of {}", answer.root, work.head.root);
-                    return self.abandon(rejection::READ_BACK, message, Vec::new(), false, out);
+                    let message = format!("scalwsd runs root {} instead of {}", response.root, pending.head.root);
+                    return self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
                 }
-                self.take_not_live(answer.not_live, out);
-                self.pump(out);
+                self.take_not_live(response.not_live, out);
+                self.advance(out);
             }
             Err(CallError::Gone) => self.down(),
             Err(CallError::Refused(message)) if waited => {
-                self.abandon(rejection::READ_BACK, message, Vec::new(), false, out);
+                self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
             }
             Err(_) => {
                 self.phase = Phase::Idle;
-                self.pump(out);
+                self.advance(out);
             }
         }
     }
 
     /// Accepts the open commit, which `scalwsd` now runs.
     pub(super) fn accept(&mut self, out: &mut Vec<Effect>) {
-        let Some(work) = self.work.take() else { return };
-        self.cut_to(work.end, out);
+        let Some(pending) = self.pending.take() else { return };
+        self.truncate_to(pending.end, out);
         let mut lines = Vec::new();
-        Record::Accepted { id: work.head.commit }.encode_into(&mut lines);
+        Record::Accepted { id: pending.head.commit }.encode_into(&mut lines);
         self.append(lines, out);
         self.settled = self.len;
-        plant(&mut self.tree, &work.changes);
+        apply_to_tree(&mut self.tree, &pending.changes);
         let mut released = BTreeSet::new();
-        let changed: Vec<Key> = work.changes.keys().cloned().collect();
-        for (key, change) in work.changes {
+        let changed: Vec<Key> = pending.changes.keys().cloned().collect();
+        for (key, change) in pending.changes {
             self.live += change.as_ref().map_or(0, |new| compaction::put_len(&key, new));
             let old = match change {
                 Some(stored) => self.resources.insert(key.clone(), stored),
@@ -204,18 +204,18 @@ impl ConfigLane {
             }
         }
         self.find_absent(changed);
-        self.head = Some(work.head);
-        self.saw_epoch(work.head.version.0);
+        self.head = Some(pending.head);
+        self.saw_epoch(pending.head.version.0);
         self.phase = Phase::Idle;
-        if work.stream == self.stream {
-            self.applied_report(work.timings, out);
+        if pending.stream == self.stream {
+            self.applied_report(pending.timings, out);
         } else {
             out.push(Effect::Report(Report::LocalStateChanged));
         }
         if !released.is_empty() {
-            self.unlink_unnamed(out);
+            self.unlink_unreferenced(out);
         }
-        self.pump(out);
+        self.advance(out);
     }
 
     pub(super) fn applied_report(&mut self, timings: Timings, out: &mut Vec<Effect>) {
@@ -237,7 +237,7 @@ impl ConfigLane {
             return;
         }
         self.not_live = list;
-        if self.scalwsd_runs_head() && self.work.is_none() {
+        if self.scalwsd_runs_head() && self.pending.is_none() {
             out.push(Effect::Report(Report::NotLiveChanged(self.not_live.clone())));
         }
     }
@@ -253,15 +253,15 @@ impl ConfigLane {
         }
         if self.head.is_none() && self.tree.root() == root {
             // Load even an empty first configuration, so that scalwsd becomes ready.
-            self.cut_to(self.settled, out);
-            return self.begin_work(version, root, BTreeMap::new(), out);
+            self.truncate_to(self.settled, out);
+            return self.begin_commit(version, root, BTreeMap::new(), out);
         }
         let Some(head) = self.head.filter(|head| head.root == root && self.absent.is_empty()) else {
-            let message = "another root is held".to_owned();
+            let message = "the agent has a different root".to_owned();
             return self.refuse(version, root, rejection::BASE_LOST, message, true, out);
         };
         if version_of(&head) != version {
-            self.cut_to(self.settled, out);
+            self.truncate_to(self.settled, out);
             self.last_commit += 1;
             let new = Head { commit: self.last_commit, version: pair(version), root };
             let mut lines = Vec::new();

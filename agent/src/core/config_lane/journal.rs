@@ -11,13 +11,13 @@ use crate::core::types::{Effect, File};
 
 impl ConfigLane {
     /// Deletes secret files that neither the accepted state nor the open commit references.
-    pub(super) fn unlink_unnamed(&mut self, out: &mut Vec<Effect>) {
-        let open = self.work.iter().flat_map(|work| work.changes.values().flatten());
-        let named: BTreeSet<Digest> =
+    pub(super) fn unlink_unreferenced(&mut self, out: &mut Vec<Effect>) {
+        let open = self.pending.iter().flat_map(|pending| pending.changes.values().flatten());
+        let referenced: BTreeSet<Digest> =
             self.resources.values().chain(open).flat_map(|stored| stored.secrets.iter().copied()).collect();
-        let gone: Vec<Digest> = self.keys.difference(&named).copied().collect();
+        let gone: Vec<Digest> = self.keys.difference(&referenced).copied().collect();
         if !gone.is_empty() {
-            self.keys.retain(|key| named.contains(key));
+            self.keys.retain(|key| referenced.contains(key));
             out.push(Effect::UnlinkKeys(gone));
         }
     }
@@ -29,17 +29,17 @@ impl ConfigLane {
 
     /// Appends records that take effect without a transaction.
     pub(super) fn append_settled(&mut self, records: &[Record], out: &mut Vec<Effect>) {
-        self.cut_to(self.settled, out);
+        self.truncate_to(self.settled, out);
         let mut lines = Vec::new();
         records.iter().for_each(|record| record.encode_into(&mut lines));
         self.append(lines, out);
         self.settled = self.len;
     }
 
-    pub(super) fn cut_to(&mut self, len: u64, out: &mut Vec<Effect>) {
+    pub(super) fn truncate_to(&mut self, len: u64, out: &mut Vec<Effect>) {
         if self.len != len {
             self.len = len;
-            out.push(Effect::Cut { file: File::Config, len });
+            out.push(Effect::Truncate { file: File::Config, len });
         }
     }
 
@@ -67,6 +67,6 @@ impl ConfigLane {
             // Keep the old journal and retry when it has doubled in size.
             None => self.compact_from = self.len.saturating_mul(2),
         }
-        self.pump(out);
+        self.advance(out);
     }
 }

@@ -21,7 +21,7 @@ const QUARANTINED: usize = 64;
 
 /// A commit that is journaled but not yet accepted.
 #[derive(Debug)]
-struct Work {
+struct OpenCommit {
     head: Head,
     changes: BTreeMap<Key, Option<Stored>>,
     /// Start IDs of the `scalwsd` processes that tried to load it, in order.
@@ -94,7 +94,7 @@ pub struct ConfigLane {
     next_journal: Option<Arc<str>>,
     up: Option<Running>,
     phase: Phase,
-    work: Option<Work>,
+    pending: Option<OpenCommit>,
     waiting: Option<Transfer>,
     adoption: Option<(Version, Digest)>,
     not_live: Vec<NotLive>,
@@ -128,7 +128,7 @@ impl ConfigLane {
             next_journal: None,
             up: None,
             phase: Phase::Idle,
-            work: None,
+            pending: None,
             waiting: None,
             adoption: None,
             not_live: Vec::new(),
@@ -141,7 +141,7 @@ impl ConfigLane {
             let stored = |put: proxy_api::Put| Stored { body: put.body(text), secrets: put.secrets };
             let changes = open.changes.into_iter().map(|c| (c.key, c.put.map(stored)));
             lane.last_commit = open.commit.id;
-            lane.work = Some(Work {
+            lane.pending = Some(OpenCommit {
                 head: Head {
                     commit: open.commit.id,
                     version: (open.commit.epoch, open.commit.generation),
@@ -158,7 +158,7 @@ impl ConfigLane {
         }
         let all = lane.resources.iter().filter(|(_, stored)| !stored.secrets.is_empty());
         lane.find_absent(all.map(|(key, _)| key.clone()).collect());
-        lane.unlink_unnamed(out);
+        lane.unlink_unreferenced(out);
         lane
     }
 
@@ -191,7 +191,7 @@ impl ConfigLane {
     }
 
     /// Returns the digest tree, which omits leaves with a missing key file.
-    pub(super) fn held(&self) -> &Tree {
+    pub(super) fn current(&self) -> &Tree {
         &self.tree
     }
 
@@ -208,7 +208,7 @@ impl ConfigLane {
     }
 
     pub(super) fn is_settled(&self) -> bool {
-        self.work.is_none() && self.waiting.is_none()
+        self.pending.is_none() && self.waiting.is_none()
     }
 
     /// Returns the accepted resources.
@@ -233,18 +233,18 @@ impl ConfigLane {
     pub(super) fn transfer(&mut self, transfer: Transfer, out: &mut Vec<Effect>) {
         self.waiting = Some(transfer);
         self.adoption = None;
-        self.pump(out);
+        self.advance(out);
     }
 
     pub(super) fn adopt(&mut self, version: Version, root: Digest, out: &mut Vec<Effect>) {
         self.waiting = None;
         self.adoption = Some((version, root));
-        self.pump(out);
+        self.advance(out);
     }
 
     pub(super) fn epoch(&mut self, epoch: u64, out: &mut Vec<Effect>) {
         self.highest_epoch = self.highest_epoch.max(epoch);
-        self.pump(out);
+        self.advance(out);
     }
 
     pub(super) fn stream_ended(&mut self) {
@@ -254,11 +254,11 @@ impl ConfigLane {
         self.stream += 1;
     }
 
-    pub(super) fn up(&mut self, answer: ConfigResponse, out: &mut Vec<Effect>) {
+    pub(super) fn up(&mut self, response: ConfigResponse, out: &mut Vec<Effect>) {
         self.forget_calls();
-        self.heard(&answer);
-        self.take_not_live(answer.not_live, out);
-        self.pump(out);
+        self.set_running(&response);
+        self.take_not_live(response.not_live, out);
+        self.advance(out);
     }
 
     /// Returns whether a reload is in progress and could be the cause of a crash.
@@ -285,23 +285,23 @@ impl ConfigLane {
         }
     }
 
-    fn heard(&mut self, answer: &ConfigResponse) {
+    fn set_running(&mut self, response: &ConfigResponse) {
         self.up = Some(Running {
-            start: answer.start.clone(),
-            journal: answer.journal.clone(),
-            commit: answer.commit,
-            root: answer.root,
+            start: response.start.clone(),
+            journal: response.journal.clone(),
+            commit: response.commit,
+            root: response.root,
             repair_failed: false,
         });
     }
 
     /// Starts the next operation if the lane is idle.
-    fn pump(&mut self, out: &mut Vec<Effect>) {
+    fn advance(&mut self, out: &mut Vec<Effect>) {
         if self.phase != Phase::Idle {
             return;
         }
-        if self.work.is_some() {
-            return self.settle(out);
+        if self.pending.is_some() {
+            return self.recover(out);
         }
         if self.recorded_epoch < self.highest_epoch {
             self.recorded_epoch = self.highest_epoch;

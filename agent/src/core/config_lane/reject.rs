@@ -10,18 +10,22 @@ impl ConfigLane {
     /// Returns the reason if a version is outdated or conflicts with the applied one.
     pub(super) fn fence(&self, version: Version, root: Digest) -> Option<String> {
         if version.epoch < self.highest_epoch {
-            return Some(format!("epoch {} is below {}, which was seen", version.epoch, self.highest_epoch));
+            return Some(format!(
+                "epoch {} is older than the highest seen epoch {}",
+                version.epoch, self.highest_epoch
+            ));
         }
         let head = self.head?;
         let applied = version_of(&head);
         if version < applied {
-            return Some(format!("{version} is below {applied}, which was applied"));
+            return Some(format!("version {version} is older than the applied version {applied}"));
         }
-        (version == applied && root != head.root).then(|| format!("{version} was applied with another root"))
+        (version == applied && root != head.root)
+            .then(|| format!("version {version} was already applied with a different root"))
     }
 
     /// Rolls back the open commit and rejects its push.
-    pub(super) fn abandon(
+    pub(super) fn roll_back(
         &mut self,
         code: &'static str,
         message: String,
@@ -29,18 +33,18 @@ impl ConfigLane {
         transient: bool,
         out: &mut Vec<Effect>,
     ) {
-        let Some(work) = self.work.take() else { return };
+        let Some(pending) = self.pending.take() else { return };
         self.phase = Phase::Idle;
-        self.cut_to(self.settled, out);
+        self.truncate_to(self.settled, out);
         if std::mem::take(&mut self.quarantined_unwritten) {
             self.append_settled(&[Record::Quarantined { leaves: self.quarantined.clone() }], out);
         }
-        let (version, root) = (version_of(&work.head), work.head.root);
-        if work.stream == self.stream {
+        let (version, root) = (version_of(&pending.head), pending.head.root);
+        if pending.stream == self.stream {
             out.push(Effect::Report(Report::Refused { version, root, code, message, leaves, transient }));
         }
-        self.unlink_unnamed(out);
-        self.pump(out);
+        self.unlink_unreferenced(out);
+        self.advance(out);
     }
 
     pub(super) fn refuse(

@@ -263,7 +263,7 @@ async fn invalid_tokens_and_certificates_of_another_ca_are_rejected() {
     let other = unrelated.start();
     let credentials = unrelated.enroll(&other, "replica-0").await.unwrap();
     let bundle = supervisor.ca.bundle().to_vec();
-    let credentials = Credentials { trust_bundle: bundle, ..credentials };
+    let credentials = Credentials { ca_bundle: bundle, ..credentials };
     assert!(client::connect(&running.push, &credentials).await.is_err());
     for running in [running, other] {
         running.signal(rustix::process::Signal::TERM);

@@ -12,13 +12,13 @@ fn agent() -> AgentIdentity {
     AgentIdentity::new(FleetId::new("scalws", "default"), "replica-0", "0f3c-77").unwrap()
 }
 
-fn authority() -> Ca {
-    let minted = Ca::generate("test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
-    Ca::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap()
+fn ca() -> Ca {
+    let generated = Ca::generate("test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
+    Ca::from_pem(&generated.certificate_pem, &generated.key_pem).unwrap()
 }
 
 #[test]
-fn only_one_spelling_names_an_agent() {
+fn only_canonical_spiffe_ids_are_accepted() {
     let id = "spiffe://scalws.local/fleet/scalws/default/pod/0f3c-77";
     let parsed: AgentIdentity = id.parse().unwrap();
     assert_eq!(parsed.spiffe_id(), id);
@@ -45,8 +45,8 @@ fn only_one_spelling_names_an_agent() {
 }
 
 #[test]
-fn a_signed_certificate_says_what_the_authority_decided_and_nothing_of_the_request() {
-    let authority = authority();
+fn signing_uses_only_the_public_key_of_the_csr() {
+    let ca = ca();
     // A CSR that requests every privilege.
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec!["kubernetes.default".to_owned()]).unwrap();
@@ -56,7 +56,7 @@ fn a_signed_certificate_says_what_the_authority_decided_and_nothing_of_the_reque
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let request = params.serialize_request(&key).unwrap();
     let now = SystemTime::now();
-    let signed = authority.sign(request.der(), &agent(), now).unwrap();
+    let signed = ca.sign(request.der(), &agent(), now).unwrap();
     assert_eq!(signed.chain.len(), 1);
     assert_eq!(signed.renew_after, Duration::from_secs(12 * 3600), "half of its life");
     let (_, leaf) = x509_parser::parse_x509_certificate(&signed.chain[0]).unwrap();
@@ -69,7 +69,7 @@ fn a_signed_certificate_says_what_the_authority_decided_and_nothing_of_the_reque
     assert!(!leaf.is_ca());
     let seconds = now.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs() as i64;
     let of_workload = agent().of_workload(format!("Deployment/{}", "e".repeat(253)));
-    let signed = authority.sign(request.der(), &of_workload, now).unwrap();
+    let signed = ca.sign(request.der(), &of_workload, now).unwrap();
     assert_eq!(AgentIdentity::from_certificate(&signed.chain[0]).unwrap(), of_workload);
     let (from, to) = (leaf.validity().not_before.timestamp(), leaf.validity().not_after.timestamp());
     assert!(
@@ -81,8 +81,8 @@ fn a_signed_certificate_says_what_the_authority_decided_and_nothing_of_the_reque
 
 #[test]
 fn a_request_with_a_wrong_signature_or_another_kind_of_key_is_refused() {
-    let authority = authority();
-    let refused = |request: &[u8]| authority.sign(request, &agent(), SystemTime::now()).err();
+    let ca = ca();
+    let refused = |request: &[u8]| ca.sign(request, &agent(), SystemTime::now()).err();
     let request = CertificateParams::default().serialize_request(&KeyPair::generate().unwrap()).unwrap().der().to_vec();
     let mut broken = request.clone();
     *broken.last_mut().unwrap() ^= 1;
@@ -99,7 +99,7 @@ fn a_request_with_a_wrong_signature_or_another_kind_of_key_is_refused() {
 }
 
 #[test]
-fn a_certificate_with_several_names_or_none_is_nobody() {
+fn a_certificate_needs_exactly_one_san() {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::NoCa;
@@ -118,7 +118,7 @@ fn a_certificate_with_several_names_or_none_is_nobody() {
 }
 
 #[test]
-fn an_authority_needs_a_matching_pair_and_trusts_all_it_is_given() {
+fn a_ca_needs_a_matching_key_and_trusts_its_whole_bundle() {
     let now = SystemTime::now();
     let old = Ca::generate("old", now, Duration::from_secs(60)).unwrap();
     let new = Ca::generate("new", now, Duration::from_secs(60)).unwrap();
@@ -142,7 +142,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_is_accepted_is_spelt_the_same_again(text in "spiffe://scalws\\.local/fleet/[a-zA-Z0-9./%-]{0,20}/pod/[a-z0-9/.-]{0,10}") {
+    fn accepted_spiffe_ids_round_trip(text in "spiffe://scalws\\.local/fleet/[a-zA-Z0-9./%-]{0,20}/pod/[a-z0-9/.-]{0,10}") {
         if let Ok(identity) = text.parse::<AgentIdentity>() {
             prop_assert_eq!(identity.spiffe_id(), text);
         }

@@ -9,18 +9,18 @@ use pki::join_token::{Claims, JoinError, JoinKey};
 use pki::{AgentIdentity, Ca, FleetId};
 use proptest::prelude::*;
 
-fn authority() -> Ca {
-    let minted = Ca::generate("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
-    Ca::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap()
+fn ca() -> Ca {
+    let generated = Ca::generate("test", SystemTime::now(), Duration::from_secs(3_600)).unwrap();
+    Ca::from_pem(&generated.certificate_pem, &generated.key_pem).unwrap()
 }
 
 /// Shared by all cases, because generating a CA is slow.
-static KEY: LazyLock<JoinKey> = LazyLock::new(|| JoinKey::of(&authority()));
-static OTHER: LazyLock<JoinKey> = LazyLock::new(|| JoinKey::of(&authority()));
+static KEY: LazyLock<JoinKey> = LazyLock::new(|| JoinKey::of(&ca()));
+static OTHER: LazyLock<JoinKey> = LazyLock::new(|| JoinKey::of(&ca()));
 
 fn agents() -> impl Strategy<Value = AgentIdentity> {
-    let word = |longest: usize| {
-        let pattern = format!("[a-z0-9]([a-z0-9.-]{{0,{}}}[a-z0-9])?", longest - 2);
+    let word = |max_len: usize| {
+        let pattern = format!("[a-z0-9]([a-z0-9.-]{{0,{}}}[a-z0-9])?", max_len - 2);
         proptest::string::string_regex(&pattern).unwrap()
     };
     (word(63), word(253), word(253), word(253)).prop_map(|(namespace, name, pod, uid)| {
@@ -30,7 +30,7 @@ fn agents() -> impl Strategy<Value = AgentIdentity> {
 
 proptest! {
     #[test]
-    fn a_token_proves_its_agent_until_its_time_is_over_and_only_to_holders_of_the_authority(
+    fn a_token_is_valid_until_it_expires_and_only_for_its_ca(
         agent in agents(),
         not_after in 1..u64::MAX,
         away in any::<u64>(),
@@ -44,7 +44,7 @@ proptest! {
     }
 
     #[test]
-    fn a_token_with_any_byte_changed_added_or_taken_proves_nobody(agent in agents(), at in any::<usize>(), to in any::<u8>()) {
+    fn a_modified_token_is_rejected(agent in agents(), at in any::<usize>(), to in any::<u8>()) {
         let token = KEY.issue(&Claims { agent, not_after: 1_000 }).unwrap();
         let at = at % token.len();
         let mut changed = token.as_bytes().to_vec();
@@ -64,14 +64,14 @@ proptest! {
     }
 
     #[test]
-    fn no_text_makes_it_panic_or_proves_anybody(text in ".{0,3000}", form in "[A-Za-z0-9_-]{0,80}\\.[A-Za-z0-9_-]{43}") {
+    fn arbitrary_text_is_rejected_without_a_panic(text in ".{0,3000}", form in "[A-Za-z0-9_-]{0,80}\\.[A-Za-z0-9_-]{43}") {
         prop_assert!(KEY.verify(&text, 0).is_err());
         prop_assert!(KEY.verify(&form, 0).is_err());
     }
 }
 
 #[test]
-fn a_token_without_a_pod_or_with_names_that_cannot_be_is_not_made() {
+fn no_token_is_issued_for_an_invalid_identity() {
     let good = AgentIdentity::new(FleetId::new("scalws", "default"), "replica-0", "uid-0").unwrap();
     let refused = |agent| KEY.issue(&Claims { agent, not_after: 1 }).err();
     assert_eq!(refused(AgentIdentity { pod: String::new(), ..good.clone() }), Some(JoinError::Name));
@@ -80,27 +80,27 @@ fn a_token_without_a_pod_or_with_names_that_cannot_be_is_not_made() {
 }
 
 #[test]
-fn what_is_said_of_a_bad_token_does_not_hold_any_of_it() {
+fn errors_do_not_include_the_token() {
     let agent = AgentIdentity::new(FleetId::new("scalws", "default"), "replica-0", "uid-0").unwrap();
     let token = KEY.issue(&Claims { agent, not_after: 5 }).unwrap();
     assert_eq!(KEY.verify(&token, 6).unwrap_err().to_string(), "the join token has expired");
-    assert_eq!(OTHER.verify(&token, 1).unwrap_err().to_string(), "the join token is not of this authority");
+    assert_eq!(OTHER.verify(&token, 1).unwrap_err().to_string(), "the join token was not issued by this CA");
     assert_eq!(KEY.verify("x", 1).unwrap_err().to_string(), "not a join token");
     assert_eq!(format!("{:?}", *KEY), "JoinKey");
 }
 
 #[test]
-fn an_authority_is_made_once_read_by_its_owner_and_its_tokens_are_everywhere_the_same() {
+fn a_ca_directory_is_private_reusable_and_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
-    let folder = dir.path().join("new/authority");
-    let make = || ca_dir::create(&folder, "test", SystemTime::now(), Duration::from_secs(3_600));
+    let directory = dir.path().join("new/authority");
+    let make = || ca_dir::create(&directory, "test", SystemTime::now(), Duration::from_secs(3_600));
     make().unwrap();
     let mode = |path: &std::path::Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
-    let (certificate, key) = (folder.join("ca.crt"), folder.join("ca.key"));
-    assert_eq!((mode(&folder), mode(&certificate), mode(&key)), (0o700, 0o600, 0o600));
+    let (certificate, key) = (directory.join("ca.crt"), directory.join("ca.key"));
+    assert_eq!((mode(&directory), mode(&certificate), mode(&key)), (0o700, 0o600, 0o600));
 
     // Two controllers with the same directory accept each other's tokens.
-    let (one, other) = (ca_dir::read(&folder).unwrap(), ca_dir::read(&folder).unwrap());
+    let (one, other) = (ca_dir::read(&directory).unwrap(), ca_dir::read(&directory).unwrap());
     let agent = AgentIdentity::new(FleetId::new("scalws", "default"), "replica-0", "uid-0").unwrap();
     let token = JoinKey::of(&one).issue(&Claims { agent: agent.clone(), not_after: 5 }).unwrap();
     assert_eq!(JoinKey::of(&other).verify(&token, 5), Ok(agent));
@@ -108,16 +108,16 @@ fn an_authority_is_made_once_read_by_its_owner_and_its_tokens_are_everywhere_the
     // Neither file is overwritten, and no partial CA remains.
     let before = std::fs::read(&key).unwrap();
     assert!(matches!(make(), Err(CaDirError::Exists { path }) if path == certificate));
-    std::fs::rename(&certificate, folder.join("old.crt")).unwrap();
+    std::fs::rename(&certificate, directory.join("old.crt")).unwrap();
     assert!(matches!(make(), Err(CaDirError::Exists { path }) if path == key));
     assert!(!certificate.exists(), "a certificate without its key stayed behind");
     assert_eq!(std::fs::read(&key).unwrap(), before, "the key was touched");
-    std::fs::rename(folder.join("old.crt"), &certificate).unwrap();
+    std::fs::rename(directory.join("old.crt"), &certificate).unwrap();
 
     std::fs::set_permissions(&key, std::fs::Permissions::from_mode(0o644)).unwrap();
-    let said = ca_dir::read(&folder).unwrap_err().to_string();
-    assert!(said.contains("0644") && said.contains(&format!("chmod 600 {}", key.display())), "{said}");
+    let message = ca_dir::read(&directory).unwrap_err().to_string();
+    assert!(message.contains("0644") && message.contains(&format!("chmod 600 {}", key.display())), "{message}");
     std::fs::remove_file(&key).unwrap();
-    let said = ca_dir::read(&folder).unwrap_err().to_string();
-    assert!(said.contains("ca.key"), "{said}");
+    let message = ca_dir::read(&directory).unwrap_err().to_string();
+    assert!(message.contains("ca.key"), "{message}");
 }

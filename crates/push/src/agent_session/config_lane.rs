@@ -8,10 +8,10 @@ use proto::v1::{Applied, Begin, BlobRequest, Chunk, Commit, Refused, Resync};
 use proxy_api::Digest;
 use proxy_api::admin::NotLive;
 
-use super::staging::{Outcome, Staging, Unusable};
+use super::staging::{Outcome, Rejection, Staging};
 use super::{Close, Effect, LocalState, Timings};
 use crate::Version;
-use crate::wire::{self, Broken};
+use crate::wire::{self, ProtocolError};
 use crate::{limits, rejection};
 
 /// Number of rejected roots to remember, so that no resync is requested for them.
@@ -29,7 +29,7 @@ pub(super) struct ConfigLane {
     transfer: u64,
     staging: Option<Staging>,
     /// The target of the pending `Apply` or `Adopt` effect.
-    working: Option<(Version, Digest)>,
+    applying: Option<(Version, Digest)>,
     /// The target to adopt once the lane is idle.
     adopt: Option<(Version, Digest)>,
     /// A pending Resync, with the number of the transfer that caused it or 0.
@@ -39,23 +39,23 @@ pub(super) struct ConfigLane {
     /// Since when the idle lane has differed from `target`.
     differs_since: Option<u64>,
     refused: VecDeque<Digest>,
-    verdict: Option<(Version, Digest, Timings)>,
+    last_ack: Option<(Version, Digest, Timings)>,
 }
 
 /// A reason to close the stream.
 pub(super) enum Stop {
-    Broken(Broken),
+    ProtocolError(ProtocolError),
     Close(Close),
 }
 
-impl From<Broken> for Stop {
-    fn from(broken: Broken) -> Stop {
-        Stop::Broken(broken)
+impl From<ProtocolError> for Stop {
+    fn from(error: ProtocolError) -> Stop {
+        Stop::ProtocolError(error)
     }
 }
 
-fn root(holdings: &dyn LocalState) -> Digest {
-    holdings.tree().root_after(&BTreeMap::new())
+fn root(local: &dyn LocalState) -> Digest {
+    local.tree().root_after(&BTreeMap::new())
 }
 
 impl ConfigLane {
@@ -91,43 +91,43 @@ impl ConfigLane {
         &mut self,
         begin: &Begin,
         now: u64,
-        holdings: &dyn LocalState,
+        local: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
         // Ignore a duplicate.
         if begin.transfer <= self.transfer {
             return Ok(());
         }
-        let version = Version::from(begin.version.ok_or(Broken("Begin without a version"))?);
+        let version = Version::from(begin.version.ok_or(ProtocolError("Begin without a version"))?);
         self.fence(version.epoch, out)?;
         self.transfer = begin.transfer;
         let staging = match Staging::new(begin, self.staging_limit)? {
             Ok(staging) => staging,
-            Err(unusable) => {
-                self.refuse(version, wire::digest(&begin.root)?, unusable, out);
+            Err(rejected) => {
+                self.refuse(version, wire::digest(&begin.root)?, rejected, out);
                 return Ok(());
             }
         };
         self.staging = None;
-        if let Some((applied, held)) = self.applied {
-            if version < applied || version == applied && held.is_some_and(|held| held != staging.root) {
+        if let Some((applied, current)) = self.applied {
+            if version < applied || version == applied && current.is_some_and(|current| current != staging.root) {
                 return Err(Stop::Close(Close::Fenced { got: version, seen: applied }));
             }
-            if version == applied && self.working.is_none() && staging.root == root(holdings) {
+            if version == applied && self.applying.is_none() && staging.root == root(local) {
                 // Acknowledge a repeated push again.
                 self.adopt = Some((version, staging.root));
                 return Ok(());
             }
         }
         // A pending apply will change the root. In that case the base is checked at Commit.
-        if self.working.is_none() && !staging.base_root.fits(&root(holdings)) {
+        if self.applying.is_none() && !staging.base_root.fits(&root(local)) {
             self.send_buckets = Some(staging.transfer);
             return Ok(());
         }
         self.staging = Some(staging);
         let Some(whole) = &begin.whole else { return Ok(()) };
         self.chunk(&Chunk { transfer: begin.transfer, data: whole.clone(), offset: 0 })?;
-        self.commit(&Commit { transfer: begin.transfer }, now, holdings, out)
+        self.commit(&Commit { transfer: begin.transfer }, now, local, out)
     }
 
     pub(super) fn chunk(&mut self, chunk: &Chunk) -> Result<(), Stop> {
@@ -142,7 +142,7 @@ impl ConfigLane {
         &mut self,
         commit: &Commit,
         now: u64,
-        holdings: &dyn LocalState,
+        local: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
         let Some(staging) = self.staging.as_mut().filter(|staging| staging.transfer == commit.transfer) else {
@@ -150,36 +150,38 @@ impl ConfigLane {
         };
         if !staging.may_commit() {
             // A duplicate Commit is harmless, but a missing chunk is not.
-            return if staging.complete.is_some() || staging.asked {
+            return if staging.complete.is_some() || staging.requested {
                 Ok(())
             } else {
-                Err(Broken("a chunk is missing").into())
+                Err(ProtocolError("a chunk is missing").into())
             };
         }
         let (version, root) = (staging.version, staging.root);
         let decoded = staging.decode();
-        let missing = staging.missing(holdings);
-        let unusable = match decoded {
-            Err(unusable) => Some(unusable),
+        let missing = staging.missing(local);
+        let rejected = match decoded {
+            Err(rejected) => Some(rejected),
             Ok(()) if missing.is_empty() => {
                 staging.complete = Some(now);
                 None
             }
             Ok(()) if missing.len() > limits::BLOBS => {
-                Some(Unusable(rejection::TOO_MANY_SECRETS, "it names too many new secrets"))
+                Some(Rejection(rejection::TOO_MANY_SECRETS, "the transfer references too many missing secrets"))
             }
-            Ok(()) if staging.asked => Some(Unusable(rejection::SECRET_MISSING, "a secret did not come")),
+            Ok(()) if staging.requested => {
+                Some(Rejection(rejection::SECRET_MISSING, "a requested secret did not arrive"))
+            }
             Ok(()) => {
-                staging.asked = true;
+                staging.requested = true;
                 let digests = missing.iter().map(wire::raw).collect();
                 let request = BlobRequest { transfer: staging.transfer, digests };
                 out.push(Effect::Send(wire::to_controller(Message::BlobRequest(request))));
                 None
             }
         };
-        if let Some(unusable) = unusable {
+        if let Some(rejected) = rejected {
             self.staging = None;
-            self.refuse(version, root, unusable, out);
+            self.refuse(version, root, rejected, out);
         }
         Ok(())
     }
@@ -193,27 +195,20 @@ impl ConfigLane {
     }
 
     /// Records the desired state. On Welcome, a root that the agent already has is adopted immediately.
-    pub(super) fn target(
-        &mut self,
-        version: Version,
-        target: Digest,
-        welcome: bool,
-        now: u64,
-        holdings: &dyn LocalState,
-    ) {
+    pub(super) fn target(&mut self, version: Version, target: Digest, welcome: bool, now: u64, local: &dyn LocalState) {
         self.target = Some((version, target));
-        if welcome && target == root(holdings) && self.applied().is_none_or(|applied| applied <= version) {
+        if welcome && target == root(local) && self.applied().is_none_or(|applied| applied <= version) {
             self.adopt = Some((version, target));
         }
-        self.watch(now, holdings);
+        self.track_divergence(now, local);
     }
 
     /// Tracks how long the local state has differed from the desired state.
-    fn watch(&mut self, now: u64, holdings: &dyn LocalState) {
-        let under_way = self.working.is_some() || self.staging.is_some() || self.adopt.is_some();
+    fn track_divergence(&mut self, now: u64, local: &dyn LocalState) {
+        let busy = self.applying.is_some() || self.staging.is_some() || self.adopt.is_some();
         let differs = match self.target {
-            Some((version, target)) if !under_way && !self.refused.contains(&target) => {
-                self.applied() != Some(version) || target != root(holdings)
+            Some((version, target)) if !busy && !self.refused.contains(&target) => {
+                self.applied() != Some(version) || target != root(local)
             }
             _ => false,
         };
@@ -221,73 +216,73 @@ impl ConfigLane {
     }
 
     /// Requests a resync if the local state changed outside the session and no longer matches the target.
-    pub(super) fn compare(&mut self, now: u64, holdings: &dyn LocalState) {
+    pub(super) fn compare(&mut self, now: u64, local: &dyn LocalState) {
         if let Some((_, target)) = self.target
-            && self.working.is_none()
+            && self.applying.is_none()
             && self.staging.is_none()
-            && target != root(holdings)
+            && target != root(local)
             && !self.refused.contains(&target)
         {
             self.send_buckets();
         }
-        self.watch(now, holdings);
+        self.track_divergence(now, local);
     }
 
     /// Starts any work that is ready. `members` is the sequence number of the last completed member message.
-    pub(super) fn proceed(&mut self, now: u64, members: u64, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
-        if self.working.is_some() {
+    pub(super) fn proceed(&mut self, now: u64, members: u64, local: &dyn LocalState, out: &mut Vec<Effect>) {
+        if self.applying.is_some() {
             return;
         }
         if let Some((version, root)) = self.adopt.take() {
-            self.work(version, root, Effect::Adopt { version, root }, out);
+            self.start_apply(version, root, Effect::Adopt { version, root }, out);
             return;
         }
         if let Some(staging) = self.staging.take_if(|staging| {
             let waited = |complete: u64| now >= complete.saturating_add(limits::MEMBER_WAIT_MS);
             staging.complete.is_some_and(|complete| members >= staging.member_seq || waited(complete))
         }) {
-            self.conclude(staging, holdings, out);
+            self.finish(staging, local, out);
         }
-        if self.working.is_none()
+        if self.applying.is_none()
             && let Some(transfer) = self.send_buckets.take()
         {
-            let digests = holdings.tree().digests_after(&BTreeMap::new());
-            let bucket_digests = if holdings.tree().is_empty() { bytes::Bytes::new() } else { wire::raw_all(&digests) };
+            let digests = local.tree().digests_after(&BTreeMap::new());
+            let bucket_digests = if local.tree().is_empty() { bytes::Bytes::new() } else { wire::raw_all(&digests) };
             out.push(Effect::Send(wire::to_controller(Message::Resync(Resync { bucket_digests, transfer }))));
         }
         if let (Some(since), Some((version, target))) = (self.differs_since, self.target)
             && now >= since.saturating_add(limits::PUSH_MS)
-            && self.working.is_none()
+            && self.applying.is_none()
         {
             self.differs_since = Some(now);
-            if target == root(holdings) && self.applied().is_none_or(|applied| applied <= version) {
-                self.work(version, target, Effect::Adopt { version, root: target }, out);
+            if target == root(local) && self.applied().is_none_or(|applied| applied <= version) {
+                self.start_apply(version, target, Effect::Adopt { version, root: target }, out);
             } else {
                 self.send_buckets();
-                self.proceed(now, members, holdings, out);
+                self.proceed(now, members, local, out);
             }
         }
     }
 
-    fn conclude(&mut self, staging: Staging, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
+    fn finish(&mut self, staging: Staging, local: &dyn LocalState, out: &mut Vec<Effect>) {
         let (version, root, transfer, replaces) = (staging.version, staging.root, staging.transfer, staging.replaces());
-        match staging.conclude(holdings) {
-            Ok(Outcome::Apply(update)) => self.work(version, root, Effect::Apply(update), out),
-            Ok(Outcome::Held) => self.work(version, root, Effect::Adopt { version, root }, out),
+        match staging.finish(local) {
+            Ok(Outcome::Apply(update)) => self.start_apply(version, root, Effect::Apply(update), out),
+            Ok(Outcome::Unchanged) => self.start_apply(version, root, Effect::Adopt { version, root }, out),
             Ok(Outcome::NoBase) => self.send_buckets = Some(transfer),
             // A bucket resync recovers from any bad delta.
-            Err(Unusable(rejection::ROOT_MISMATCH, _)) if !replaces => self.send_buckets = Some(transfer),
-            Err(unusable) => self.refuse(version, root, unusable, out),
+            Err(Rejection(rejection::ROOT_MISMATCH, _)) if !replaces => self.send_buckets = Some(transfer),
+            Err(rejected) => self.refuse(version, root, rejected, out),
         }
     }
 
-    fn work(&mut self, version: Version, root: Digest, effect: Effect, out: &mut Vec<Effect>) {
-        self.working = Some((version, root));
+    fn start_apply(&mut self, version: Version, root: Digest, effect: Effect, out: &mut Vec<Effect>) {
+        self.applying = Some((version, root));
         self.differs_since = None;
         out.push(effect);
     }
 
-    fn refuse(&mut self, version: Version, root: Digest, Unusable(code, message): Unusable, out: &mut Vec<Effect>) {
+    fn refuse(&mut self, version: Version, root: Digest, Rejection(code, message): Rejection, out: &mut Vec<Effect>) {
         let message = message.to_owned();
         // The controller aborts the transfer if it lacks a secret, so this one was dropped and a retry may succeed.
         let transient = code == rejection::SECRET_MISSING;
@@ -296,7 +291,7 @@ impl ConfigLane {
 
     /// Sends a NACK and remembers the rejected root.
     pub(super) fn refused(&mut self, refused: Refused, version: Version, root: Digest, out: &mut Vec<Effect>) {
-        self.working.take_if(|(working, _)| *working == version);
+        self.applying.take_if(|(applying, _)| *applying == version);
         if !self.refused.contains(&root) {
             if self.refused.len() >= REFUSED {
                 self.refused.pop_front();
@@ -316,22 +311,22 @@ impl ConfigLane {
         not_live: &[NotLive],
         out: &mut Vec<Effect>,
     ) {
-        self.working.take_if(|(working, _)| *working == version);
+        self.applying.take_if(|(applying, _)| *applying == version);
         if self.applied().is_none_or(|applied| applied <= version) {
             self.applied = Some((version, Some(root)));
         }
         self.refused.retain(|refused| *refused != root);
-        self.verdict = Some((version, root, timings));
-        self.say(not_live, out);
+        self.last_ack = Some((version, root, timings));
+        self.send_ack(not_live, out);
     }
 
     /// Sends the latest ACK with the given not-live list.
-    pub(super) fn say(&self, not_live: &[NotLive], out: &mut Vec<Effect>) {
-        let Some((version, root, timings)) = &self.verdict else { return };
+    pub(super) fn send_ack(&self, not_live: &[NotLive], out: &mut Vec<Effect>) {
+        let Some((version, root, timings)) = &self.last_ack else { return };
         let entry = |entry: &NotLive| proto::v1::NotLive {
-            resource: wire::cut(entry.resource.clone(), 2 * limits::NAME),
-            code: wire::cut(entry.code.clone(), 64),
-            message: wire::cut(entry.message.clone(), limits::TEXT),
+            resource: wire::truncate(entry.resource.clone(), 2 * limits::NAME),
+            code: wire::truncate(entry.code.clone(), 64),
+            message: wire::truncate(entry.message.clone(), limits::TEXT),
         };
         // Truncate the list so that the ACK always fits into one message.
         let mut room = limits::CONTENT;
@@ -357,7 +352,7 @@ impl ConfigLane {
             .as_ref()
             .and_then(|staging| staging.complete)
             .map(|complete| complete.saturating_add(limits::MEMBER_WAIT_MS));
-        let swap = swap.filter(|_| self.working.is_none());
+        let swap = swap.filter(|_| self.applying.is_none());
         let difference = self.differs_since.map(|since| since.saturating_add(limits::PUSH_MS));
         [swap, difference].into_iter().flatten().min()
     }

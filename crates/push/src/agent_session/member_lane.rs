@@ -11,7 +11,7 @@ use proxy_api::digest::members;
 use super::MembersChange;
 use crate::Prefix;
 use crate::limits;
-use crate::wire::{self, Broken};
+use crate::wire::{self, ProtocolError};
 
 /// A validated member update.
 #[derive(Debug)]
@@ -24,12 +24,16 @@ pub(super) struct Change {
 
 /// The result of decoding a member message.
 #[derive(Debug)]
-pub(super) enum Taken {
+pub(super) enum Decoded {
     /// A duplicate.
-    Nothing,
+    Duplicate,
     Change(Change),
     /// The content is invalid, and the set stays unchanged.
-    Unusable { seq: u64, set: Arc<str>, why: &'static str },
+    Rejection {
+        seq: u64,
+        set: Arc<str>,
+        why: &'static str,
+    },
 }
 
 /// The controller replicas and the schedule for trying them.
@@ -52,35 +56,35 @@ impl MemberLane {
     }
 
     /// Returns whether the sequence number is new. A gap is a protocol error.
-    fn next(&mut self, seq: u64) -> Result<bool, Broken> {
+    fn next(&mut self, seq: u64) -> Result<bool, ProtocolError> {
         if seq <= self.received {
             return Ok(false);
         }
         if seq != self.received + 1 {
-            return Err(Broken("a member message is missing"));
+            return Err(ProtocolError("a member message is missing"));
         }
         if seq - self.applied > 2 * limits::MEMBER_WINDOW {
-            return Err(Broken("too many member messages without an acknowledgement"));
+            return Err(ProtocolError("too many unacknowledged member messages"));
         }
         self.received = seq;
         Ok(true)
     }
 
-    pub(super) fn take(&mut self, message: Members) -> Result<Taken, Broken> {
+    pub(super) fn take(&mut self, message: Members) -> Result<Decoded, ProtocolError> {
         if !self.next(message.seq)? {
-            return Ok(Taken::Nothing);
+            return Ok(Decoded::Duplicate);
         }
         let digest = wire::prefix(&message.digest)?;
         let (set, before) = self.name(message.set_id, &message.set_name, digest)?;
         let seq = message.seq;
-        let change = match message.content.ok_or(Broken("a member message without content"))? {
+        let change = match message.content.ok_or(ProtocolError("a member message without content"))? {
             Content::Full(full) => sorted(full.members).and_then(|all| {
                 let right = digest.fits(&members(&set, all.iter().map(|member| &**member)));
-                if right { Ok(MembersChange::Full(all)) } else { Err("the members do not have their digest") }
+                if right { Ok(MembersChange::Full(all)) } else { Err("members do not match their digest") }
             }),
             Content::Delta(delta) => {
                 let base = match &delta.base[..] {
-                    [] => before.ok_or(Broken("a difference of a member set names no base"))?,
+                    [] => before.ok_or(ProtocolError("member delta without a base"))?,
                     base => wire::prefix(base)?,
                 };
                 let remove = delta.remove;
@@ -91,25 +95,25 @@ impl MemberLane {
             }
         };
         Ok(match change {
-            Ok(change) => Taken::Change(Change { seq, set, change, digest }),
-            Err(why) => Taken::Unusable { seq, set, why },
+            Ok(change) => Decoded::Change(Change { seq, set, change, digest }),
+            Err(why) => Decoded::Rejection { seq, set, why },
         })
     }
 
-    pub(super) fn take_drop(&mut self, message: &Drop) -> Result<Taken, Broken> {
+    pub(super) fn take_drop(&mut self, message: &Drop) -> Result<Decoded, ProtocolError> {
         if !self.next(message.seq)? {
-            return Ok(Taken::Nothing);
+            return Ok(Decoded::Duplicate);
         }
         wire::name(&message.set_name, limits::SET_NAME)?;
         let set: Arc<str> = message.set_name.as_str().into();
         let digest = Prefix::of(&members(&set, []));
-        Ok(Taken::Change(Change { seq: message.seq, set, change: MembersChange::Drop, digest }))
+        Ok(Decoded::Change(Change { seq: message.seq, set, change: MembersChange::Drop, digest }))
     }
 
     /// Returns the set's name and previous digest. Only the first message for a set carries the name.
-    fn name(&mut self, id: u32, name: &str, digest: Prefix) -> Result<(Arc<str>, Option<Prefix>), Broken> {
+    fn name(&mut self, id: u32, name: &str, digest: Prefix) -> Result<(Arc<str>, Option<Prefix>), ProtocolError> {
         if name.is_empty() {
-            let (name, last) = self.names.get_mut(&id).ok_or(Broken("the id of a member set is not known"))?;
+            let (name, last) = self.names.get_mut(&id).ok_or(ProtocolError("unknown member set ID"))?;
             return Ok((Arc::clone(name), Some(std::mem::replace(last, digest))));
         }
         wire::name(name, limits::SET_NAME)?;
@@ -137,9 +141,9 @@ impl MemberLane {
     }
 
     /// Records the member root that a heartbeat announced for `seq`.
-    pub(super) fn expect(&mut self, seq: u64, root: Option<Digest>) -> Result<(), Broken> {
+    pub(super) fn expect(&mut self, seq: u64, root: Option<Digest>) -> Result<(), ProtocolError> {
         if seq > self.received {
-            return Err(Broken("a member message is missing"));
+            return Err(ProtocolError("a member message is missing"));
         }
         self.expected = root.map(|root| (seq, root));
         Ok(())
@@ -157,7 +161,7 @@ impl MemberLane {
     }
 }
 
-const POSITIONS: &str = "the positions of members are not ascending, or too many";
+const POSITIONS: &str = "member indexes are unsorted or exceed the limit";
 
 /// Checks that the members are sorted, unique and within the limits.
 fn sorted(members: Vec<String>) -> Result<Vec<Arc<str>>, &'static str> {

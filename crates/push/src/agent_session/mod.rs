@@ -18,11 +18,11 @@ use proto::v1::{
 use proxy_api::Digest;
 
 use crate::Version;
-use crate::wire::{self, Broken};
+use crate::wire::{self, ProtocolError};
 use crate::{limits, rejection};
 
 use config_lane::{ConfigLane, Stop};
-use member_lane::{MemberLane, Taken};
+use member_lane::{Decoded, MemberLane};
 pub use types::*;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -39,12 +39,12 @@ enum Phase {
 #[derive(Debug)]
 pub struct AgentSession {
     phase: Phase,
-    heard: u64,
+    last_received: u64,
     heartbeat_ms: u64,
     /// Timeout for the first response to Hello.
-    answer_ms: u64,
+    response_ms: u64,
     /// Whether any message has arrived on this stream.
-    answered: bool,
+    responded: bool,
     config: ConfigLane,
     members: MemberLane,
     /// The root reported in Hello, which may be stale by the time Welcome arrives.
@@ -60,10 +60,10 @@ impl AgentSession {
     pub fn new(staging_limit: u64) -> AgentSession {
         AgentSession {
             phase: Phase::New,
-            heard: 0,
+            last_received: 0,
             heartbeat_ms: limits::HEARTBEAT_MS,
-            answer_ms: limits::MISSES * limits::HEARTBEAT_MS,
-            answered: false,
+            response_ms: limits::MISSES * limits::HEARTBEAT_MS,
+            responded: false,
             config: ConfigLane::new(staging_limit),
             members: MemberLane::default(),
             hello_root: None,
@@ -74,7 +74,7 @@ impl AgentSession {
     /// Shortens the timeout for the first response to Hello, which defaults to three heartbeats. This speeds up
     /// failover from a stopped or overloaded controller that still accepts connections.
     pub fn with_response_timeout(mut self, ms: u64) -> AgentSession {
-        self.answer_ms = ms.min(self.answer_ms);
+        self.response_ms = ms.min(self.response_ms);
         self
     }
 
@@ -95,34 +95,34 @@ impl AgentSession {
     }
 
     fn silent_at(&self) -> u64 {
-        let limit = if self.answered { limits::MISSES * self.heartbeat_ms } else { self.answer_ms };
-        self.heard.saturating_add(limit)
+        let limit = if self.responded { limits::MISSES * self.heartbeat_ms } else { self.response_ms };
+        self.last_received.saturating_add(limit)
     }
 
     /// Processes one input and returns the effects to perform, in order.
-    pub fn step(&mut self, now: u64, input: Input, holdings: &dyn LocalState) -> Vec<Effect> {
+    pub fn step(&mut self, now: u64, input: Input, local: &dyn LocalState) -> Vec<Effect> {
         let mut out = Vec::new();
         if self.phase == Phase::Closed {
             return out;
         }
         let stopped = match input {
             Input::Received(message) => {
-                self.heard = now;
-                self.answered = true;
-                self.receive(now, message, holdings, &mut out)
+                self.last_received = now;
+                self.responded = true;
+                self.receive(now, message, local, &mut out)
             }
             input => {
-                self.event(now, input, holdings, &mut out);
+                self.event(now, input, local, &mut out);
                 Ok(())
             }
         };
         match stopped {
             Ok(()) => {}
-            Err(Stop::Broken(Broken(what))) => self.close(Close::Protocol(what), &mut out),
+            Err(Stop::ProtocolError(ProtocolError(what))) => self.close(Close::Protocol(what), &mut out),
             Err(Stop::Close(close)) => self.close(close, &mut out),
         }
         if self.phase == Phase::Live {
-            self.config.proceed(now, self.members.applied(), holdings, &mut out);
+            self.config.proceed(now, self.members.applied(), local, &mut out);
         }
         out
     }
@@ -134,30 +134,30 @@ impl AgentSession {
         }
     }
 
-    fn event(&mut self, now: u64, input: Input, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
+    fn event(&mut self, now: u64, input: Input, local: &dyn LocalState, out: &mut Vec<Effect>) {
         match input {
             // Handled by the caller.
             Input::Received(_) => {}
-            Input::Connected(facts) => self.connected(now, facts, holdings, out),
+            Input::Connected(facts) => self.connected(now, facts, local, out),
             Input::Applied { version, root, timings, not_live } => {
                 self.config.done(version, root, timings, &not_live, out);
             }
             Input::Refused { version, root, code, message, leaves, transient } => {
                 let leaves = leaves.iter().take(limits::QUARANTINED).map(wire::raw).collect();
-                let (code, message) = (wire::cut(code, 64), wire::cut(message, limits::TEXT));
+                let (code, message) = (wire::truncate(code, 64), wire::truncate(message, limits::TEXT));
                 let refused = Refused { code, message, leaves, transient, ..Refused::default() };
                 self.config.refused(refused, version, root, out);
             }
             Input::MembersApplied { seq, root } => {
-                let news = self.members.done(seq);
-                self.acknowledge(news, root, holdings, out);
+                let advanced = self.members.done(seq);
+                self.acknowledge(advanced, root, local, out);
             }
             Input::MembersBaseUnknown { set } => {
                 let set_name = set.to_string();
                 send(ToController::MembersResync(MembersResync { set_name }), out);
             }
             Input::MembersRefused { seq, set, code, message } => {
-                let (code, message) = (wire::cut(code, 64), wire::cut(message, limits::TEXT));
+                let (code, message) = (wire::truncate(code, 64), wire::truncate(message, limits::TEXT));
                 send(
                     ToController::MembersRefused(MembersRefused { seq, set_name: set.to_string(), code, message }),
                     out,
@@ -165,12 +165,12 @@ impl AgentSession {
             }
             Input::ProxyDown(is_down) => {
                 self.proxy_down = is_down;
-                self.reply(holdings, out);
+                self.reply(local, out);
             }
-            Input::NotLiveChanged(not_live) => self.config.say(&not_live, out),
+            Input::NotLiveChanged(not_live) => self.config.send_ack(&not_live, out),
             Input::LocalStateChanged if self.phase == Phase::Live => {
-                self.config.compare(now, holdings);
-                send_member_buckets(holdings, out);
+                self.config.compare(now, local);
+                send_member_buckets(local, out);
             }
             Input::LocalStateChanged => {}
             Input::Tick => {
@@ -181,16 +181,16 @@ impl AgentSession {
         }
     }
 
-    fn connected(&mut self, now: u64, facts: HelloFacts, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
+    fn connected(&mut self, now: u64, facts: HelloFacts, local: &dyn LocalState, out: &mut Vec<Effect>) {
         if self.phase != Phase::New {
             return;
         }
         #[cfg(all(feature = "skew", debug_assertions))]
         let facts = HelloFacts { schema_version: facts.schema_version + u32::from(crate::skew::is_newer()), ..facts };
         self.phase = Phase::Waiting;
-        self.heard = now;
+        self.last_received = now;
         self.config.connected(facts.highest_epoch, facts.applied);
-        let root = holdings.tree().root_after(&BTreeMap::new());
+        let root = local.tree().root_after(&BTreeMap::new());
         self.hello_root = Some(root);
         send(
             ToController::Hello(Hello {
@@ -201,7 +201,7 @@ impl AgentSession {
                 highest_epoch: facts.highest_epoch,
                 applied: facts.applied.map(Version::to_wire),
                 applied_root: facts.applied.map(|_| wire::raw(&root)).unwrap_or_default(),
-                member_root: wire::raw(&member_root(holdings)),
+                member_root: wire::raw(&member_root(local)),
                 quarantined: facts.quarantined.iter().take(limits::QUARANTINED).map(wire::raw).collect(),
                 scalwsd_version: facts.scalwsd_version,
                 scalwsd_state: facts.scalwsd_state,
@@ -210,12 +210,12 @@ impl AgentSession {
         );
     }
 
-    fn acknowledge(&mut self, news: Option<u64>, root: Digest, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
-        if let Some(seq) = news {
+    fn acknowledge(&mut self, advanced: Option<u64>, root: Digest, local: &dyn LocalState, out: &mut Vec<Effect>) {
+        if let Some(seq) = advanced {
             send(ToController::MembersAck(MembersAck { seq }), out);
         }
         if self.members.differs(root) {
-            send_member_buckets(holdings, out);
+            send_member_buckets(local, out);
         }
     }
 
@@ -223,25 +223,25 @@ impl AgentSession {
         &mut self,
         now: u64,
         message: ControllerMessage,
-        holdings: &dyn LocalState,
+        local: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
         if self.phase == Phase::New {
-            return Err(Broken("a message before Hello").into());
+            return Err(ProtocolError("a message before Hello").into());
         }
-        let message = message.message.ok_or(Broken("an empty or unknown message"))?;
+        let message = message.message.ok_or(ProtocolError("an empty or unknown message"))?;
         let live = self.phase == Phase::Live;
         match message {
-            FromController::Welcome(welcome) => self.welcome(now, &welcome, holdings, out),
+            FromController::Welcome(welcome) => self.welcome(now, &welcome, local, out),
             FromController::Standby(standby) => {
                 self.phase = Phase::Waiting;
                 if standby.heartbeat_ms != 0 {
-                    self.follow_heartbeat(standby.heartbeat_ms);
+                    self.set_heartbeat(standby.heartbeat_ms);
                 }
                 Ok(())
             }
             FromController::NotLeader(to) => {
-                let leader_address = Some(wire::cut(to.leader_address, 256)).filter(|address| !address.is_empty());
+                let leader_address = Some(wire::truncate(to.leader_address, 256)).filter(|address| !address.is_empty());
                 Err(Stop::Close(Close::NotLeader { leader_address, retry_ms: u64::from(to.retry_ms) }))
             }
             FromController::Superseded(_) => Err(Stop::Close(Close::Superseded)),
@@ -249,32 +249,32 @@ impl AgentSession {
                 Err(Stop::Close(Close::EpochRejected))
             }
             FromController::Unsupported(unsupported) => {
-                Err(Stop::Close(Close::Unsupported { what: wire::cut(unsupported.what, 256) }))
+                Err(Stop::Close(Close::Unsupported { what: wire::truncate(unsupported.what, 256) }))
             }
             FromController::RetryAfter(retry) => Err(Stop::Close(Close::RetryAfter { ms: u64::from(retry.ms) })),
             FromController::Unsure(_) => {
                 out.push(Effect::LeaderUnsure);
                 Ok(())
             }
-            FromController::Heartbeat(heartbeat) => self.heartbeat(now, &heartbeat, holdings, out),
-            _ if !live => Err(Broken("a push before Welcome").into()),
-            FromController::Begin(begin) => self.config.begin(&begin, now, holdings, out),
+            FromController::Heartbeat(heartbeat) => self.heartbeat(now, &heartbeat, local, out),
+            _ if !live => Err(ProtocolError("a push before Welcome").into()),
+            FromController::Begin(begin) => self.config.begin(&begin, now, local, out),
             FromController::Chunk(chunk) => self.config.chunk(&chunk),
-            FromController::Commit(commit) => self.config.commit(&commit, now, holdings, out),
+            FromController::Commit(commit) => self.config.commit(&commit, now, local, out),
             FromController::Abort(abort) => {
                 self.config.abort(abort.transfer);
                 Ok(())
             }
             FromController::Members(message) => {
                 self.config.fence(message.epoch, out)?;
-                let taken = self.members.take(message)?;
-                self.taken(taken, holdings, out);
+                let decoded = self.members.take(message)?;
+                self.decoded(decoded, local, out);
                 Ok(())
             }
             FromController::Drop(message) => {
                 self.config.fence(message.epoch, out)?;
-                let taken = self.members.take_drop(&message)?;
-                self.taken(taken, holdings, out);
+                let decoded = self.members.take_drop(&message)?;
+                self.decoded(decoded, local, out);
                 Ok(())
             }
             FromController::SendBuckets(_) => {
@@ -282,30 +282,30 @@ impl AgentSession {
                 Ok(())
             }
             FromController::SendMemberBuckets(_) => {
-                send_member_buckets(holdings, out);
+                send_member_buckets(local, out);
                 Ok(())
             }
-            FromController::SendMemberSets(question) => {
-                send_member_sets(wire::bucket_numbers(&question.buckets)?, holdings, out);
+            FromController::SendMemberSets(request) => {
+                send_member_sets(wire::bucket_numbers(&request.buckets)?, local, out);
                 Ok(())
             }
         }
     }
 
-    fn taken(&mut self, taken: Taken, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
-        match taken {
-            Taken::Nothing => {}
-            Taken::Change(member_lane::Change { seq, set, change, digest }) => {
+    fn decoded(&mut self, decoded: Decoded, local: &dyn LocalState, out: &mut Vec<Effect>) {
+        match decoded {
+            Decoded::Duplicate => {}
+            Decoded::Change(member_lane::Change { seq, set, change, digest }) => {
                 out.push(Effect::Members { seq, set, change, digest })
             }
-            Taken::Unusable { seq, set, why } => {
+            Decoded::Rejection { seq, set, why } => {
                 let (code, message) = (rejection::INVALID_MEMBERS.to_owned(), why.to_owned());
                 send(
                     ToController::MembersRefused(MembersRefused { seq, set_name: set.to_string(), code, message }),
                     out,
                 );
-                let news = self.members.settle(seq);
-                self.acknowledge(news, member_root(holdings), holdings, out);
+                let advanced = self.members.settle(seq);
+                self.acknowledge(advanced, member_root(local), local, out);
             }
         }
     }
@@ -314,15 +314,15 @@ impl AgentSession {
         &mut self,
         now: u64,
         welcome: &Welcome,
-        holdings: &dyn LocalState,
+        local: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
-        let target = welcome.target.as_ref().ok_or(Broken("Welcome without a target"))?;
+        let target = welcome.target.as_ref().ok_or(ProtocolError("Welcome without a target"))?;
         let root = wire::digest(&target.root)?;
         wire::digest(&welcome.member_root)?;
         let (lowest, highest) = limits::protocol();
         if !(lowest..=highest).contains(&welcome.protocol) {
-            return Err(Broken("Welcome names a protocol that Hello did not offer").into());
+            return Err(ProtocolError("Welcome selects a protocol version that Hello did not offer").into());
         }
         self.config.fence(welcome.epoch, out)?;
         let version = Version::new(welcome.epoch, target.generation);
@@ -330,18 +330,18 @@ impl AgentSession {
         if let Some(applied) = self.config.applied().filter(beyond) {
             return Err(Stop::Close(Close::Fenced { got: version, seen: applied }));
         }
-        self.follow_heartbeat(welcome.heartbeat_ms);
+        self.set_heartbeat(welcome.heartbeat_ms);
         self.phase = Phase::Live;
         out.push(Effect::Welcomed { version, root });
         // The controller would otherwise compute its delta from the stale root in Hello.
-        if self.hello_root.take().is_some_and(|hello| hello != holdings.tree().root_after(&BTreeMap::new())) {
+        if self.hello_root.take().is_some_and(|hello| hello != local.tree().root_after(&BTreeMap::new())) {
             self.config.send_buckets();
         }
-        self.config.target(version, root, true, now, holdings);
+        self.config.target(version, root, true, now, local);
         Ok(())
     }
 
-    fn follow_heartbeat(&mut self, ms: u32) {
+    fn set_heartbeat(&mut self, ms: u32) {
         self.heartbeat_ms = u64::from(ms).clamp(HEARTBEAT_RANGE.0, HEARTBEAT_RANGE.1);
     }
 
@@ -349,30 +349,30 @@ impl AgentSession {
         &mut self,
         now: u64,
         heartbeat: &Heartbeat,
-        holdings: &dyn LocalState,
+        local: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
         if let Some(target) = heartbeat.target.as_ref().filter(|_| self.phase == Phase::Live) {
             self.config.fence(heartbeat.epoch, out)?;
             let root = wire::digest(&target.root)?;
-            self.config.target(Version::new(heartbeat.epoch, target.generation), root, false, now, holdings);
+            self.config.target(Version::new(heartbeat.epoch, target.generation), root, false, now, local);
             let expected =
                 if heartbeat.member_root.is_empty() { None } else { Some(wire::digest(&heartbeat.member_root)?) };
             self.members.expect(heartbeat.member_seq, expected)?;
-            if self.members.differs(member_root(holdings)) {
-                send_member_buckets(holdings, out);
+            if self.members.differs(member_root(local)) {
+                send_member_buckets(local, out);
             }
         }
-        self.reply(holdings, out);
+        self.reply(local, out);
         Ok(())
     }
 
-    fn reply(&self, holdings: &dyn LocalState, out: &mut Vec<Effect>) {
+    fn reply(&self, local: &dyn LocalState, out: &mut Vec<Effect>) {
         let reply = HeartbeatReply {
             applied: self.config.applied().map(Version::to_wire),
-            root: wire::raw(&holdings.tree().root_after(&BTreeMap::new())),
+            root: wire::raw(&local.tree().root_after(&BTreeMap::new())),
             member_seq: self.members.applied(),
-            member_root: wire::raw(&member_root(holdings)),
+            member_root: wire::raw(&member_root(local)),
             proxy_down: self.proxy_down,
         };
         send(ToController::HeartbeatReply(reply), out);
@@ -383,18 +383,18 @@ fn send(message: ToController, out: &mut Vec<Effect>) {
     out.push(Effect::Send(wire::to_controller(message)));
 }
 
-fn member_root(holdings: &dyn LocalState) -> Digest {
-    holdings.members().root_after(&BTreeMap::new())
+fn member_root(local: &dyn LocalState) -> Digest {
+    local.members().root_after(&BTreeMap::new())
 }
 
-fn send_member_buckets(holdings: &dyn LocalState, out: &mut Vec<Effect>) {
-    let digests = holdings.members().digests_after(&BTreeMap::new());
+fn send_member_buckets(local: &dyn LocalState, out: &mut Vec<Effect>) {
+    let digests = local.members().digests_after(&BTreeMap::new());
     send(ToController::MemberBuckets(MemberBuckets { bucket_digests: wire::raw_all(&digests) }), out);
 }
 
 /// Lists the sets in these buckets, in messages of bounded size.
-fn send_member_sets(buckets: &[u8], holdings: &dyn LocalState, out: &mut Vec<Effect>) {
-    let sets = buckets.iter().flat_map(|number| holdings.members().bucket(*number));
+fn send_member_sets(buckets: &[u8], local: &dyn LocalState, out: &mut Vec<Effect>) {
+    let sets = buckets.iter().flat_map(|number| local.members().bucket(*number));
     let mut sets =
         sets.map(|(name, digest)| MemberSet { name: name.to_string(), digest: wire::raw(digest) }).peekable();
     loop {

@@ -11,13 +11,13 @@ use zeroize::Zeroizing;
 
 use super::{LocalState, Transfer, TransferPut};
 use crate::secret::Secret;
-use crate::wire::{self, Broken};
+use crate::wire::{self, ProtocolError};
 use crate::{Prefix, Version};
 use crate::{limits, rejection};
 
 /// A [`rejection`] code and a human-readable message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Unusable(pub(super) &'static str, pub(super) &'static str);
+pub(super) struct Rejection(pub(super) &'static str, pub(super) &'static str);
 
 /// The result of verifying a complete transfer.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(super) enum Outcome {
     /// The transfer's base is not the local root.
     NoBase,
     /// The agent already has the resulting root.
-    Held,
+    Unchanged,
     Apply(Box<Transfer>),
 }
 
@@ -49,7 +49,7 @@ pub(super) struct Staging {
     /// When the transfer and all its secrets had arrived.
     pub(super) complete: Option<u64>,
     /// Whether missing secrets were requested.
-    pub(super) asked: bool,
+    pub(super) requested: bool,
 }
 
 impl std::fmt::Debug for Staging {
@@ -64,17 +64,17 @@ impl std::fmt::Debug for Staging {
 
 impl Staging {
     /// Starts a transfer. One that exceeds `limit` is rejected before anything is buffered.
-    pub(super) fn new(begin: &Begin, limit: u64) -> Result<Result<Staging, Unusable>, Broken> {
-        let version = Version::from(begin.version.ok_or(Broken("Begin without a version"))?);
+    pub(super) fn new(begin: &Begin, limit: u64) -> Result<Result<Staging, Rejection>, ProtocolError> {
+        let version = Version::from(begin.version.ok_or(ProtocolError("Begin without a version"))?);
         let replaced = wire::bucket_numbers(&begin.replaced_buckets)?.to_vec();
         let (base_root, root) = (wire::prefix(&begin.base_root)?, wire::digest(&begin.root)?);
         if begin.bytes > limit {
-            return Ok(Err(Unusable(rejection::TOO_LARGE, "the transfer is larger than this agent stages")));
+            return Ok(Err(Rejection(rejection::TOO_LARGE, "the transfer exceeds the agent's staging limit")));
         }
         let capacity = usize::try_from(begin.bytes).unwrap_or(usize::MAX);
         let mut buffer = Zeroizing::new(Vec::new());
         if buffer.try_reserve_exact(capacity).is_err() {
-            return Ok(Err(Unusable(rejection::TOO_LARGE, "there is no memory for the transfer")));
+            return Ok(Err(Rejection(rejection::TOO_LARGE, "failed to allocate memory for the transfer")));
         }
         Ok(Ok(Staging {
             transfer: begin.transfer,
@@ -92,22 +92,22 @@ impl Staging {
             removes: BTreeSet::new(),
             blobs: BTreeMap::new(),
             complete: None,
-            asked: false,
+            requested: false,
         }))
     }
 
     /// Appends a chunk. A duplicate is ignored, and a gap is a protocol error.
-    pub(super) fn chunk(&mut self, data: &[u8], offset: u64) -> Result<(), Broken> {
+    pub(super) fn chunk(&mut self, data: &[u8], offset: u64) -> Result<(), ProtocolError> {
         if data.len() > limits::CHUNK {
-            return Err(Broken("a chunk is too long"));
+            return Err(ProtocolError("a chunk is too long"));
         }
         if offset < self.received || self.complete.is_some() {
             return Ok(());
         }
         let end = self.received.saturating_add(data.len() as u64);
-        let most = if self.asked { self.limit } else { self.expected };
-        if offset > self.received || end > most {
-            return Err(Broken("a chunk is missing, or there are too many"));
+        let limit = if self.requested { self.limit } else { self.expected };
+        if offset > self.received || end > limit {
+            return Err(ProtocolError("a chunk is missing, or there are too many"));
         }
         if self.buffer.capacity() - self.buffer.len() < data.len() {
             // Only requested secrets can exceed the size announced in Begin.
@@ -122,36 +122,38 @@ impl Staging {
 
     /// Returns whether all announced bytes have arrived and a Commit would not be a duplicate.
     pub(super) fn may_commit(&self) -> bool {
-        self.complete.is_none() && self.received >= self.expected && (!self.asked || !self.buffer.is_empty())
+        self.complete.is_none() && self.received >= self.expected && (!self.requested || !self.buffer.is_empty())
     }
 
     /// Decodes the bytes received since the last Commit.
-    pub(super) fn decode(&mut self) -> Result<(), Unusable> {
-        const BROKEN: Unusable = Unusable(rejection::MALFORMED, "the transfer does not decode");
+    pub(super) fn decode(&mut self) -> Result<(), Rejection> {
+        const MALFORMED: Rejection = Rejection(rejection::MALFORMED, "failed to decode the transfer");
         let mut bytes = Bytes::from_owner(std::mem::take(&mut self.buffer));
         while !bytes.is_empty() {
-            let change = Change::decode_length_delimited(&mut bytes).map_err(|_| BROKEN)?;
-            match change.change.ok_or(BROKEN)? {
+            let change = Change::decode_length_delimited(&mut bytes).map_err(|_| MALFORMED)?;
+            match change.change.ok_or(MALFORMED)? {
                 change::Change::Blob(blob) => {
                     let secret = Secret::new(blob.data.to_vec());
                     if secret.digest().0[..] != blob.digest[..] {
-                        return Err(Unusable(rejection::MALFORMED, "a secret does not have its digest"));
+                        return Err(Rejection(rejection::MALFORMED, "secret does not match its digest"));
                     }
                     self.blobs.insert(secret.digest(), secret);
                 }
-                _ if self.asked => return Err(Unusable(rejection::MALFORMED, "only secrets were asked for")),
+                _ if self.requested => {
+                    return Err(Rejection(rejection::MALFORMED, "the response to BlobRequest contains other changes"));
+                }
                 change::Change::Put(put) => self.put(put)?,
                 change::Change::Patch(patch) => {
-                    let key = self.unnamed(&patch.kind, &patch.name)?;
+                    let key = self.unique_key(&patch.kind, &patch.name)?;
                     wire::digests(&patch.secrets, limits::SECRETS)
-                        .map_err(|Broken(what)| Unusable(rejection::MALFORMED, what))?;
+                        .map_err(|ProtocolError(what)| Rejection(rejection::MALFORMED, what))?;
                     // Copy, because a slice would keep the whole buffer and its keys alive.
                     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
                     let secrets = patch.secrets.iter().map(copy).collect();
                     self.patches.insert(key, Patch { middle: copy(&patch.middle), secrets, ..patch });
                 }
                 change::Change::Remove(remove) => {
-                    let key = self.unnamed(&remove.kind, &remove.name)?;
+                    let key = self.unique_key(&remove.kind, &remove.name)?;
                     self.removes.insert(key);
                 }
             }
@@ -159,10 +161,10 @@ impl Staging {
         Ok(())
     }
 
-    fn put(&mut self, put: Put) -> Result<(), Unusable> {
-        let key = self.unnamed(&put.kind, &put.name)?;
+    fn put(&mut self, put: Put) -> Result<(), Rejection> {
+        let key = self.unique_key(&put.kind, &put.name)?;
         let secrets = wire::digests(&put.secrets, limits::SECRETS)
-            .map_err(|Broken(what)| Unusable(rejection::MALFORMED, what))?;
+            .map_err(|ProtocolError(what)| Rejection(rejection::MALFORMED, what))?;
         // Copy, because a slice would keep the whole buffer and its keys alive.
         let put = checked(key, Bytes::copy_from_slice(&put.body), secrets)?;
         self.puts.insert(put.key.clone(), put);
@@ -170,54 +172,55 @@ impl Staging {
     }
 
     /// Returns the key of a change, unless the transfer already contains it.
-    fn unnamed(&self, kind: &str, name: &str) -> Result<Key, Unusable> {
+    fn unique_key(&self, kind: &str, name: &str) -> Result<Key, Rejection> {
         let key = key(kind, name)?;
-        let named = self.puts.contains_key(&key) || self.patches.contains_key(&key) || self.removes.contains(&key);
-        if named { Err(Unusable(rejection::MALFORMED, "a resource is named twice")) } else { Ok(key) }
+        let listed = self.puts.contains_key(&key) || self.patches.contains_key(&key) || self.removes.contains(&key);
+        if listed { Err(Rejection(rejection::MALFORMED, "duplicate resource in the transfer")) } else { Ok(key) }
     }
 
     /// Converts patches into puts. Returns `None` if one does not fit the local body, which requires a resync.
-    fn patched(&mut self, holdings: &dyn LocalState) -> Option<()> {
+    fn resolve_patches(&mut self, local: &dyn LocalState) -> Option<()> {
         for (key, patch) in std::mem::take(&mut self.patches) {
-            let held = holdings.tree().get(&key).and_then(|_| holdings.body(&key))?;
+            let current = local.tree().get(&key).and_then(|_| local.body(&key))?;
             let secrets = wire::digests(&patch.secrets, limits::SECRETS).ok()?;
-            let put = checked(key.clone(), spliced(&held, &patch)?, secrets).ok()?;
+            let put = checked(key.clone(), apply_patch(&current, &patch)?, secrets).ok()?;
             self.puts.insert(key, put);
         }
         Some(())
     }
 
     /// Returns the referenced secrets that are in neither the transfer nor the volume.
-    pub(super) fn missing(&self, holdings: &dyn LocalState) -> Vec<Digest> {
-        let needed = self.puts.values().filter(|put| holdings.tree().get(&put.key) != Some(put.leaf));
+    pub(super) fn missing(&self, local: &dyn LocalState) -> Vec<Digest> {
+        let needed = self.puts.values().filter(|put| local.tree().get(&put.key) != Some(put.leaf));
         let mut needed: BTreeSet<Digest> = needed.flat_map(|put| put.secrets.iter().copied()).collect();
         // The digests in patches were validated during decoding.
-        needed
-            .extend(self.patches.values().flat_map(|patch| &patch.secrets).flat_map(|named| Digest::from_slice(named)));
-        needed.into_iter().filter(|digest| !self.blobs.contains_key(digest) && !holdings.has_secret(digest)).collect()
+        needed.extend(
+            self.patches.values().flat_map(|patch| &patch.secrets).flat_map(|listed| Digest::from_slice(listed)),
+        );
+        needed.into_iter().filter(|digest| !self.blobs.contains_key(digest) && !local.has_secret(digest)).collect()
     }
 
     /// Computes the changes to the local state and verifies the resulting root.
-    pub(super) fn conclude(mut self, holdings: &dyn LocalState) -> Result<Outcome, Unusable> {
-        let tree = holdings.tree();
+    pub(super) fn finish(mut self, local: &dyn LocalState) -> Result<Outcome, Rejection> {
+        let tree = local.tree();
         let base_root = tree.root_after(&BTreeMap::new());
-        if !self.base_root.fits(&base_root) || self.patched(holdings).is_none() {
+        if !self.base_root.fits(&base_root) || self.resolve_patches(local).is_none() {
             return Ok(Outcome::NoBase);
         }
         let mut removes: BTreeSet<Key> = self.removes.into_iter().filter(|key| tree.get(key).is_some()).collect();
         for number in &self.replaced {
-            let held = tree.bucket(*number).map(|(key, _)| key);
-            removes.extend(held.filter(|key| !self.puts.contains_key(key)).cloned());
+            let current = tree.bucket(*number).map(|(key, _)| key);
+            removes.extend(current.filter(|key| !self.puts.contains_key(key)).cloned());
         }
         let puts: Vec<TransferPut> =
             self.puts.into_values().filter(|put| tree.get(&put.key) != Some(put.leaf)).collect();
         let mut changes: BTreeMap<Key, Option<Digest>> = removes.iter().map(|key| (key.clone(), None)).collect();
         changes.extend(puts.iter().map(|put| (put.key.clone(), Some(put.leaf))));
         if tree.root_after(&changes) != self.root {
-            return Err(Unusable(rejection::ROOT_MISMATCH, "the transfer does not lead to the root that it names"));
+            return Err(Rejection(rejection::ROOT_MISMATCH, "the transfer does not produce the announced root"));
         }
         if changes.is_empty() {
-            return Ok(Outcome::Held);
+            return Ok(Outcome::Unchanged);
         }
         let needed: BTreeSet<&Digest> = puts.iter().flat_map(|put| &put.secrets).collect();
         let blobs = self.blobs.into_iter().filter(|(digest, _)| needed.contains(digest)).collect();
@@ -237,26 +240,26 @@ impl Staging {
     }
 }
 
-fn key(kind: &str, name: &str) -> Result<Key, Unusable> {
+fn key(kind: &str, name: &str) -> Result<Key, Rejection> {
     let checked = wire::name(kind, limits::NAME).and_then(|()| wire::name(name, limits::NAME));
-    checked.map_err(|Broken(what)| Unusable(rejection::MALFORMED, what))?;
+    checked.map_err(|ProtocolError(what)| Rejection(rejection::MALFORMED, what))?;
     Ok(Key::new(kind, name))
 }
 
 /// Builds a put if the body can be stored in the journal.
-fn checked(key: Key, body: Bytes, secrets: Vec<Digest>) -> Result<TransferPut, Unusable> {
+fn checked(key: Key, body: Bytes, secrets: Vec<Digest>) -> Result<TransferPut, Rejection> {
     if !is_one_json_line(&body) {
-        return Err(Unusable(rejection::INVALID_BODY, "a body is not one JSON value on one line"));
+        return Err(Rejection(rejection::INVALID_BODY, "a body is not one JSON value on one line"));
     }
     let leaf = leaf(&key, &body);
     Ok(TransferPut { key, body, leaf, secrets })
 }
 
 /// Applies a patch to a body. Returns `None` if the body is too short.
-fn spliced(held: &[u8], patch: &Patch) -> Option<Bytes> {
+fn apply_patch(current: &[u8], patch: &Patch) -> Option<Bytes> {
     let (head, tail) = (usize::try_from(patch.head).ok()?, usize::try_from(patch.tail).ok()?);
-    let from = held.len().checked_sub(tail).filter(|from| head <= *from)?;
-    Some([&held[..head], &patch.middle, &held[from..]].concat().into())
+    let from = current.len().checked_sub(tail).filter(|from| head <= *from)?;
+    Some([&current[..head], &patch.middle, &current[from..]].concat().into())
 }
 
 /// The body is embedded verbatim in a journal line.

@@ -168,19 +168,19 @@ pub enum MembersChange {
 impl MembersChange {
     /// Returns the updated set, which is empty for a drop, or `None` if a delta does not apply. The caller must verify
     /// the resulting digest.
-    pub fn result(&self, name: &str, held: Option<&MemberSet>) -> Option<MemberSet> {
+    pub fn result(&self, name: &str, current: Option<&MemberSet>) -> Option<MemberSet> {
         Some(match self {
             MembersChange::Full(members) => MemberSet::new(name, members.clone()),
             MembersChange::Drop => MemberSet::new(name, Vec::new()),
             MembersChange::Delta { base, add, remove } => {
-                let held = held.filter(|held| base.fits(&held.digest))?;
-                let (mut members, mut next) = (Vec::with_capacity(held.members.len() + add.len()), 0);
+                let current = current.filter(|current| base.fits(&current.digest))?;
+                let (mut members, mut next) = (Vec::with_capacity(current.members.len() + add.len()), 0);
                 for at in remove {
                     let at = usize::try_from(*at).ok()?;
-                    members.extend_from_slice(held.members.get(next..at)?);
+                    members.extend_from_slice(current.members.get(next..at)?);
                     next = at + 1;
                 }
-                members.extend_from_slice(held.members.get(next..)?);
+                members.extend_from_slice(current.members.get(next..)?);
                 members.extend_from_slice(add);
                 MemberSet::new(name, members)
             }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 #[derive(Debug)]
 pub struct Admission {
     busy: AtomicUsize,
-    places: usize,
+    permits: usize,
 }
 
 impl Default for Admission {
@@ -18,8 +18,8 @@ impl Default for Admission {
 
 impl Admission {
     /// Creates a limit with the given number of permits, at least two.
-    pub fn new(places: usize) -> Admission {
-        Admission { busy: AtomicUsize::new(0), places: places.max(2) }
+    pub fn new(permits: usize) -> Admission {
+        Admission { busy: AtomicUsize::new(0), permits: permits.max(2) }
     }
 
     /// Returns the number of permits in use.
@@ -29,7 +29,7 @@ impl Admission {
 
     /// Returns a permit if one is available. `cold` means that the agent has no configuration.
     pub fn admit(self: &Arc<Admission>, cold: bool) -> Option<Admitted> {
-        let limit = if cold { self.places } else { self.places / 2 };
+        let limit = if cold { self.permits } else { self.permits / 2 };
         let more = |busy| (busy < limit).then_some(busy + 1);
         self.busy.fetch_update(Ordering::AcqRel, Ordering::Acquire, more).ok()?;
         Some(Admitted(Arc::clone(self)))

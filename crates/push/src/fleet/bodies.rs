@@ -19,7 +19,7 @@ pub(super) struct Bodies {
 }
 
 impl Bodies {
-    pub(super) fn was(&mut self, leaf: Digest, body: Bytes) {
+    pub(super) fn insert(&mut self, leaf: Digest, body: Bytes) {
         if self.by_leaf.contains_key(&leaf) {
             return;
         }
@@ -47,14 +47,14 @@ mod tests {
         let mut bodies = Bodies::default();
         let leaf = |number: usize| Digest::of(&number.to_le_bytes());
         for number in 0..BODIES + 2 {
-            bodies.was(leaf(number), Bytes::from_static(b"{}"));
-            bodies.was(leaf(number), Bytes::from_static(b"{}"));
+            bodies.insert(leaf(number), Bytes::from_static(b"{}"));
+            bodies.insert(leaf(number), Bytes::from_static(b"{}"));
         }
         assert_eq!((bodies.get(&leaf(1)), bodies.order.len(), bodies.bytes), (None, BODIES, 2 * BODIES));
         assert!(bodies.get(&leaf(2)).is_some() && bodies.get(&leaf(BODIES + 1)).is_some());
-        bodies.was(leaf(BODIES + 2), Bytes::from(vec![b' '; BYTES - 10]));
+        bodies.insert(leaf(BODIES + 2), Bytes::from(vec![b' '; BYTES - 10]));
         assert_eq!((bodies.order.len(), bodies.bytes), (6, BYTES), "one of nearly all bytes leaves room for five");
-        bodies.was(leaf(BODIES + 3), Bytes::from(vec![b' '; BYTES + 1]));
+        bodies.insert(leaf(BODIES + 3), Bytes::from(vec![b' '; BYTES + 1]));
         assert_eq!((bodies.order.len(), bodies.bytes, bodies.by_leaf.len()), (0, 0, 0), "one beyond the bound");
     }
 }

@@ -25,7 +25,7 @@ pub struct SetDelta {
     pub saves: usize,
 }
 
-struct Past {
+struct Snapshot {
     version: u64,
     members: Arc<[Arc<str>]>,
     digest: Digest,
@@ -51,7 +51,7 @@ pub struct MemberSet {
     /// Sorted and unique.
     members: Arc<[Arc<str>]>,
     digest: Digest,
-    past: VecDeque<Past>,
+    past: VecDeque<Snapshot>,
     gone: Option<Tombstone>,
     /// The set's version when the current root was published, if it has changed since.
     with_root: Option<u64>,
@@ -101,7 +101,7 @@ impl MemberSet {
 }
 
 /// Walks both sorted lists once.
-fn difference(past: &Past, now: &[Arc<str>]) -> Option<SetDelta> {
+fn difference(past: &Snapshot, now: &[Arc<str>]) -> Option<SetDelta> {
     let mut delta = SetDelta { base: past.digest, add: Vec::new(), remove: Vec::new(), saves: 0 };
     let (mut old, mut new) = ((0..).zip(past.members.iter()).peekable(), now.iter().peekable());
     loop {
@@ -168,7 +168,7 @@ impl MemberSets {
                     self.tombstones.remove(&set.version);
                     set.past.clear();
                 } else {
-                    let past = Past {
+                    let past = Snapshot {
                         version: set.version,
                         members: Arc::clone(&set.members),
                         digest: set.digest,

@@ -170,7 +170,7 @@ impl Fleet {
         let serial = self.serial + 1;
         let mut changed: BTreeMap<Key, Option<Digest>> = BTreeMap::new();
         for (digest, secret) in change.secrets {
-            self.secrets.give(digest, secret);
+            self.secrets.provide(digest, secret);
         }
         // Remove first, so that a put of the same key wins.
         for key in change.removes {
@@ -213,7 +213,7 @@ impl Fleet {
         secrets.sort_unstable();
         secrets.dedup();
         let secrets: Arc<[Digest]> = secrets.into();
-        self.secrets.claim(&secrets, serial);
+        self.secrets.acquire(&secrets, serial);
         if let Some(old) = old {
             let old = Arc::clone(&old.secrets);
             self.secrets.release(&old);
@@ -222,7 +222,7 @@ impl Fleet {
         self.tree.insert(item.key.clone(), leaf);
         self.quarantined.desired(&item.key, &leaf);
         if let Some(old) = self.resources.insert(item.key.clone(), resource) {
-            self.bodies.was(old.leaf, old.body);
+            self.bodies.insert(old.leaf, old.body);
         }
         changed.entry(item.key).or_insert(old_leaf);
     }

@@ -17,7 +17,7 @@ pub(super) struct Quarantined {
     /// `leaves` in insertion order.
     order: VecDeque<Digest>,
     /// Desired resources whose leaf is quarantined.
-    here: BTreeMap<Key, Digest>,
+    desired: BTreeMap<Key, Digest>,
     /// The last reported state of each connected agent.
     live: BTreeMap<Arc<str>, Live>,
 }
@@ -30,12 +30,12 @@ struct Live {
 
 impl Quarantined {
     /// Returns whether the leaf is new.
-    fn add(&mut self, leaf: Digest, most: usize) -> bool {
+    fn add(&mut self, leaf: Digest, limit: usize) -> bool {
         if !self.leaves.insert(leaf) {
             return false;
         }
         self.order.push_back(leaf);
-        while self.order.len() > most {
+        while self.order.len() > limit {
             if let Some(oldest) = self.order.pop_front() {
                 self.leaves.remove(&oldest);
             }
@@ -46,15 +46,15 @@ impl Quarantined {
     /// Records the new leaf of a desired resource.
     pub(super) fn desired(&mut self, key: &Key, leaf: &Digest) {
         if self.leaves.contains(leaf) {
-            self.here.insert(key.clone(), *leaf);
+            self.desired.insert(key.clone(), *leaf);
         } else {
-            self.here.remove(key);
+            self.desired.remove(key);
         }
     }
 
     /// Records that a resource was deleted.
     pub(super) fn gone(&mut self, key: &Key) {
-        self.here.remove(key);
+        self.desired.remove(key);
     }
 }
 
@@ -65,16 +65,16 @@ impl Fleet {
         let new: BTreeSet<Digest> =
             leaves.iter().copied().filter(|leaf| self.quarantined.add(*leaf, QUARANTINED)).collect();
         if !new.is_empty() {
-            let here = self.tree.iter().filter(|(_, leaf)| new.contains(leaf));
-            self.quarantined.here.extend(here.map(|(key, leaf)| (key.clone(), *leaf)));
+            let desired = self.tree.iter().filter(|(_, leaf)| new.contains(leaf));
+            self.quarantined.desired.extend(desired.map(|(key, leaf)| (key.clone(), *leaf)));
         }
-        let asked = |leaf: &Digest| leaves.contains(leaf);
-        self.quarantined.here.iter().filter(|(_, leaf)| asked(leaf)).map(|(key, _)| key.clone()).collect()
+        let requested = |leaf: &Digest| leaves.contains(leaf);
+        self.quarantined.desired.iter().filter(|(_, leaf)| requested(leaf)).map(|(key, _)| key.clone()).collect()
     }
 
     /// Iterates over the desired resources that are quarantined and therefore block pushes.
     pub fn quarantined(&self) -> impl Iterator<Item = (&Key, &Digest)> {
-        self.quarantined.here.iter()
+        self.quarantined.desired.iter()
     }
 
     /// Returns whether any leaf is quarantined.
@@ -89,7 +89,7 @@ impl Fleet {
 
     /// Returns whether pushes may start.
     pub fn may_push(&self) -> bool {
-        self.is_published() && self.quarantined.here.is_empty()
+        self.is_published() && self.quarantined.desired.is_empty()
     }
 
     /// Records the root that an agent applied and its resources (`kind/name`) that are not live.
@@ -115,13 +115,13 @@ impl Fleet {
         if leaves.is_empty() || others().next().is_none() {
             return BTreeSet::new();
         }
-        let asked: BTreeSet<&Digest> = leaves.iter().collect();
+        let requested: BTreeSet<&Digest> = leaves.iter().collect();
         let live = |key: &Key, since: u64| {
             let name = key.to_string();
             others().any(|other| other.serial >= since && !other.not_live.contains(&name))
         };
-        let here = self.resources.iter().filter(|(_, resource)| asked.contains(&resource.leaf));
-        here.filter(|(key, resource)| live(key, resource.since)).map(|(_, resource)| resource.leaf).collect()
+        let desired = self.resources.iter().filter(|(_, resource)| requested.contains(&resource.leaf));
+        desired.filter(|(key, resource)| live(key, resource.since)).map(|(_, resource)| resource.leaf).collect()
     }
 }
 
@@ -130,13 +130,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_leaves_that_were_quarantined_first_are_forgotten_first() {
+    fn the_oldest_quarantined_leaves_are_evicted_first() {
         let mut quarantined = Quarantined::default();
         // Insert in descending order so that digest order differs from age order.
         for byte in (1..=5).rev() {
             assert!(quarantined.add(Digest([byte; 32]), 3));
         }
-        assert!(!quarantined.add(Digest([1; 32]), 3), "said again, it is not new");
+        assert!(!quarantined.add(Digest([1; 32]), 3), "a duplicate is not new");
         let left: Vec<u8> = quarantined.leaves.iter().map(|leaf| leaf.0[0]).collect();
         assert_eq!(left, [1, 2, 3]);
         assert_eq!(quarantined.order.len(), 3);

@@ -9,11 +9,11 @@ use crate::secret::Secret;
 struct Entry {
     secret: Option<Secret>,
     /// The number of bodies that reference the secret.
-    names: usize,
+    references: usize,
     /// The serial since which the secret has been referenced.
     since: u64,
     /// Whether to delete the secret with its last reference.
-    doomed: bool,
+    delete_when_unused: bool,
 }
 
 #[derive(Default)]
@@ -24,26 +24,36 @@ pub(super) struct Secrets {
 }
 
 impl Secrets {
-    pub(super) fn give(&mut self, digest: Digest, secret: Secret) {
-        let entry = self.entries.entry(digest).or_insert(Entry { secret: None, names: 0, since: 0, doomed: false });
-        if entry.secret.is_none() && entry.names > 0 {
+    pub(super) fn provide(&mut self, digest: Digest, secret: Secret) {
+        let entry = self.entries.entry(digest).or_insert(Entry {
+            secret: None,
+            references: 0,
+            since: 0,
+            delete_when_unused: false,
+        });
+        if entry.secret.is_none() && entry.references > 0 {
             self.missing -= 1;
         }
         entry.secret = Some(secret);
-        entry.doomed = false;
+        entry.delete_when_unused = false;
     }
 
     /// Adds a reference to each secret.
-    pub(super) fn claim(&mut self, digests: &[Digest], serial: u64) {
+    pub(super) fn acquire(&mut self, digests: &[Digest], serial: u64) {
         for digest in digests {
-            let entry = self.entries.entry(*digest).or_insert(Entry { secret: None, names: 0, since: 0, doomed: true });
-            if entry.names == 0 {
+            let entry = self.entries.entry(*digest).or_insert(Entry {
+                secret: None,
+                references: 0,
+                since: 0,
+                delete_when_unused: true,
+            });
+            if entry.references == 0 {
                 entry.since = serial;
                 if entry.secret.is_none() {
                     self.missing += 1;
                 }
             }
-            entry.names += 1;
+            entry.references += 1;
         }
     }
 
@@ -51,12 +61,12 @@ impl Secrets {
     pub(super) fn release(&mut self, digests: &[Digest]) {
         for digest in digests {
             let Some(entry) = self.entries.get_mut(digest) else { continue };
-            entry.names = entry.names.saturating_sub(1);
-            if entry.names == 0 {
+            entry.references = entry.references.saturating_sub(1);
+            if entry.references == 0 {
                 if entry.secret.is_none() {
                     self.missing -= 1;
                 }
-                if entry.doomed || entry.secret.is_none() {
+                if entry.delete_when_unused || entry.secret.is_none() {
                     self.entries.remove(digest);
                 }
             }
@@ -65,10 +75,10 @@ impl Secrets {
 
     pub(super) fn drop_when_unused(&mut self, digest: &Digest) {
         match self.entries.get_mut(digest) {
-            Some(entry) if entry.names == 0 => {
+            Some(entry) if entry.references == 0 => {
                 self.entries.remove(digest);
             }
-            Some(entry) => entry.doomed = true,
+            Some(entry) => entry.delete_when_unused = true,
             None => {}
         }
     }
@@ -86,7 +96,7 @@ impl Secrets {
         if self.missing == 0 {
             return Vec::new();
         }
-        let missing = self.entries.iter().filter(|(_, entry)| entry.names > 0 && entry.secret.is_none());
+        let missing = self.entries.iter().filter(|(_, entry)| entry.references > 0 && entry.secret.is_none());
         missing.map(|(digest, _)| *digest).collect()
     }
 }

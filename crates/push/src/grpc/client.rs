@@ -41,7 +41,7 @@ pub struct Credentials {
     /// The key, PKCS#8 in DER.
     pub key: Arc<Zeroizing<Vec<u8>>>,
     /// The CA bundle to use from now on.
-    pub trust_bundle: Vec<CertificateDer<'static>>,
+    pub ca_bundle: Vec<CertificateDer<'static>>,
     /// The time from enrollment until renewal.
     pub renew_after: Duration,
 }
@@ -71,7 +71,7 @@ pub enum ClientError {
         cause: String,
     },
     /// The server certificate failed verification against the CA bundle. No token was sent.
-    #[error("whoever answers at {address} does not prove to be the controller: {cause}")]
+    #[error("failed to verify the controller certificate at {address}: {cause}")]
     Untrusted {
         /// The controller's address.
         address: String,
@@ -79,11 +79,11 @@ pub enum ClientError {
         cause: String,
     },
     /// The controller returned a gRPC error.
-    #[error("the controller refused: {0}")]
+    #[error("the controller rejected the request: {0}")]
     Refused(String),
     /// No usable response was obtained.
-    #[error("the controller's answer cannot be used: {0}")]
-    Answer(&'static str),
+    #[error("request to the controller failed: {0}")]
+    Response(&'static str),
     /// The local key or certificates are invalid.
     #[error("{0}")]
     Tls(#[from] tls::TlsError),
@@ -110,16 +110,16 @@ pub fn key_and_request() -> Result<(Zeroizing<Vec<u8>>, Vec<u8>), rcgen::Error> 
 /// Generates a key and requests a certificate for it from the controller at `address` (`host:port`).
 pub async fn enroll(
     address: &str,
-    trust: &[CertificateDer<'static>],
+    roots: &[CertificateDer<'static>],
     token: Zeroizing<String>,
 ) -> Result<Credentials, ClientError> {
-    enroll_with(address, trust, token, dial(address)).await
+    enroll_with(address, roots, token, dial(address)).await
 }
 
 /// Like [`enroll`], but connects with `dial`.
 pub async fn enroll_with<D, F, IO>(
     address: &str,
-    trust: &[CertificateDer<'static>],
+    roots: &[CertificateDer<'static>],
     token: Zeroizing<String>,
     dial: D,
 ) -> Result<Credentials, ClientError>
@@ -128,22 +128,22 @@ where
     F: Future<Output = io::Result<IO>> + Send + 'static,
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (key, csr) = key_and_request().map_err(|_| ClientError::Answer("no key could be made"))?;
-    let channel = channel_with(address, tls::client(trust, None)?, dial).await?;
+    let (key, csr) = key_and_request().map_err(|_| ClientError::Response("key generation failed"))?;
+    let channel = channel_with(address, tls::client(roots, None)?, dial).await?;
     let request = EnrollRequest { csr: csr.into(), token: token.to_string() };
     let mut client = EnrollmentClient::new(channel).max_decoding_message_size(limits::MESSAGE);
-    let answer = tokio::time::timeout(ENROLL, client.enroll(request)).await;
-    let answer = answer.map_err(|_| ClientError::Answer("none came in time"))?;
-    let answer = answer.map_err(|status| ClientError::Refused(status.message().to_owned()))?.into_inner();
+    let response = tokio::time::timeout(ENROLL, client.enroll(request)).await;
+    let response = response.map_err(|_| ClientError::Response("enrollment timed out"))?;
+    let response = response.map_err(|status| ClientError::Refused(status.message().to_owned()))?.into_inner();
     let der = |certificates: Vec<bytes::Bytes>| -> Vec<CertificateDer<'static>> {
         certificates.into_iter().map(|certificate| CertificateDer::from(certificate.to_vec())).collect()
     };
-    let (chain, trust_bundle) = (der(answer.chain), der(answer.trust_bundle));
-    if chain.is_empty() || trust_bundle.is_empty() {
-        return Err(ClientError::Answer("certificates are missing"));
+    let (chain, ca_bundle) = (der(response.chain), der(response.ca_bundle));
+    if chain.is_empty() || ca_bundle.is_empty() {
+        return Err(ClientError::Response("the response contains no certificates"));
     }
-    let renew_after = Duration::from_secs(answer.renew_after_seconds.max(1));
-    Ok(Credentials { chain, key: Arc::new(key), trust_bundle, renew_after })
+    let renew_after = Duration::from_secs(response.renew_after_seconds.max(1));
+    Ok(Credentials { chain, key: Arc::new(key), ca_bundle, renew_after })
 }
 
 /// Opens the push stream. The session is responsible for sending Hello.
@@ -158,13 +158,13 @@ where
     F: Future<Output = io::Result<IO>> + Send + 'static,
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let config = tls::client(&credentials.trust_bundle, Some((&credentials.chain, &credentials.key)))?;
+    let config = tls::client(&credentials.ca_bundle, Some((&credentials.chain, &credentials.key)))?;
     let channel = channel_with(address, config, dial).await?;
     let mut client =
         PushClient::new(channel).max_decoding_message_size(limits::MESSAGE).max_encoding_message_size(limits::MESSAGE);
     let (send, outgoing) = mpsc::channel(OUTGOING);
     let opened = tokio::time::timeout(CONNECT, client.sync(ReceiverStream::new(outgoing))).await;
-    let opened = opened.map_err(|_| ClientError::Answer("the stream did not open in time"))?;
+    let opened = opened.map_err(|_| ClientError::Response("timed out opening the stream"))?;
     let receive = opened.map_err(|status| ClientError::Refused(status.message().to_owned()))?.into_inner();
     Ok(Link { send, receive })
 }
@@ -231,6 +231,7 @@ fn root_cause<'a>(error: &'a (dyn std::error::Error + 'static)) -> &'a (dyn std:
 /// Returns whether the server certificate was invalid. tokio-rustls wraps rustls errors in `io::Error`.
 fn is_untrusted(cause: &(dyn std::error::Error + 'static)) -> bool {
     let wrapped = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-    let said = wrapped.and_then(|said| said.downcast_ref::<rustls::Error>()).or_else(|| cause.downcast_ref());
-    matches!(said, Some(rustls::Error::InvalidCertificate(_)))
+    let tls_error =
+        wrapped.and_then(|tls_error| tls_error.downcast_ref::<rustls::Error>()).or_else(|| cause.downcast_ref());
+    matches!(tls_error, Some(rustls::Error::InvalidCertificate(_)))
 }

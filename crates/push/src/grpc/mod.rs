@@ -17,7 +17,7 @@ const PING: Duration = Duration::from_secs(10);
 /// Timeout for a ping. At least three heartbeats, because on a slow link it queues behind a transfer.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 /// HTTP/2 stream window. A larger one would queue member updates behind configuration.
-const STREAM_WINDOW: u32 = limits::UNDER_WAY as u32;
+const STREAM_WINDOW: u32 = limits::IN_FLIGHT as u32;
 /// HTTP/2 connection window, at least the sum of the stream windows.
 const CONNECTION_WINDOW: u32 = 2 * 1024 * 1024;
 /// Maximum header list size in bytes.

@@ -22,23 +22,23 @@ pub const CONTROLLER_NAME: &str = "controller.scalws.internal";
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A certificate or key is invalid.
-    #[error("TLS cannot be set up: {0}")]
+    #[error("invalid TLS configuration: {0}")]
     Rustls(#[from] rustls::Error),
     /// The CA bundle has no usable certificate.
-    #[error("TLS cannot be set up: no usable authority")]
-    Authorities,
+    #[error("the CA bundle has no usable certificate")]
+    CaBundle,
 }
 
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
+fn roots(ca_bundle: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
     let mut store = RootCertStore::empty();
-    for authority in authorities {
-        store.add(authority.clone())?;
+    for ca in ca_bundle {
+        store.add(ca.clone())?;
     }
-    if store.is_empty() { Err(TlsError::Authorities) } else { Ok(store) }
+    if store.is_empty() { Err(TlsError::CaBundle) } else { Ok(store) }
 }
 
 /// Returns when a certificate expires, or `None` if it cannot be parsed.
@@ -49,11 +49,11 @@ pub(super) fn not_after(certificate: &CertificateDer<'_>) -> Option<SystemTime> 
 
 /// Returns a client configuration with a CA bundle and an optional client certificate.
 pub fn client(
-    authorities: &[CertificateDer<'static>],
+    ca_bundle: &[CertificateDer<'static>],
     own: Option<(&[CertificateDer<'static>], &Zeroizing<Vec<u8>>)>,
 ) -> Result<ClientConfig, TlsError> {
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
-    let config = config.with_root_certificates(roots(authorities)?);
+    let config = config.with_root_certificates(roots(ca_bundle)?);
     let mut config = match own {
         Some((chain, key)) => {
             let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.to_vec()));

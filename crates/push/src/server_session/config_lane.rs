@@ -11,14 +11,14 @@ use proxy_api::Digest;
 use crate::Version;
 use crate::fleet::{Fleet, Frames, Retry};
 use crate::limits;
-use crate::wire::{self, Broken};
+use crate::wire::{self, ProtocolError};
 
 /// Timeout after which `SendBuckets` is repeated.
-const ASK_AGAIN_MS: u64 = 10_000;
+const REQUEST_RETRY_MS: u64 = 10_000;
 
 /// A transfer that is being sent or awaits its ACK.
 #[derive(Debug)]
-struct Flight {
+struct Transfer {
     transfer: u64,
     version: Version,
     frames: Arc<Frames>,
@@ -26,13 +26,13 @@ struct Flight {
     committed: bool,
     began: u64,
     /// When the connection last accepted a chunk.
-    went_on: u64,
+    last_progress: u64,
     /// Milliseconds allowed from then until the next chunk or the ACK.
-    patience: u64,
+    timeout_ms: u64,
     /// Chunks of the secrets that the agent requested.
     blobs: VecDeque<Bytes>,
     sent: u64,
-    asked: bool,
+    requested: bool,
 }
 
 #[derive(Debug)]
@@ -41,10 +41,10 @@ enum State {
     /// The agent already has the root in Welcome. Its ACK is due at the given time.
     Adopting(Version, u64),
     /// The agent's bucket digests must be requested.
-    AskBuckets,
+    NeedBuckets,
     /// The request was sent and is repeated at the given time.
-    AskedBuckets(u64),
-    Flying(Box<Flight>),
+    AwaitingBuckets(u64),
+    InFlight(Box<Transfer>),
 }
 
 #[derive(Debug)]
@@ -70,12 +70,12 @@ pub(super) struct ConfigLane {
     /// Until when the heartbeat timeout is suspended after a push timed out.
     quiet_until: u64,
     /// A root that cannot be pushed because the agent requested an unknown secret.
-    impossible: Option<Digest>,
+    blocked_root: Option<Digest>,
 }
 
 /// How to handle an ACK.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum AckResult {
     Report,
     /// The ACK is outdated.
     Ignore,
@@ -101,7 +101,7 @@ impl ConfigLane {
             retry_at: None,
             overdue: 0,
             quiet_until: 0,
-            impossible: None,
+            blocked_root: None,
         }
     }
 
@@ -115,21 +115,16 @@ impl ConfigLane {
         let runs = fleet.serial_of(&self.applied?.1)?;
         match &self.state {
             State::Idle | State::Adopting(..) => Some(runs),
-            State::Flying(flight) => Some(runs.min(fleet.serial_of(&flight.frames.root())?)),
+            State::InFlight(flight) => Some(runs.min(fleet.serial_of(&flight.frames.root())?)),
             // An aborted push may still be applied.
-            State::AskBuckets | State::AskedBuckets(_) => None,
+            State::NeedBuckets | State::AwaitingBuckets(_) => None,
         }
-    }
-
-    /// Whether a transfer waits for its end or its verdict.
-    pub(super) fn is_flying(&self) -> bool {
-        matches!(self.state, State::Flying(_))
     }
 
     /// Returns the content of the transfer in flight.
     pub(super) fn frames(&self) -> Option<&Frames> {
         match &self.state {
-            State::Flying(flight) => Some(&flight.frames),
+            State::InFlight(flight) => Some(&flight.frames),
             _ => None,
         }
     }
@@ -137,7 +132,7 @@ impl ConfigLane {
     /// Returns until when heartbeats may be stuck behind a transfer on a slow link.
     pub(super) fn silent_until(&self) -> u64 {
         match &self.state {
-            State::Flying(flight) => flight.arrives().max(self.quiet_until),
+            State::InFlight(flight) => flight.arrives().max(self.quiet_until),
             _ => self.quiet_until,
         }
     }
@@ -161,9 +156,9 @@ impl ConfigLane {
     pub(super) fn deadline(&self) -> Option<u64> {
         let state = match &self.state {
             State::Idle => self.retry_at,
-            State::Adopting(_, at) | State::AskedBuckets(at) => Some(*at),
-            State::AskBuckets => None,
-            State::Flying(flight) => Some(flight.deadline()),
+            State::Adopting(_, at) | State::AwaitingBuckets(at) => Some(*at),
+            State::NeedBuckets => None,
+            State::InFlight(flight) => Some(flight.deadline()),
         };
         let waiting = self.waiting_for_members.filter(|_| matches!(self.state, State::Idle));
         let members = waiting.map(|since| since.saturating_add(limits::MEMBER_WAIT_MS));
@@ -177,27 +172,27 @@ impl ConfigLane {
                 self.state = State::Idle;
                 None
             }
-            State::AskedBuckets(at) if now >= *at => {
-                self.state = State::AskBuckets;
+            State::AwaitingBuckets(at) if now >= *at => {
+                self.state = State::NeedBuckets;
                 None
             }
-            State::Flying(flight) if now >= flight.deadline() => {
+            State::InFlight(flight) if now >= flight.deadline() => {
                 let version = flight.version;
                 self.abort = Some((flight.transfer, "overdue"));
                 // The agent cannot respond until the data in flight has arrived.
                 self.quiet_until = flight.arrives();
                 self.overdue = self.overdue.saturating_add(1);
-                self.lose_base();
+                self.start_resync();
                 Some(version)
             }
             _ => None,
         }
     }
 
-    fn lose_base(&mut self) {
+    fn start_resync(&mut self) {
         self.base = None;
         self.buckets = None;
-        self.state = State::AskBuckets;
+        self.state = State::NeedBuckets;
     }
 
     /// Returns the next message. `members_ready` is whether every set referenced by the current root has been sent, and
@@ -209,7 +204,7 @@ impl ConfigLane {
         members_ready: bool,
         member_seq: u64,
     ) -> Option<Message> {
-        if let State::Flying(flight) = &self.state
+        if let State::InFlight(flight) = &self.state
             && flight.version.epoch != fleet.epoch()
             && !flight.committed
         {
@@ -220,21 +215,21 @@ impl ConfigLane {
             return Some(Message::Abort(Abort { transfer, reason: reason.to_owned() }));
         }
         match &mut self.state {
-            State::Flying(flight) => flight.next(now),
-            State::AskBuckets => {
-                self.state = State::AskedBuckets(now + ASK_AGAIN_MS);
+            State::InFlight(flight) => flight.next(now),
+            State::NeedBuckets => {
+                self.state = State::AwaitingBuckets(now + REQUEST_RETRY_MS);
                 Some(Message::SendBuckets(SendBuckets {}))
             }
             State::Idle => self.begin(now, fleet, members_ready, member_seq),
-            State::Adopting(..) | State::AskedBuckets(_) => None,
+            State::Adopting(..) | State::AwaitingBuckets(_) => None,
         }
     }
 
     /// Returns whether a push is needed and allowed.
-    fn wanted(&mut self, now: u64, fleet: &mut Fleet) -> bool {
+    fn should_push(&mut self, now: u64, fleet: &mut Fleet) -> bool {
         let (version, root) = (fleet.version(), fleet.root());
         self.retry_at = None;
-        if self.applied == Some((version, root)) && self.buckets.is_none() || self.impossible == Some(root) {
+        if self.applied == Some((version, root)) && self.buckets.is_none() || self.blocked_root == Some(root) {
             return false;
         }
         // A new version of the root that the agent already runs sends no quarantined leaves.
@@ -253,7 +248,7 @@ impl ConfigLane {
     }
 
     fn begin(&mut self, now: u64, fleet: &mut Fleet, members_ready: bool, member_seq: u64) -> Option<Message> {
-        if !self.wanted(now, fleet) {
+        if !self.should_push(now, fleet) {
             self.waiting_for_members = None;
             return None;
         }
@@ -268,29 +263,29 @@ impl ConfigLane {
             (Some(buckets), _) => fleet.replacement(&buckets),
             (None, Some(base)) => match fleet.delta(&base) {
                 Some(frames) => frames,
-                None => return self.ask_buckets(now),
+                None => return self.request_buckets(now),
             },
-            (None, None) => return self.ask_buckets(now),
+            (None, None) => return self.request_buckets(now),
         };
         self.transfers += 1;
         let whole = frames.whole();
-        let patience = limits::push_deadline_ms(frames.len()) << self.overdue.min(limits::PATIENCE);
-        let flight = Flight {
+        let timeout_ms = limits::push_deadline_ms(frames.len()) << self.overdue.min(limits::TIMEOUT_DOUBLINGS);
+        let flight = Transfer {
             transfer: self.transfers,
             version: fleet.version(),
             next_chunk: whole.as_ref().map_or(0, |_| frames.chunks()),
             committed: whole.is_some(),
             began: now,
-            went_on: now,
-            patience,
+            last_progress: now,
+            timeout_ms,
             blobs: VecDeque::new(),
             sent: whole.as_ref().map_or(0, |whole| whole.len() as u64),
-            asked: false,
+            requested: false,
             frames,
         };
         let begin = Begin {
             version: Some(flight.version.to_wire()),
-            base_root: wire::beginning(&flight.frames.base()),
+            base_root: wire::raw_prefix(&flight.frames.base()),
             root: wire::raw(&flight.frames.root()),
             bytes: flight.frames.len(),
             member_seq,
@@ -298,26 +293,26 @@ impl ConfigLane {
             transfer: flight.transfer,
             whole,
         };
-        self.state = State::Flying(Box::new(flight));
+        self.state = State::InFlight(Box::new(flight));
         Some(Message::Begin(begin))
     }
 
-    fn ask_buckets(&mut self, now: u64) -> Option<Message> {
-        self.state = State::AskedBuckets(now + ASK_AGAIN_MS);
+    fn request_buckets(&mut self, now: u64) -> Option<Message> {
+        self.state = State::AwaitingBuckets(now + REQUEST_RETRY_MS);
         Some(Message::SendBuckets(SendBuckets {}))
     }
 
     /// Handles the agent's bucket digests. `transfer` is the transfer whose base it lacks, or 0.
     pub(super) fn resync(&mut self, buckets: Vec<Digest>, transfer: u64, fleet: &Fleet) {
         let base = proxy_api::digest::root_of(&buckets);
-        if let State::Flying(flight) = &self.state
+        if let State::InFlight(flight) = &self.state
             && flight.transfer != transfer
         {
             if flight.frames.base() == base {
                 // The transfer in flight already has the right base.
                 return;
             }
-            self.abort = Some((flight.transfer, "the base is not there"));
+            self.abort = Some((flight.transfer, "base mismatch"));
         }
         self.state = State::Idle;
         self.base = Some(base);
@@ -333,15 +328,15 @@ impl ConfigLane {
         version: Version,
         root: Digest,
         fleet: &mut Fleet,
-    ) -> Result<Verdict, Broken> {
+    ) -> Result<AckResult, ProtocolError> {
         if version > fleet.version() {
-            return Err(Broken("a version is reported that was never published"));
+            return Err(ProtocolError("ACK for an unpublished version"));
         }
         if self.applied.is_some_and(|(applied, _)| version < applied) {
-            return Ok(Verdict::Ignore);
+            return Ok(AckResult::Ignore);
         }
         match &self.state {
-            State::Flying(flight) if flight.version == version && flight.frames.root() == root => {
+            State::InFlight(flight) if flight.version == version && flight.frames.root() == root => {
                 self.state = State::Idle
             }
             State::Adopting(adopting, _) if *adopting <= version => self.state = State::Idle,
@@ -352,7 +347,7 @@ impl ConfigLane {
         self.base = Some(root);
         self.overdue = 0;
         fleet.refusals(&self.agent, &self.scalwsd_version).applied(&root);
-        Ok(Verdict::Report)
+        Ok(AckResult::Report)
     }
 
     /// Handles a NACK. The base stays unchanged.
@@ -363,12 +358,12 @@ impl ConfigLane {
         transient: bool,
         now: u64,
         fleet: &mut Fleet,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), ProtocolError> {
         if version > fleet.version() {
-            return Err(Broken("a version is refused that was never published"));
+            return Err(ProtocolError("NACK for an unpublished version"));
         }
         match &self.state {
-            State::Flying(flight) if flight.version == version => self.state = State::Idle,
+            State::InFlight(flight) if flight.version == version => self.state = State::Idle,
             State::Adopting(adopting, _) if *adopting == version => self.state = State::Idle,
             _ => {}
         }
@@ -377,24 +372,24 @@ impl ConfigLane {
     }
 
     /// Handles a request for secrets of the transfer in flight.
-    pub(super) fn blob_request(&mut self, transfer: u64, digests: &[Digest]) -> Result<(), Broken> {
-        let State::Flying(flight) = &mut self.state else { return Ok(()) };
+    pub(super) fn blob_request(&mut self, transfer: u64, digests: &[Digest]) -> Result<(), ProtocolError> {
+        let State::InFlight(flight) = &mut self.state else { return Ok(()) };
         if flight.transfer != transfer {
             return Ok(());
         }
-        if flight.asked || !flight.committed {
-            return Err(Broken("secrets are asked for twice, or before Commit"));
+        if flight.requested || !flight.committed {
+            return Err(ProtocolError("duplicate BlobRequest, or BlobRequest before Commit"));
         }
         match flight.frames.blobs(digests) {
             Ok(blobs) => {
-                flight.asked = true;
+                flight.requested = true;
                 flight.committed = false;
                 flight.blobs = blobs.into_iter().flat_map(split).collect();
             }
             Err(_) => {
                 // The secret is unknown or not referenced by this transfer, so send none.
-                self.impossible = Some(flight.frames.root());
-                self.abort = Some((transfer, "a secret is not known"));
+                self.blocked_root = Some(flight.frames.root());
+                self.abort = Some((transfer, "unknown secret"));
                 self.state = State::Idle;
             }
         }
@@ -404,7 +399,7 @@ impl ConfigLane {
     /// Starts a resync if the root in a heartbeat reply differs from the base.
     pub(super) fn compare(&mut self, root: Digest) {
         if matches!(self.state, State::Idle) && self.base.is_some_and(|base| base != root) {
-            self.lose_base();
+            self.start_resync();
         }
     }
 }
@@ -416,18 +411,18 @@ fn split(blob: Bytes) -> Vec<Bytes> {
         .collect()
 }
 
-impl Flight {
+impl Transfer {
     /// Returns when the data sent so far arrives at the minimum rate.
     fn arrives(&self) -> u64 {
-        let late = self.sent.min(limits::UNDER_WAY) * 1_000 / limits::PUSH_BYTES_PER_S;
-        self.went_on.saturating_add(late)
+        let late = self.sent.min(limits::IN_FLIGHT) * 1_000 / limits::PUSH_BYTES_PER_S;
+        self.last_progress.saturating_add(late)
     }
 
     /// Returns when the transfer times out because it stalled or fell below the minimum rate. Without that rate, an
     /// agent could keep it open forever by reading an occasional chunk.
     fn deadline(&self) -> u64 {
         let earned = self.sent.saturating_mul(1_000) / limits::PUSH_BYTES_PER_S;
-        self.went_on.min(self.began.saturating_add(earned)).saturating_add(self.patience)
+        self.last_progress.min(self.began.saturating_add(earned)).saturating_add(self.timeout_ms)
     }
 
     fn next(&mut self, now: u64) -> Option<Message> {
@@ -435,7 +430,7 @@ impl Flight {
             return None;
         }
         // The connection polls only after sending the previous chunk, so this is progress.
-        self.went_on = now;
+        self.last_progress = now;
         let data = match self.frames.chunk(self.next_chunk) {
             Some(chunk) => {
                 self.next_chunk += 1;

@@ -6,19 +6,19 @@ use proxy_api::Digest;
 
 use super::config_lane::ConfigLane;
 use super::member_lane::MemberLane;
-use super::{BUSY, Event, HelloFacts, Lanes, OTHER_PROTOCOL, Phase, Place, Role, ServerSession, target};
+use super::{BUSY, Event, HelloFacts, Lanes, OTHER_PROTOCOL, Permit, Phase, Role, ServerSession, target};
 use crate::Version;
 use crate::fleet::Fleet;
 use crate::limits;
-use crate::wire::{self, Broken};
+use crate::wire::{self, ProtocolError};
 
 /// Maximum length of a version, boot ID or state, in bytes.
-const WORD: usize = 128;
+const MAX_FIELD_LEN: usize = 128;
 
 impl ServerSession {
-    pub(super) fn hello(&mut self, now: u64, hello: Hello, fleet: &mut Fleet) -> Result<(), Broken> {
+    pub(super) fn hello(&mut self, now: u64, hello: Hello, fleet: &mut Fleet) -> Result<(), ProtocolError> {
         if !matches!(self.phase, Phase::Hello(_)) {
-            return Err(Broken("a second Hello"));
+            return Err(ProtocolError("a second Hello"));
         }
         let (range, ours) = ((hello.protocol_min, hello.protocol_max), limits::protocol());
         let facts = facts(hello)?;
@@ -30,19 +30,19 @@ impl ServerSession {
         self.protocol = range.1.min(ours.1);
         let other = self.protocol < range.0.max(ours.0);
         if other {
-            self.farewell(ToAgent::Unsupported(Unsupported { what: "protocol".to_owned() }), OTHER_PROTOCOL);
+            self.go_away(ToAgent::Unsupported(Unsupported { what: "protocol".to_owned() }), OTHER_PROTOCOL);
             return Ok(());
         }
         match &self.role {
             Role::NotLeader { leader_address, retry_ms } => {
                 let leader_address = leader_address.clone().unwrap_or_default();
-                let answer = NotLeader { leader_address, retry_ms: *retry_ms };
-                self.farewell(ToAgent::NotLeader(answer), "not_leader");
+                let response = NotLeader { leader_address, retry_ms: *retry_ms };
+                self.go_away(ToAgent::NotLeader(response), "not_leader");
             }
-            Role::Leading if fleet.is_published() => self.judge(now, fleet),
+            Role::Leading if fleet.is_published() => self.try_welcome(now, fleet),
             Role::Leading | Role::Standby | Role::Unsure => {
                 self.make_lanes(fleet);
-                self.phase = Phase::Parked { told: false };
+                self.phase = Phase::Parked { notified: false };
             }
         }
         Ok(())
@@ -57,7 +57,7 @@ impl ServerSession {
     }
 
     /// Welcomes the agent if its epoch is acceptable and admission control allows it.
-    pub(super) fn judge(&mut self, now: u64, fleet: &mut Fleet) {
+    pub(super) fn try_welcome(&mut self, now: u64, fleet: &mut Fleet) {
         let Some(facts) = self.hello.clone() else { return };
         // A later ACK on this stream supersedes Hello.
         let applied = self.applied().or(facts.applied);
@@ -66,13 +66,13 @@ impl ServerSession {
         let beyond = applied.is_some_and(|(version, root)| version > ours || version == ours && root != fleet.root());
         if reported > ours.epoch.saturating_add(limits::EPOCH_JUMP) {
             self.events.push(Event::EpochRejected(reported));
-            return self.farewell(ToAgent::Unsupported(Unsupported { what: "epoch".to_owned() }), "unsupported");
+            return self.go_away(ToAgent::Unsupported(Unsupported { what: "epoch".to_owned() }), "unsupported");
         }
         if reported > ours.epoch || beyond {
             if !matches!(self.phase, Phase::Epoch { .. }) {
                 self.events.push(Event::EpochReported(reported));
                 self.phase = Phase::Epoch { reported, until: now.saturating_add(limits::EPOCH_MS) };
-                self.next_heartbeat = self.next_heartbeat.min(now.saturating_add(limits::FIRST_WORD_MS));
+                self.next_heartbeat = self.next_heartbeat.min(now.saturating_add(limits::FIRST_RESPONSE_MS));
             }
             if self.lanes.is_none() {
                 self.make_lanes(fleet);
@@ -86,20 +86,20 @@ impl ServerSession {
         }
         let base_known = self.lanes.as_ref().is_some_and(|lanes| lanes.config.base_is_known(fleet));
         let cold = facts.applied.is_none();
-        if self.place.is_none() && (cold || !base_known) {
+        if self.permit.is_none() && (cold || !base_known) {
             let until = now.saturating_add(limits::PUSH_MS);
-            self.place =
-                fleet.admission().admit(cold).map(|admitted| Place { _admitted: admitted, until, used: false });
-            if self.place.is_none() {
-                let ms = self.spread(now);
-                return self.farewell(ToAgent::RetryAfter(RetryAfter { ms }), BUSY);
+            self.permit =
+                fleet.admission().admit(cold).map(|admitted| Permit { _admitted: admitted, until, used: false });
+            if self.permit.is_none() {
+                let ms = self.retry_delay_ms(now);
+                return self.go_away(ToAgent::RetryAfter(RetryAfter { ms }), BUSY);
             }
         }
         self.phase = Phase::Welcome;
     }
 
     /// Returns a pseudorandom delay of 200 to 2,000 ms, derived from the agent and the time.
-    fn spread(&self, now: u64) -> u32 {
+    fn retry_delay_ms(&self, now: u64) -> u32 {
         let mut seed = self.agent.uid.as_bytes().to_vec();
         seed.extend_from_slice(&now.to_le_bytes());
         let Digest(bytes) = Digest::of(&seed);
@@ -127,19 +127,19 @@ impl ServerSession {
     }
 }
 
-fn facts(hello: Hello) -> Result<HelloFacts, Broken> {
+fn facts(hello: Hello) -> Result<HelloFacts, ProtocolError> {
     let applied = match hello.applied {
         Some(version) => Some((Version::from(version), wire::digest(&hello.applied_root)?)),
         None => None,
     };
     Ok(HelloFacts {
-        boot_id: wire::cut(hello.boot_id, WORD),
+        boot_id: wire::truncate(hello.boot_id, MAX_FIELD_LEN),
         schema_version: hello.schema_version,
         highest_epoch: hello.highest_epoch,
         applied,
         member_root: wire::digest(&hello.member_root)?,
         quarantined: wire::digests(&hello.quarantined, limits::QUARANTINED)?,
-        scalwsd_version: wire::cut(hello.scalwsd_version, WORD),
-        scalwsd_state: wire::cut(hello.scalwsd_state, WORD),
+        scalwsd_version: wire::truncate(hello.scalwsd_version, MAX_FIELD_LEN),
+        scalwsd_state: wire::truncate(hello.scalwsd_state, MAX_FIELD_LEN),
     })
 }

@@ -10,16 +10,16 @@ use proxy_api::Digest;
 use crate::Prefix;
 use crate::fleet::{Fleet, MemberSet};
 use crate::limits;
-use crate::wire::{self, Broken};
+use crate::wire::{self, ProtocolError};
 
 /// Timeout after which a request for buckets or sets is repeated.
-const ASK_AGAIN_MS: u64 = 10_000;
+const REQUEST_RETRY_MS: u64 = 10_000;
 /// Maximum number of sets in the response to one request.
 const LISTED: usize = 262_144;
 /// Maximum number of sent versions to track until the stream catches up.
 const RECENT: usize = 4_096;
 /// Collections with a larger capacity are freed when they become empty.
-const FEW: usize = 16;
+const RETAINED_CAPACITY: usize = 16;
 
 /// Progress in determining which sets the agent started with.
 #[derive(Debug)]
@@ -27,13 +27,13 @@ enum Baseline {
     /// The agent's sets match the cursor.
     Known,
     /// The bucket digests must be requested.
-    AskBuckets,
+    NeedBuckets,
     /// The request was sent and is repeated at the given time.
-    AskedBuckets(u64),
+    AwaitingBuckets(u64),
     /// The sets in these differing buckets must be requested.
-    AskSets(Vec<u8>),
+    NeedSets(Vec<u8>),
     /// The requested buckets, the sets received so far and the retry time.
-    AskedSets(Vec<u8>, BTreeMap<Arc<str>, Digest>, u64),
+    AwaitingSets(Vec<u8>, BTreeMap<Arc<str>, Digest>, u64),
 }
 
 /// A set to drop once the agent runs a configuration that does not reference it.
@@ -57,7 +57,7 @@ pub(super) struct MemberLane {
     announced: Announced,
     /// The member version at which the lane last caught up. It is the delta base for sets not in `recent`, or `None` if
     /// `recent` overflowed.
-    level: Option<u64>,
+    caught_up: Option<u64>,
     /// The versions sent since then, by set ID.
     recent: HashMap<u32, u64>,
     /// Versions that were sent before the cursor reached them, by set ID.
@@ -70,7 +70,7 @@ pub(super) struct MemberLane {
     /// Sets that the agent rejected. They are not resent until they change.
     refused: BTreeMap<Arc<str>, Digest>,
     /// Whether the last report to the handler included a rejected set.
-    refusal_told: bool,
+    refusal_reported: bool,
     /// Oversized sets that have not been reported yet.
     too_large: Vec<Arc<str>>,
     /// Unacknowledged messages, each with the member version that it completes.
@@ -86,7 +86,7 @@ impl MemberLane {
         } else if began_empty {
             (0, Baseline::Known)
         } else {
-            (sets.version(), Baseline::AskBuckets)
+            (sets.version(), Baseline::NeedBuckets)
         };
         MemberLane {
             seq: 0,
@@ -95,14 +95,14 @@ impl MemberLane {
             began_empty,
             baseline,
             announced: Announced::default(),
-            level: Some(cursor),
+            caught_up: Some(cursor),
             recent: HashMap::new(),
             ahead: HashMap::new(),
             resend: BTreeSet::new(),
             whole: BTreeSet::new(),
             drops: BTreeMap::new(),
             refused: BTreeMap::new(),
-            refusal_told: false,
+            refusal_reported: false,
             too_large: Vec::new(),
             in_flight: VecDeque::new(),
         }
@@ -145,7 +145,7 @@ impl MemberLane {
     /// Returns when the lane's next timer expires.
     pub(super) fn deadline(&self) -> Option<u64> {
         match self.baseline {
-            Baseline::AskedBuckets(at) | Baseline::AskedSets(_, _, at) => Some(at),
+            Baseline::AwaitingBuckets(at) | Baseline::AwaitingSets(_, _, at) => Some(at),
             _ => None,
         }
     }
@@ -153,16 +153,16 @@ impl MemberLane {
     /// Returns the next message. `applied` is the oldest serial that the agent may be running or loading.
     pub(super) fn poll(&mut self, now: u64, fleet: &Fleet, applied: Option<u64>) -> Option<Message> {
         if !fleet.members().remembers(self.cursor) {
-            self.lose_track(fleet);
+            self.start_resync(fleet);
         }
         match &self.baseline {
-            Baseline::AskBuckets => return Some(self.ask_buckets(now)),
-            Baseline::AskedBuckets(at) if now >= *at => return Some(self.ask_buckets(now)),
-            Baseline::AskSets(buckets) | Baseline::AskedSets(buckets, _, _) if !matches!(self.baseline, Baseline::AskedSets(_, _, at) if now < at) =>
+            Baseline::NeedBuckets => return Some(self.request_buckets(now)),
+            Baseline::AwaitingBuckets(at) if now >= *at => return Some(self.request_buckets(now)),
+            Baseline::NeedSets(buckets) | Baseline::AwaitingSets(buckets, _, _) if !matches!(self.baseline, Baseline::AwaitingSets(_, _, at) if now < at) =>
             {
                 let buckets = buckets.clone();
                 let message = SendMemberSets { buckets: buckets.clone().into() };
-                self.baseline = Baseline::AskedSets(buckets, BTreeMap::new(), now + ASK_AGAIN_MS);
+                self.baseline = Baseline::AwaitingSets(buckets, BTreeMap::new(), now + REQUEST_RETRY_MS);
                 return Some(Message::SendMemberSets(message));
             }
             _ => {}
@@ -178,16 +178,16 @@ impl MemberLane {
         self.seq - self.acked >= limits::MEMBER_WINDOW
     }
 
-    fn ask_buckets(&mut self, now: u64) -> Message {
-        self.baseline = Baseline::AskedBuckets(now + ASK_AGAIN_MS);
+    fn request_buckets(&mut self, now: u64) -> Message {
+        self.baseline = Baseline::AwaitingBuckets(now + REQUEST_RETRY_MS);
         Message::SendMemberBuckets(SendMemberBuckets {})
     }
 
     /// Starts a resync because the history no longer reaches back to the cursor.
-    fn lose_track(&mut self, fleet: &Fleet) {
+    fn start_resync(&mut self, fleet: &Fleet) {
         self.cursor = fleet.members().version();
-        self.is_level();
-        self.baseline = Baseline::AskBuckets;
+        self.mark_caught_up();
+        self.baseline = Baseline::NeedBuckets;
         self.whole.clear();
         self.ahead.clear();
         self.began_empty = false;
@@ -258,28 +258,28 @@ impl MemberLane {
                 return Some(message);
             }
         }
-        self.is_level();
+        self.mark_caught_up();
         None
     }
 
     /// Records that the cursor has reached the latest version.
-    fn is_level(&mut self) {
-        self.level = Some(self.cursor);
-        if self.recent.capacity() > FEW {
+    fn mark_caught_up(&mut self) {
+        self.caught_up = Some(self.cursor);
+        if self.recent.capacity() > RETAINED_CAPACITY {
             self.recent = HashMap::new();
         }
         self.recent.clear();
     }
 
     /// Records the version being sent and returns the agent's previous version, if known.
-    fn note(&mut self, id: u32, version: u64) -> Option<u64> {
-        if self.level == Some(0) {
+    fn record_sent(&mut self, id: u32, version: u64) -> Option<u64> {
+        if self.caught_up == Some(0) {
             // The initial sync of an empty agent sends full sets and needs no tracking.
             return None;
         }
-        let before = self.recent.get(&id).copied().or(self.level);
+        let before = self.recent.get(&id).copied().or(self.caught_up);
         if self.recent.len() >= RECENT && !self.recent.contains_key(&id) {
-            self.level = None;
+            self.caught_up = None;
         } else {
             self.recent.insert(id, version);
         }
@@ -295,20 +295,20 @@ impl MemberLane {
     fn send(&mut self, fleet: &Fleet, name: &Arc<str>, set: &MemberSet, based: bool) -> Option<Message> {
         if !set.fits() {
             self.refused.insert(Arc::clone(name), set.digest());
-            self.refusal_told = true;
+            self.refusal_reported = true;
             self.too_large.push(Arc::clone(name));
             return None;
         }
         self.seq += 1;
         let strings = |members: &[Arc<str>]| members.iter().map(|member| member.to_string()).collect();
         let first = self.announced.insert(set.id());
-        let before = self.note(set.id(), set.version()).filter(|_| based);
+        let before = self.record_sent(set.id(), set.version()).filter(|_| based);
         // Only the first message for a set on a stream includes the base digest.
         let named = if first { Prefix::LEN + 2 } else { 0 };
         let delta = before.and_then(|before| set.delta_from(before)).filter(|delta| delta.saves > named);
         let content = match delta {
             Some(delta) => members::Content::Delta(MembersDelta {
-                base: if first { wire::beginning(&delta.base) } else { bytes::Bytes::new() },
+                base: if first { wire::raw_prefix(&delta.base) } else { bytes::Bytes::new() },
                 add: strings(&delta.add),
                 remove: delta.remove.clone(),
             }),
@@ -321,7 +321,7 @@ impl MemberLane {
             set_id: set.id(),
             set_name,
             content: Some(content),
-            digest: wire::beginning(&set.digest()),
+            digest: wire::raw_prefix(&set.digest()),
         };
         self.sent(fleet);
         Some(Message::Members(message))
@@ -333,9 +333,9 @@ impl MemberLane {
     }
 
     /// Handles a cumulative ACK. Returns the member version that it completes, if any.
-    pub(super) fn acknowledge(&mut self, seq: u64) -> Result<Option<u64>, Broken> {
+    pub(super) fn acknowledge(&mut self, seq: u64) -> Result<Option<u64>, ProtocolError> {
         if seq > self.seq {
-            return Err(Broken("a member message is acknowledged that was not sent"));
+            return Err(ProtocolError("ACK for a member message that was not sent"));
         }
         let mut complete = None;
         while let Some((number, version)) = self.in_flight.front()
@@ -344,7 +344,7 @@ impl MemberLane {
             complete = version.or(complete);
             self.in_flight.pop_front();
         }
-        if self.in_flight.is_empty() && self.in_flight.capacity() > FEW {
+        if self.in_flight.is_empty() && self.in_flight.capacity() > RETAINED_CAPACITY {
             self.in_flight = VecDeque::new();
         }
         self.acked = self.acked.max(seq);
@@ -352,16 +352,16 @@ impl MemberLane {
     }
 
     /// Schedules a set to be sent in full.
-    pub(super) fn resync(&mut self, name: &str) -> Result<(), Broken> {
+    pub(super) fn resync(&mut self, name: &str) -> Result<(), ProtocolError> {
         wire::name(name, limits::SET_NAME)?;
         self.resend.insert(name.into());
         Ok(())
     }
 
     /// Handles a NACK for a set.
-    pub(super) fn refuse(&mut self, name: &str, fleet: &Fleet) -> Result<(), Broken> {
+    pub(super) fn refuse(&mut self, name: &str, fleet: &Fleet) -> Result<(), ProtocolError> {
         wire::name(name, limits::SET_NAME)?;
-        self.refusal_told = true;
+        self.refusal_reported = true;
         // A set that has changed since will be sent anyway.
         if let Some(set) = fleet.members().get(name).filter(|set| set.version() <= self.cursor && set.gone().is_none())
         {
@@ -372,8 +372,8 @@ impl MemberLane {
 
     /// Returns the rejected sets, or `None` if there are none and that was already reported.
     pub(super) fn still_refused(&mut self) -> Option<Vec<Arc<str>>> {
-        let told = std::mem::replace(&mut self.refusal_told, !self.refused.is_empty());
-        told.then(|| self.refused.keys().cloned().collect())
+        let notified = std::mem::replace(&mut self.refusal_reported, !self.refused.is_empty());
+        notified.then(|| self.refused.keys().cloned().collect())
     }
 
     /// Compares the agent's bucket digests with the fleet's.
@@ -381,16 +381,21 @@ impl MemberLane {
         let ours = fleet.member_bucket_digests();
         let differing: Vec<u8> =
             (0..=u8::MAX).filter(|number| agent.get(usize::from(*number)) != ours.get(usize::from(*number))).collect();
-        self.baseline = if differing.is_empty() { Baseline::Known } else { Baseline::AskSets(differing) };
+        self.baseline = if differing.is_empty() { Baseline::Known } else { Baseline::NeedSets(differing) };
     }
 
     /// Handles one page of the response to `SendMemberSets`.
-    pub(super) fn sets(&mut self, sets: Vec<(Arc<str>, Digest)>, last: bool, fleet: &Fleet) -> Result<(), Broken> {
+    pub(super) fn sets(
+        &mut self,
+        sets: Vec<(Arc<str>, Digest)>,
+        last: bool,
+        fleet: &Fleet,
+    ) -> Result<(), ProtocolError> {
         // Ignore the response to an obsolete request.
-        let Baseline::AskedSets(buckets, got, _) = &mut self.baseline else { return Ok(()) };
+        let Baseline::AwaitingSets(buckets, got, _) = &mut self.baseline else { return Ok(()) };
         got.extend(sets);
         if got.len() > LISTED {
-            return Err(Broken("too many member sets"));
+            return Err(ProtocolError("too many member sets"));
         }
         if !last {
             return Ok(());

@@ -23,10 +23,10 @@ use proxy_api::Digest;
 use crate::Version;
 use crate::fleet::{Admitted, Fleet};
 use crate::rejection::CRASHED;
-use crate::wire::{self, Broken};
+use crate::wire::{self, ProtocolError};
 use crate::{limits, rejection};
 
-use config_lane::{ConfigLane, Verdict};
+use config_lane::{AckResult, ConfigLane};
 use member_lane::MemberLane;
 pub use types::*;
 
@@ -35,9 +35,14 @@ enum Phase {
     /// Waiting for Hello until the given time.
     Hello(u64),
     /// Hello arrived, but the controller cannot serve yet. The flag is set once no Standby needs to be sent.
-    Parked { told: bool },
+    Parked {
+        notified: bool,
+    },
     /// Waiting for the controller to raise its epoch above the reported one.
-    Epoch { reported: u64, until: u64 },
+    Epoch {
+        reported: u64,
+        until: u64,
+    },
     /// Welcome is next.
     Welcome,
     /// Welcome was sent, and pushes are allowed.
@@ -58,25 +63,25 @@ pub struct ServerSession {
     protocol: u32,
     /// Set after Hello.
     lanes: Option<Lanes>,
-    heard: u64,
+    last_received: u64,
     heartbeat_ms: u64,
     next_heartbeat: u64,
     /// Alternates the lane that is polled first.
     members_first: bool,
-    unsure_told: bool,
+    unsure_sent: bool,
     /// Whether Welcome was sent on this stream.
     welcomed: bool,
     /// The permit for a full sync, released at the first ACK or NACK or when it expires.
-    place: Option<Place>,
+    permit: Option<Permit>,
     events: Vec<Event>,
-    /// See [`ServerSession::take_news`].
-    news: bool,
+    /// See [`ServerSession::take_wakeup`].
+    wakeup: bool,
 }
 
 /// An admission permit. A transfer that outlasts it continues without one, so that slow or unresponsive agents cannot
 /// block others.
 #[derive(Debug)]
-struct Place {
+struct Permit {
     _admitted: Admitted,
     until: u64,
     /// Whether the first transfer has started and reset `until`.
@@ -101,23 +106,23 @@ impl ServerSession {
             hello: None,
             protocol: 0,
             lanes: None,
-            heard: now,
+            last_received: now,
             heartbeat_ms: limits::HEARTBEAT_MS,
             next_heartbeat: now.saturating_add(limits::HEARTBEAT_MS),
             members_first: true,
-            unsure_told: false,
+            unsure_sent: false,
             welcomed: false,
-            place: None,
+            permit: None,
             events: Vec::new(),
-            news: true,
+            wakeup: true,
         }
     }
 
     /// Sets the heartbeat interval, clamped to [`limits::HEARTBEAT_RANGE_MS`]. Call this before the first step.
     pub fn with_heartbeat(mut self, ms: u64) -> ServerSession {
-        let (shortest, longest) = limits::HEARTBEAT_RANGE_MS;
-        self.heartbeat_ms = ms.clamp(shortest, longest);
-        self.next_heartbeat = self.heard.saturating_add(self.heartbeat_ms);
+        let (shortest, max) = limits::HEARTBEAT_RANGE_MS;
+        self.heartbeat_ms = ms.clamp(shortest, max);
+        self.next_heartbeat = self.last_received.saturating_add(self.heartbeat_ms);
         self
     }
 
@@ -145,8 +150,8 @@ impl ServerSession {
     }
 
     /// Returns whether a step since the last call may have produced a message for [`ServerSession::poll`].
-    pub fn take_news(&mut self) -> bool {
-        std::mem::replace(&mut self.news, false)
+    pub fn take_wakeup(&mut self) -> bool {
+        std::mem::replace(&mut self.wakeup, false)
     }
 
     /// Returns when the next [`Input::Tick`] is due. Call [`ServerSession::poll`] after the tick.
@@ -161,24 +166,24 @@ impl ServerSession {
         let lanes = self.lanes.as_ref().filter(|_| matches!(self.phase, Phase::Live));
         let lanes =
             lanes.and_then(|lanes| [lanes.config.deadline(), lanes.members.deadline()].into_iter().flatten().min());
-        let place = self.place.as_ref().map(|place| place.until);
-        [Some(silence), Some(self.next_heartbeat), phase, lanes, place].into_iter().flatten().min()
+        let permit = self.permit.as_ref().map(|permit| permit.until);
+        [Some(silence), Some(self.next_heartbeat), phase, lanes, permit].into_iter().flatten().min()
     }
 
     /// Processes one input and returns the resulting events.
     pub fn step(&mut self, now: u64, input: Input, fleet: &mut Fleet) -> Vec<Event> {
-        let before = std::mem::replace(&mut self.news, true);
+        let before = std::mem::replace(&mut self.wakeup, true);
         if !matches!(self.phase, Phase::Closed(_)) {
             match input {
                 Input::Received(message) => {
-                    self.heard = now;
-                    if let Err(Broken(what)) = self.receive(now, message, fleet) {
+                    self.last_received = now;
+                    if let Err(ProtocolError(what)) = self.receive(now, message, fleet) {
                         self.close(Close::Protocol(what));
                     }
                 }
                 Input::FleetChanged => {}
-                Input::Role(role) => self.turn(now, role),
-                Input::Supersede => self.farewell(ToAgent::Superseded(Superseded {}), "superseded"),
+                Input::Role(role) => self.set_role(now, role),
+                Input::Supersede => self.go_away(ToAgent::Superseded(Superseded {}), "superseded"),
                 Input::Ended(close) => self.close(close),
                 Input::Tick => self.tick(now),
             }
@@ -190,37 +195,37 @@ impl ServerSession {
         {
             fleet.agent_left(&self.agent.uid);
         }
-        self.news |= before;
+        self.wakeup |= before;
         self.take_events()
     }
 
     fn close(&mut self, close: Close) {
         self.phase = Phase::Closed(close.clone());
-        self.place = None;
+        self.permit = None;
         self.events.push(Event::Closed(close));
     }
 
-    fn farewell(&mut self, message: ToAgent, word: &'static str) {
+    fn go_away(&mut self, message: ToAgent, reason: &'static str) {
         if !matches!(self.phase, Phase::GoAway(..)) {
-            self.phase = Phase::GoAway(Box::new(message), Close::GoAway(word));
+            self.phase = Phase::GoAway(Box::new(message), Close::GoAway(reason));
         }
     }
 
     /// Returns the heartbeat deadline, which is extended while a transfer may delay heartbeats.
     fn silent_at(&self) -> u64 {
         let transfer = self.lanes.as_ref().map_or(0, |lanes| lanes.config.silent_until());
-        self.heard.saturating_add(limits::MISSES * self.heartbeat_ms).max(transfer)
+        self.last_received.saturating_add(limits::MISSES * self.heartbeat_ms).max(transfer)
     }
 
     fn tick(&mut self, now: u64) {
-        self.place.take_if(|place| now >= place.until);
+        self.permit.take_if(|permit| now >= permit.until);
         if now >= self.silent_at() && !matches!(self.phase, Phase::Hello(_)) {
             return self.close(Close::Silent);
         }
         match &self.phase {
             Phase::Hello(until) if now >= *until => self.close(Close::NoHello),
             Phase::Epoch { until, .. } if now >= *until => {
-                self.farewell(ToAgent::RetryAfter(RetryAfter { ms: 1_000 }), "retry_after");
+                self.go_away(ToAgent::RetryAfter(RetryAfter { ms: 1_000 }), "retry_after");
             }
             Phase::Live => {
                 if let Some(lanes) = &mut self.lanes
@@ -233,16 +238,16 @@ impl ServerSession {
         }
     }
 
-    fn turn(&mut self, now: u64, role: Role) {
+    fn set_role(&mut self, now: u64, role: Role) {
         let served = matches!(self.phase, Phase::Welcome | Phase::Live | Phase::Epoch { .. });
         match &role {
-            Role::Leading => self.unsure_told = false,
-            Role::Standby if served => self.phase = Phase::Parked { told: false },
+            Role::Leading => self.unsure_sent = false,
+            Role::Standby if served => self.phase = Phase::Parked { notified: false },
             // Stop pushing but keep the stream.
-            Role::Unsure if served => self.phase = Phase::Parked { told: true },
+            Role::Unsure if served => self.phase = Phase::Parked { notified: true },
             Role::NotLeader { leader_address, retry_ms } if self.hello.is_some() => {
                 let leader_address = leader_address.clone().unwrap_or_default();
-                self.farewell(ToAgent::NotLeader(NotLeader { leader_address, retry_ms: *retry_ms }), "not_leader");
+                self.go_away(ToAgent::NotLeader(NotLeader { leader_address, retry_ms: *retry_ms }), "not_leader");
             }
             Role::Standby | Role::Unsure | Role::NotLeader { .. } => {}
         }
@@ -254,21 +259,21 @@ impl ServerSession {
     fn advance(&mut self, now: u64, fleet: &mut Fleet) {
         if fleet.is_ended() && !matches!(self.phase, Phase::Hello(_) | Phase::GoAway(..) | Phase::Closed(_)) {
             // The fleet may be recreated with the same name.
-            return self.farewell(ToAgent::RetryAfter(RetryAfter { ms: ENDED_MS }), FLEET_ENDED);
+            return self.go_away(ToAgent::RetryAfter(RetryAfter { ms: ENDED_MS }), FLEET_ENDED);
         }
         match self.phase {
-            Phase::Parked { .. } if self.role == Role::Leading && fleet.is_published() => self.judge(now, fleet),
-            Phase::Epoch { reported, .. } if fleet.epoch() > reported => self.judge(now, fleet),
+            Phase::Parked { .. } if self.role == Role::Leading && fleet.is_published() => self.try_welcome(now, fleet),
+            Phase::Epoch { reported, .. } if fleet.epoch() > reported => self.try_welcome(now, fleet),
             _ => {}
         }
     }
 
-    fn receive(&mut self, now: u64, message: AgentMessage, fleet: &mut Fleet) -> Result<(), Broken> {
-        let message = message.message.ok_or(Broken("an empty or unknown message"))?;
+    fn receive(&mut self, now: u64, message: AgentMessage, fleet: &mut Fleet) -> Result<(), ProtocolError> {
+        let message = message.message.ok_or(ProtocolError("an empty or unknown message"))?;
         if let FromAgent::Hello(hello) = message {
             return self.hello(now, hello, fleet);
         }
-        let Some(lanes) = &mut self.lanes else { return Err(Broken("the first message is not Hello")) };
+        let Some(lanes) = &mut self.lanes else { return Err(ProtocolError("the first message is not Hello")) };
         match message {
             FromAgent::Hello(_) => Ok(()),
             FromAgent::Applied(applied) => self.applied_message(applied, fleet),
@@ -291,7 +296,7 @@ impl ServerSession {
                 let full = lanes.members.is_full();
                 let complete = lanes.members.acknowledge(ack.seq)?;
                 // Wake the writer only if something was waiting for this ACK.
-                self.news = full || complete.is_none();
+                self.wakeup = full || complete.is_none();
                 self.report_members(complete);
                 Ok(())
             }
@@ -299,7 +304,7 @@ impl ServerSession {
             FromAgent::MembersRefused(refused) => {
                 lanes.members.refuse(&refused.set_name, fleet)?;
                 let MembersRefused { set_name: set, code, message, .. } = refused;
-                let (code, message) = (wire::cut(code, 64), wire::cut(message, limits::TEXT));
+                let (code, message) = (wire::truncate(code, 64), wire::truncate(message, limits::TEXT));
                 self.events.push(Event::MembersRefused { set, code, message });
                 Ok(())
             }
@@ -311,7 +316,7 @@ impl ServerSession {
             FromAgent::MemberSets(sets) => {
                 let MemberSets { sets, last } = sets;
                 if sets.len() > limits::MEMBER_SETS {
-                    return Err(Broken("too many member sets in one message"));
+                    return Err(ProtocolError("too many member sets in one message"));
                 }
                 let set = |set: proto::v1::MemberSet| {
                     wire::name(&set.name, limits::SET_NAME)?;
@@ -332,13 +337,13 @@ impl ServerSession {
         }
     }
 
-    fn applied_message(&mut self, applied: Applied, fleet: &mut Fleet) -> Result<(), Broken> {
+    fn applied_message(&mut self, applied: Applied, fleet: &mut Fleet) -> Result<(), ProtocolError> {
         let Some(lanes) = &mut self.lanes else { return Ok(()) };
-        let version = Version::from(applied.version.ok_or(Broken("a verdict without a version"))?);
+        let version = Version::from(applied.version.ok_or(ProtocolError("ACK or NACK without a version"))?);
         let root = wire::digest(&applied.root)?;
         let not_live = wire::not_live(applied.not_live)?;
-        if lanes.config.agent_applied(version, root, fleet)? == Verdict::Report {
-            self.place = None;
+        if lanes.config.agent_applied(version, root, fleet)? == AckResult::Report {
+            self.permit = None;
             fleet.agent_runs(&self.agent.uid, &root, not_live.iter().map(|entry| entry.resource.clone()));
             let timings = applied.timings.unwrap_or_default();
             self.events.push(Event::Applied { version, root, timings, not_live });
@@ -346,23 +351,24 @@ impl ServerSession {
         Ok(())
     }
 
-    fn refused_message(&mut self, now: u64, refused: Refused, fleet: &mut Fleet) -> Result<(), Broken> {
+    fn refused_message(&mut self, now: u64, refused: Refused, fleet: &mut Fleet) -> Result<(), ProtocolError> {
         let Some(lanes) = &mut self.lanes else { return Ok(()) };
-        let version = Version::from(refused.version.ok_or(Broken("a verdict without a version"))?);
+        let version = Version::from(refused.version.ok_or(ProtocolError("ACK or NACK without a version"))?);
         let root = wire::digest(&refused.root)?;
         let leaves = wire::digests(&refused.leaves, limits::QUARANTINED)?;
-        let code = wire::cut(refused.code, 64);
-        let mut message = wire::cut(refused.message, limits::TEXT);
+        let code = wire::truncate(refused.code, 64);
+        let mut message = wire::truncate(refused.message, limits::TEXT);
         let mut transient = refused.transient && code != CRASHED;
-        let spared = if code == CRASHED { fleet.live_elsewhere(&self.agent.uid, &leaves) } else { BTreeSet::new() };
-        let blamed: Vec<Digest> = leaves.iter().copied().filter(|leaf| !spared.contains(leaf)).collect();
-        if !spared.is_empty() && blamed.is_empty() {
+        let live_elsewhere =
+            if code == CRASHED { fleet.live_elsewhere(&self.agent.uid, &leaves) } else { BTreeSet::new() };
+        let blamed: Vec<Digest> = leaves.iter().copied().filter(|leaf| !live_elsewhere.contains(leaf)).collect();
+        if !live_elsewhere.is_empty() && blamed.is_empty() {
             // Nothing is quarantined, so the root will not change. Only a retry can recover this agent.
             transient = true;
-            message = format!("{message}; other proxies have it live, so it stays, and is tried here again");
+            message = format!("{message}; retrying without quarantine because it is live on other proxies");
         }
         lanes.config.agent_refused(version, root, transient, now, fleet)?;
-        self.place = None;
+        self.permit = None;
         if code == CRASHED {
             self.quarantine(&blamed, fleet);
         }
@@ -372,8 +378,8 @@ impl ServerSession {
 
     /// Quarantines the leaves that are not live on any other agent.
     fn quarantine(&mut self, leaves: &[Digest], fleet: &mut Fleet) {
-        let spared = fleet.live_elsewhere(&self.agent.uid, leaves);
-        let leaves: Vec<Digest> = leaves.iter().copied().filter(|leaf| !spared.contains(leaf)).collect();
+        let live_elsewhere = fleet.live_elsewhere(&self.agent.uid, leaves);
+        let leaves: Vec<Digest> = leaves.iter().copied().filter(|leaf| !live_elsewhere.contains(leaf)).collect();
         if leaves.is_empty() {
             return;
         }
@@ -383,7 +389,7 @@ impl ServerSession {
         }
     }
 
-    fn reply(&mut self, reply: &HeartbeatReply) -> Result<(), Broken> {
+    fn reply(&mut self, reply: &HeartbeatReply) -> Result<(), ProtocolError> {
         let root = wire::digest(&reply.root)?;
         wire::digest(&reply.member_root)?;
         self.events.push(Event::HeartbeatReply { proxy_down: reply.proxy_down });
@@ -403,12 +409,12 @@ impl ServerSession {
                 self.close(close);
                 Some(message)
             }
-            Phase::Parked { told } if !*told => {
-                *told = true;
+            Phase::Parked { notified } if !*notified => {
+                *notified = true;
                 Some(ToAgent::Standby(Standby { heartbeat_ms: self.heartbeat_on_the_wire() }))
             }
-            Phase::Parked { .. } if self.role == Role::Unsure && !self.unsure_told => {
-                self.unsure_told = true;
+            Phase::Parked { .. } if self.role == Role::Unsure && !self.unsure_sent => {
+                self.unsure_sent = true;
                 Some(ToAgent::Unsure(Unsure {}))
             }
             Phase::Parked { .. } | Phase::Epoch { .. } => self.heartbeat(now, None),
@@ -429,17 +435,17 @@ impl ServerSession {
             let message = if self.members_first {
                 let ready = lanes.members.sent_up_to(fleet.member_version_at_root());
                 let message = lanes.config.poll(now, fleet, ready, lanes.members.seq());
-                if let (Some(ToAgent::Begin(begin)), Some(place)) = (&message, &mut self.place)
-                    && !place.used
+                if let (Some(ToAgent::Begin(begin)), Some(permit)) = (&message, &mut self.permit)
+                    && !permit.used
                 {
-                    (place.used, place.until) = (true, now.saturating_add(limits::push_deadline_ms(begin.bytes)));
+                    (permit.used, permit.until) = (true, now.saturating_add(limits::push_deadline_ms(begin.bytes)));
                 }
                 message
             } else {
                 let message = lanes.members.poll(now, fleet, lanes.config.serial_in_use(fleet));
                 for set in lanes.members.take_too_large() {
                     let (code, message) =
-                        (rejection::TOO_LARGE.to_owned(), "the set has more members than are sent".to_owned());
+                        (rejection::TOO_LARGE.to_owned(), "the member set exceeds the size limit".to_owned());
                     self.events.push(Event::MembersRefused { set: set.to_string(), code, message });
                 }
                 message
@@ -475,7 +481,7 @@ impl ServerSession {
 }
 
 /// The [`Close::GoAway`] reason when the agent's fleet was deleted.
-pub const FLEET_ENDED: &str = "that its fleet is none any more";
+pub const FLEET_ENDED: &str = "fleet_deleted";
 
 /// The retry delay for agents of a deleted fleet.
 const ENDED_MS: u32 = 1_000;

@@ -152,7 +152,7 @@ pub enum Event {
 /// The [`Close::GoAway`] reason when there is no common protocol version.
 pub const OTHER_PROTOCOL: &str = "unsupported_protocol";
 /// The [`Close::GoAway`] reason when no admission permit is available.
-pub const BUSY: &str = "that too many are brought up at the moment";
+pub const BUSY: &str = "busy";
 
 /// The reason for which a session closed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,24 +2,24 @@
 
 use proptest::prelude::*;
 
-use crate::model::{Faults, World};
+use crate::model::{Faults, Model};
 
 /// Virtual milliseconds allowed for convergence after the faults stop.
 const LIMIT: u64 = 60_000;
 
 fn run(seed: u64, agents: usize, faults: Faults, publications: u64, size: u64) -> Result<u64, String> {
-    let mut world = World::new(seed, agents, faults);
+    let mut model = Model::new(seed, agents, faults);
     for _ in 0..publications {
-        world.publish_something(30, size);
-        for _ in 0..world.rng.below(60) {
-            world.turn();
+        model.publish_something(30, size);
+        for _ in 0..model.rng.below(60) {
+            model.turn();
         }
     }
-    world.settle(LIMIT)
+    model.settle(LIMIT)
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: testkit::scaled(20, 200), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn agents_converge_after_any_faults(
@@ -41,7 +41,7 @@ proptest! {
 
 /// Regression test: a dropped secret caused a permanent rejection.
 #[test]
-fn a_secret_that_got_lost_does_not_keep_a_configuration_away() {
+fn a_dropped_secret_does_not_block_a_configuration() {
     let faults = Faults { lose: 8, cut: 134, failover: 152, ..Faults::default() };
     run(13_025_854_537_952_790_508, 3, faults, 25, 40).unwrap();
 }
@@ -49,25 +49,25 @@ fn a_secret_that_got_lost_does_not_keep_a_configuration_away() {
 #[test]
 fn without_faults_every_change_arrives_and_no_stream_is_closed() {
     for seed in 0..20 {
-        let mut world = World::new(seed, 3, Faults::default());
+        let mut model = Model::new(seed, 3, Faults::default());
         for _ in 0..40 {
-            world.publish_something(30, 40);
-            world.turn();
+            model.publish_something(30, 40);
+            model.turn();
         }
-        let took = world.settle(2_000).unwrap_or_else(|difference| panic!("seed {seed}: {difference}"));
+        let took = model.settle(2_000).unwrap_or_else(|difference| panic!("seed {seed}: {difference}"));
         assert!(took <= 2_000, "{took} ms");
-        for node in &world.nodes {
+        for node in &model.nodes {
             assert_eq!(node.closes, [], "seed {seed}");
         }
     }
 }
 
 #[test]
-fn large_bodies_cross_chunk_borders_unharmed() {
-    let mut world = World::new(7, 2, Faults::default());
+fn large_bodies_span_chunks() {
+    let mut model = Model::new(7, 2, Faults::default());
     for _ in 0..6 {
-        world.publish_something(10, 200_000);
-        (0..10).for_each(|_| world.turn());
+        model.publish_something(10, 200_000);
+        (0..10).for_each(|_| model.turn());
     }
-    world.settle(20_000).unwrap();
+    model.settle(20_000).unwrap();
 }

@@ -28,13 +28,13 @@ fn removes(names: &[&str]) -> FleetChange {
 }
 
 /// Decodes the chunks as `+name body`, `-name` or `*secret`.
-fn said(frames: &Frames) -> Vec<String> {
+fn messages(frames: &Frames) -> Vec<String> {
     let bytes: Vec<u8> = (0..frames.chunks()).flat_map(|at| frames.chunk(at).unwrap().to_vec()).collect();
     assert_eq!(bytes.len() as u64, frames.len());
     let mut bytes = Bytes::from(bytes);
-    let mut said = Vec::new();
+    let mut messages = Vec::new();
     while !bytes.is_empty() {
-        said.push(match Change::decode_length_delimited(&mut bytes).unwrap().change.unwrap() {
+        messages.push(match Change::decode_length_delimited(&mut bytes).unwrap().change.unwrap() {
             change::Change::Put(put) => format!("+{} {}", put.name, String::from_utf8(put.body.to_vec()).unwrap()),
             change::Change::Remove(remove) => format!("-{}", remove.name),
             change::Change::Patch(patch) => {
@@ -44,7 +44,7 @@ fn said(frames: &Frames) -> Vec<String> {
             change::Change::Blob(blob) => format!("*{}", String::from_utf8(blob.data.to_vec()).unwrap()),
         });
     }
-    said
+    messages
 }
 
 #[test]
@@ -52,7 +52,11 @@ fn a_generation_is_raised_only_when_the_root_changed() {
     let mut fleet = Fleet::new(7);
     assert_eq!(fleet.version(), Version::new(7, 0));
     assert!(!fleet.is_published());
-    assert_eq!(fleet.publish(FleetChange::default()).version, Version::new(7, 1), "an empty world is a world");
+    assert_eq!(
+        fleet.publish(FleetChange::default()).version,
+        Version::new(7, 1),
+        "an empty configuration counts as published"
+    );
     assert_eq!(fleet.publish(puts(vec![put("a", "1")])).version, Version::new(7, 2));
     assert_eq!(fleet.publish(puts(vec![put("a", "1")])).version, Version::new(7, 2), "the same bytes");
     let members = vec![("s".into(), Some(vec![Arc::from("m")].into()))];
@@ -69,26 +73,26 @@ fn a_generation_is_raised_only_when_the_root_changed() {
 }
 
 #[test]
-fn a_difference_holds_what_changed_and_nothing_else() {
+fn a_delta_contains_only_changes() {
     let mut fleet = Fleet::new(1);
     let one = fleet.publish(puts(vec![put("a", "1"), put("b", "1"), put("c", "1")])).root;
     let two = fleet.publish(puts(vec![put("a", "2")])).root;
-    assert_eq!(said(&fleet.delta(&one).unwrap()), ["+a 2"]);
+    assert_eq!(messages(&fleet.delta(&one).unwrap()), ["+a 2"]);
     fleet.publish(removes(&["b"]));
-    assert_eq!(said(&fleet.delta(&one).unwrap()), ["+a 2", "-b"]);
-    assert_eq!(said(&fleet.delta(&two).unwrap()), ["-b"]);
+    assert_eq!(messages(&fleet.delta(&one).unwrap()), ["+a 2", "-b"]);
+    assert_eq!(messages(&fleet.delta(&two).unwrap()), ["-b"]);
     // Changes that cancel out are omitted.
     fleet.publish(puts(vec![put("d", "1"), put("a", "1")]));
     fleet.publish(removes(&["d"]));
-    assert_eq!(said(&fleet.delta(&one).unwrap()), ["-b"]);
-    assert_eq!(said(&fleet.delta(&fleet.root().clone()).unwrap()), Vec::<String>::new());
+    assert_eq!(messages(&fleet.delta(&one).unwrap()), ["-b"]);
+    assert_eq!(messages(&fleet.delta(&fleet.root().clone()).unwrap()), Vec::<String>::new());
     let empty = fleet.empty_root();
-    assert_eq!(said(&fleet.delta(&empty).unwrap()), ["+a 1", "+c 1"]);
+    assert_eq!(messages(&fleet.delta(&empty).unwrap()), ["+a 1", "+c 1"]);
     assert!(fleet.delta(&Digest::of(b"unknown")).is_none());
 }
 
 #[test]
-fn a_root_that_came_again_is_a_base_from_its_last_time() {
+fn a_recurring_root_uses_its_latest_serial() {
     let mut fleet = Fleet::new(1);
     let first = fleet.publish(puts(vec![put("a", "1")])).root;
     fleet.publish(puts(vec![put("a", "2")]));
@@ -96,11 +100,11 @@ fn a_root_that_came_again_is_a_base_from_its_last_time() {
     assert_eq!(again.root, first);
     assert_eq!(again.version, Version::new(1, 3), "going back is a new generation");
     fleet.publish(puts(vec![put("b", "1")]));
-    assert_eq!(said(&fleet.delta(&first).unwrap()), ["+b 1"]);
+    assert_eq!(messages(&fleet.delta(&first).unwrap()), ["+b 1"]);
 }
 
 #[test]
-fn sessions_that_need_the_same_difference_share_its_bytes() {
+fn sessions_share_an_encoded_delta() {
     let mut fleet = Fleet::new(1);
     let one = fleet.publish(puts(vec![put("a", "1")])).root;
     fleet.publish(puts(vec![put("a", "2"), put("b", "1")]));
@@ -130,34 +134,34 @@ fn whole_buckets_are_sent_for_what_differs() {
     expected.sort_unstable();
     expected.dedup();
     assert_eq!(frames.replaced(), expected);
-    let sent = said(&frames);
+    let sent = messages(&frames);
     assert!(sent.contains(&"+r7 1".to_owned()));
     assert_eq!(sent.len(), expected.iter().map(|n| fleet.tree().bucket(*n).len()).sum::<usize>());
 }
 
 #[test]
-fn a_secret_travels_with_the_first_body_that_names_it_and_goes_with_the_last() {
+fn a_secret_is_sent_with_its_first_reference_and_deleted_with_its_last() {
     let secret = Secret::new(b"key".to_vec());
     let named = |name: &str, body: &str| Item { secrets: vec![secret.digest()], ..put(name, body) };
     let mut fleet = Fleet::new(1);
     let one = fleet.publish(puts(vec![put("x", "1")])).root;
     let given = vec![(secret.digest(), secret.clone())];
     let two = fleet.publish(FleetChange { puts: vec![named("a", "1")], secrets: given, ..FleetChange::default() }).root;
-    assert_eq!(said(&fleet.delta(&one).unwrap()), ["*key", "+a 1"]);
+    assert_eq!(messages(&fleet.delta(&one).unwrap()), ["*key", "+a 1"]);
     fleet.publish(puts(vec![named("b", "1")]));
     let frames = fleet.delta(&two).unwrap();
-    assert_eq!(said(&frames), ["+b 1"], "whoever has the base has the key");
-    assert_eq!(frames.blobs(&[secret.digest()]).unwrap().len(), 1, "but it may ask");
+    assert_eq!(messages(&frames), ["+b 1"], "an agent with the base has the key");
+    assert_eq!(frames.blobs(&[secret.digest()]).unwrap().len(), 1, "the agent may still request it");
     let unnamed = Digest::of(b"another fleet's key");
     assert_eq!(frames.blobs(&[unnamed]), Err(unnamed));
     // A deleted secret stays while it is referenced.
     let drop = FleetChange { drop_secrets: vec![secret.digest()], removes: vec![key("a")], ..FleetChange::default() };
     assert_eq!(fleet.publish(drop).missing_secrets, []);
     let empty = fleet.empty_root();
-    assert_eq!(said(&fleet.delta(&empty).unwrap())[0], "*key");
+    assert_eq!(messages(&fleet.delta(&empty).unwrap())[0], "*key");
     fleet.publish(removes(&["b"]));
     let missing = fleet.publish(puts(vec![named("c", "1")])).missing_secrets;
-    assert_eq!(missing, [secret.digest()], "it was forgotten, and the caller is told");
+    assert_eq!(missing, [secret.digest()], "the deleted secret is reported as missing");
 }
 
 #[test]
@@ -168,7 +172,7 @@ fn no_push_starts_while_a_quarantined_leaf_is_desired() {
     let leaf = fleet.tree().get(&key("a")).unwrap();
     assert_eq!(fleet.quarantine(&[leaf]), [key("a")]);
     assert!(!fleet.may_push());
-    assert_eq!(fleet.quarantine(&[leaf]), [key("a")], "told again, the same answer");
+    assert_eq!(fleet.quarantine(&[leaf]), [key("a")], "quarantine is idempotent");
     fleet.publish(puts(vec![put("a", "claims only")]));
     assert!(fleet.may_push());
     fleet.publish(puts(vec![put("a", "1")]));
@@ -187,11 +191,11 @@ fn history_is_bounded_and_an_old_base_is_forgotten() {
         fleet.publish(puts(vec![put("a", &n.to_string())]));
     }
     assert!(fleet.delta(&oldest).is_none());
-    assert_eq!(said(&fleet.delta(&recent).unwrap()), ["+a 5000"]);
+    assert_eq!(messages(&fleet.delta(&recent).unwrap()), ["+a 5000"]);
 }
 
 #[test]
-fn a_refused_root_is_never_due_again_and_a_passing_fault_ever_more_slowly() {
+fn only_transient_rejections_are_retried_with_backoff() {
     let mut fleet = Fleet::new(1);
     let (agent, bad, flaky) = (Arc::from("uid"), Digest::of(b"bad"), Digest::of(b"flaky"));
     let refusals = fleet.refusals(&agent, "1.0");
@@ -211,7 +215,7 @@ fn a_refused_root_is_never_due_again_and_a_passing_fault_ever_more_slowly() {
 }
 
 #[test]
-fn places_for_full_transfers_are_bounded_and_empty_agents_come_first() {
+fn admission_is_bounded_and_prefers_empty_agents() {
     let admission = Arc::new(Admission::new(4));
     let warm: Vec<_> = (0..4).filter_map(|_| admission.admit(false)).collect();
     assert_eq!(warm.len(), 2, "half of the places");
@@ -222,7 +226,7 @@ fn places_for_full_transfers_are_bounded_and_empty_agents_come_first() {
 }
 
 #[test]
-fn a_set_that_went_and_came_again_starts_anew() {
+fn a_recreated_set_has_no_history() {
     let mut fleet = Fleet::new(1);
     let set: Arc<str> = "s".into();
     let with = |members: Option<&[&str]>| {
@@ -248,23 +252,23 @@ fn a_set_that_went_and_came_again_starts_anew() {
 }
 
 #[test]
-fn a_changed_body_travels_as_a_difference_where_that_is_shorter() {
+fn a_changed_body_is_sent_as_a_patch_if_shorter() {
     let text = |path: &str| format!("{{\"host\":\"app.example.com\",\"paths\":[\"/\",\"{path}\"],\"port\":80}}");
     let mut fleet = Fleet::new(1);
     let one = fleet.publish(puts(vec![put("a", &text("/v1")), put("b", "1")])).root;
     let two = fleet.publish(puts(vec![put("a", &text("/v2")), put("b", "2")])).root;
     let head = text("").find("\"]").unwrap() + 2;
     let tail = text("").len() - head + 2;
-    assert_eq!(said(&fleet.delta(&one).unwrap()), [format!("~a {head} {} 2", tail), "+b 2".to_owned()]);
+    assert_eq!(messages(&fleet.delta(&one).unwrap()), [format!("~a {head} {} 2", tail), "+b 2".to_owned()]);
     fleet.publish(puts(vec![put("a", &text("/v3/more"))]));
-    assert_eq!(said(&fleet.delta(&two).unwrap()), [format!("~a {head} {} 3/more", tail)]);
-    let whole = said(&fleet.replacement(Tree::default().bucket_digests()));
+    assert_eq!(messages(&fleet.delta(&two).unwrap()), [format!("~a {head} {} 3/more", tail)]);
+    let whole = messages(&fleet.replacement(Tree::default().bucket_digests()));
     assert!(whole.iter().all(|change| change.starts_with('+')), "whole buckets have whole bodies: {whole:?}");
 }
 
 proptest! {
     #[test]
-    fn every_difference_leads_to_the_present_root(
+    fn every_delta_produces_the_current_root(
         steps in prop::collection::vec(prop::collection::vec((0..12u8, prop::option::of(0..4u8)), 1..5), 1..20),
     ) {
         let mut fleet = Fleet::new(1);
@@ -298,7 +302,7 @@ proptest! {
         }
         let (_, last) = states.last().unwrap().clone();
         for (root, mut state) in states {
-            for change in said(&fleet.delta(&root).expect("remembered")) {
+            for change in messages(&fleet.delta(&root).expect("remembered")) {
                 match change.split_at(1) {
                     ("+", rest) => {
                         let (name, body) = rest.split_once(' ').unwrap();

@@ -36,7 +36,7 @@ async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     tokio::time::timeout(LIMIT, future).await.unwrap_or_else(|_| panic!("{what}: not within {LIMIT:?}"))
 }
 
-struct TestHub {
+struct TestHandler {
     fleet: SharedFleet,
     role: watch::Sender<Role>,
     /// Whether the leadership has expired without a role update.
@@ -44,7 +44,7 @@ struct TestHub {
     events: Mutex<Vec<(String, u64, Event)>>,
 }
 
-impl SessionHandler for TestHub {
+impl SessionHandler for TestHandler {
     type Context = ();
 
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<()>> {
@@ -81,15 +81,15 @@ fn agent(uid: &str) -> AgentIdentity {
     AgentIdentity::new(FleetId::new("scalws", "default"), "replica-0", uid).unwrap()
 }
 
-fn mint() -> (Ca, String, Zeroizing<String>) {
-    let minted = Ca::generate("test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
-    let authority = Ca::from_pem(&minted.certificate_pem, &minted.key_pem).unwrap();
-    (authority, minted.certificate_pem, minted.key_pem)
+fn generate() -> (Ca, String, Zeroizing<String>) {
+    let generated = Ca::generate("test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
+    let ca = Ca::from_pem(&generated.certificate_pem, &generated.key_pem).unwrap();
+    (ca, generated.certificate_pem, generated.key_pem)
 }
 
 struct Controller {
-    hub: Arc<TestHub>,
-    authority: Arc<ArcSwap<Ca>>,
+    handler: Arc<TestHandler>,
+    ca: Arc<ArcSwap<Ca>>,
     push: SocketAddr,
     enroll: SocketAddr,
     push_tls: TlsSlot,
@@ -101,13 +101,13 @@ impl Controller {
     }
 
     async fn start_with(tokens: &[&str], limits: Limits, rate: enroll::Rate) -> Controller {
-        let (authority, ..) = mint();
-        let own = authority.server_identity(CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600)).unwrap();
-        let push_tls = tls::slot(tls::push_server(&own, authority.bundle()).unwrap());
+        let (ca, ..) = generate();
+        let own = ca.server_identity(CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600)).unwrap();
+        let push_tls = tls::slot(tls::push_server(&own, ca.bundle()).unwrap());
         let enroll_tls = tls::slot(tls::enrollment_server(&own).unwrap());
-        let authority = Arc::new(ArcSwap::from_pointee(authority));
+        let ca = Arc::new(ArcSwap::from_pointee(ca));
         let fleet = SharedFleet::new(Fleet::new(1));
-        let hub = Arc::new(TestHub {
+        let handler = Arc::new(TestHandler {
             fleet,
             role: watch::Sender::new(Role::Leading),
             lapsed: AtomicBool::new(false),
@@ -120,50 +120,42 @@ impl Controller {
             push,
             Arc::clone(&push_tls),
             limits.clone(),
-            Arc::clone(&hub),
+            Arc::clone(&handler),
             std::future::pending(),
         ));
         let tokens = Tokens(Mutex::new(tokens.iter().map(|token| (*token).to_owned()).collect()));
-        tokio::spawn(enroll::serve(
-            enroll,
-            enroll_tls,
-            limits,
-            rate,
-            Arc::clone(&authority),
-            tokens,
-            std::future::pending(),
-        ));
-        Controller { hub, authority, push: push_at, enroll: enroll_at, push_tls }
+        tokio::spawn(enroll::serve(enroll, enroll_tls, limits, rate, Arc::clone(&ca), tokens, std::future::pending()));
+        Controller { handler, ca, push: push_at, enroll: enroll_at, push_tls }
     }
 
-    fn trust(&self) -> Vec<CertificateDer<'static>> {
-        self.authority.load().bundle().to_vec()
+    fn ca_bundle(&self) -> Vec<CertificateDer<'static>> {
+        self.ca.load().bundle().to_vec()
     }
 
     /// Returns agent credentials signed by this CA at the given time.
-    fn credentials(&self, authority: &Ca, agent: &AgentIdentity, now: SystemTime) -> Credentials {
-        let (key, request) = push::grpc::client::key_and_request().unwrap();
-        let signed = authority.sign(&request, agent, now).unwrap();
+    fn credentials(&self, ca: &Ca, agent: &AgentIdentity, now: SystemTime) -> Credentials {
+        let (key, request) = client::key_and_request().unwrap();
+        let signed = ca.sign(&request, agent, now).unwrap();
         Credentials {
             chain: signed.chain,
             key: Arc::new(key),
-            trust_bundle: self.trust(),
+            ca_bundle: self.ca_bundle(),
             renew_after: signed.renew_after,
         }
     }
 
     fn good(&self, uid: &str) -> Credentials {
-        self.credentials(&self.authority.load(), &agent(uid), SystemTime::now())
+        self.credentials(&self.ca.load(), &agent(uid), SystemTime::now())
     }
 
     fn publish(&self, name: &str, body: &str) -> push::fleet::Published {
         let item = Item { key: Key::new("fragment", name), body: Bytes::from(body.to_owned()), secrets: Vec::new() };
-        self.hub.fleet.publish(FleetChange { puts: vec![item], ..FleetChange::default() })
+        self.handler.fleet.publish(FleetChange { puts: vec![item], ..FleetChange::default() })
     }
 
     async fn event(&self, what: &str, mut wanted: impl FnMut(&Event) -> bool) {
         within(what, async {
-            while !self.hub.events.lock().unwrap().iter().any(|(_, _, event)| wanted(event)) {
+            while !self.handler.events.lock().unwrap().iter().any(|(_, _, event)| wanted(event)) {
                 tokio::task::yield_now().await;
             }
         })
@@ -246,13 +238,13 @@ impl TestAgent {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_enrolls_connects_and_follows_every_publication() {
+async fn an_agent_enrolls_connects_and_receives_every_publication() {
     let controller = Controller::start(&["token-1"]).await;
     let first = controller.publish("a", "{\"n\":1}");
     let token = Zeroizing::new("token-1".to_owned());
     let enrolled =
-        within("enroll", client::enroll(&controller.enroll.to_string(), &controller.trust(), token)).await.unwrap();
-    assert_eq!(enrolled.trust_bundle, controller.trust());
+        within("enroll", client::enroll(&controller.enroll.to_string(), &controller.ca_bundle(), token)).await.unwrap();
+    assert_eq!(enrolled.ca_bundle, controller.ca_bundle());
     assert_eq!(AgentIdentity::from_certificate(&enrolled.chain[0]).unwrap().uid, "uid-1");
     assert_eq!(enrolled.renew_after, Duration::from_secs(12 * 3600));
     let mut agent = TestAgent::connect(&controller, &enrolled).await;
@@ -266,13 +258,13 @@ async fn an_agent_enrolls_connects_and_follows_every_publication() {
     let set: Arc<str> = "ns/svc:80/tcp".into();
     let members: Arc<[Arc<str>]> = vec![Arc::from("10.0.0.1:80")].into();
     let change = FleetChange { members: vec![(set.clone(), Some(members))], ..FleetChange::default() };
-    let version = controller.hub.fleet.publish(change).member_version;
+    let version = controller.handler.fleet.publish(change).member_version;
     agent.until("members", |volume| volume.sets.contains_key(&set)).await;
     controller.event("members current", |event| *event == Event::MembersCurrent { member_version: version }).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_transfer_does_not_hold_up_the_member_lane() {
+async fn a_large_transfer_does_not_block_the_member_lane() {
     let controller = Controller::start(&[]).await;
     let filler = "x".repeat(100_000);
     let puts = (0..40)
@@ -282,7 +274,7 @@ async fn a_large_transfer_does_not_hold_up_the_member_lane() {
             secrets: Vec::new(),
         })
         .collect();
-    controller.hub.fleet.publish(FleetChange { puts, ..FleetChange::default() });
+    controller.handler.fleet.publish(FleetChange { puts, ..FleetChange::default() });
     let mut agent = TestAgent::connect_with(&controller, &controller.good("uid-1"), 64 << 20).await;
     let (mut chunks, mut bytes, mut members_after) = (0, 0, None);
     within("commit", async {
@@ -295,7 +287,7 @@ async fn a_large_transfer_does_not_hold_up_the_member_lane() {
                     if chunks == 2 {
                         let set: Arc<str> = "ns/late:80/tcp".into();
                         let members = vec![(set, Some(vec![Arc::from("10.0.0.1:80")].into()))];
-                        controller.hub.fleet.publish(FleetChange { members, ..FleetChange::default() });
+                        controller.handler.fleet.publish(FleetChange { members, ..FleetChange::default() });
                     }
                 }
                 Some(ToAgent::Members(_)) => members_after = members_after.or(Some(bytes)),
@@ -323,7 +315,7 @@ async fn a_newer_session_of_one_identity_supersedes_the_older() {
     newer.until("first state", |volume| volume.applied == Some(published.version)).await;
     within("superseded", async {
         loop {
-            let message = older.link.receive.message().await.unwrap().expect("a farewell before the end");
+            let message = older.link.receive.message().await.unwrap().expect("a final message before the close");
             if matches!(message.message, Some(ToAgent::Superseded(_))) {
                 break;
             }
@@ -336,27 +328,27 @@ async fn a_newer_session_of_one_identity_supersedes_the_older() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_connections_see_a_new_certificate_while_old_streams_go_on() {
+async fn a_certificate_swap_affects_only_new_connections() {
     let controller = Controller::start(&[]).await;
     let published = controller.publish("a", "1");
     let mut old = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     old.until("first state", |volume| volume.applied == Some(published.version)).await;
     // The new CA signs, and both are trusted.
-    let (_, next_pem, next_key) = mint();
-    let (next_authority, _) = {
+    let (_, next_pem, next_key) = generate();
+    let (next_ca, _) = {
         let old_pem = {
-            let der = controller.trust();
+            let der = controller.ca_bundle();
             pem(&der[0])
         };
         (Ca::from_pem(&format!("{next_pem}{old_pem}"), &next_key).unwrap(), ())
     };
-    let own = next_authority.server_identity(CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600)).unwrap();
-    controller.push_tls.store(Arc::new(tls::push_server(&own, next_authority.bundle()).unwrap()));
+    let own = next_ca.server_identity(CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(3600)).unwrap();
+    controller.push_tls.store(Arc::new(tls::push_server(&own, next_ca.bundle()).unwrap()));
     let old_credentials = controller.good("uid-2");
     let untrusting = client::connect(&controller.push.to_string(), &old_credentials).await;
-    assert!(untrusting.is_err(), "whoever does not trust the new authority does not connect");
+    assert!(untrusting.is_err(), "a client without the new CA cannot connect");
     let mut credentials = old_credentials;
-    credentials.trust_bundle = next_authority.bundle().to_vec();
+    credentials.ca_bundle = next_ca.bundle().to_vec();
     let mut both = TestAgent::connect(&controller, &credentials).await;
     both.until("first state", |volume| volume.applied == Some(published.version)).await;
     let next = controller.publish("a", "2");
@@ -411,34 +403,34 @@ async fn call(channel: tonic::transport::Channel, method: &str) -> Result<Enroll
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_method_answers_without_live_credentials_of_a_declared_fleet() {
+async fn every_method_requires_valid_credentials_of_a_declared_fleet() {
     let controller = Controller::start(&[]).await;
     controller.publish("a", "1");
-    let authority = controller.authority.load_full();
-    let (foreign, ..) = mint();
+    let ca = controller.ca.load_full();
+    let (foreign, ..) = generate();
     let now = SystemTime::now();
     let day = Duration::from_secs(24 * 3600);
     let other_fleet = AgentIdentity::new(FleetId::new("other", "fleet"), "", "uid-9").unwrap();
-    let server = authority.server_identity(CONTROLLER_NAME, now, day).unwrap();
+    let server = ca.server_identity(CONTROLLER_NAME, now, day).unwrap();
     let as_client = Credentials {
         chain: server.chain.clone(),
         key: Arc::new(server.key.clone()),
-        trust_bundle: controller.trust(),
+        ca_bundle: controller.ca_bundle(),
         renew_after: day,
     };
     let attacks: Vec<(&str, Option<Credentials>)> = vec![
         ("no certificate", None),
-        ("another authority's certificate", Some(controller.credentials(&foreign, &agent("uid-1"), now))),
-        ("an ended certificate", Some(controller.credentials(&authority, &agent("uid-1"), now - 2 * day))),
+        ("a certificate from another CA", Some(controller.credentials(&foreign, &agent("uid-1"), now))),
+        ("an expired certificate", Some(controller.credentials(&ca, &agent("uid-1"), now - 2 * day))),
         // Certificates are backdated by a day.
-        ("a certificate of the future", Some(controller.credentials(&authority, &agent("uid-1"), now + 2 * day))),
+        ("a certificate of the future", Some(controller.credentials(&ca, &agent("uid-1"), now + 2 * day))),
         ("the controller's own certificate", Some(as_client)),
-        ("another fleet's certificate", Some(controller.credentials(&authority, &other_fleet, now))),
+        ("another fleet's certificate", Some(controller.credentials(&ca, &other_fleet, now))),
     ];
     for (what, credentials) in &attacks {
         let own = credentials.as_ref().map(|own| (&*own.chain, &*own.key));
         for method in methods() {
-            let config = tls::client(&controller.trust(), own).unwrap();
+            let config = tls::client(&controller.ca_bundle(), own).unwrap();
             // In TLS 1.3 the client finishes before the server verifies its certificate, so a failed handshake may
             // surface only in the call, as a local status with a source.
             let Ok(channel) = client::channel(&controller.push.to_string(), config).await else { continue };
@@ -448,11 +440,11 @@ async fn no_method_answers_without_live_credentials_of_a_declared_fleet() {
             assert!(handshake || fixed, "{what}, {method}: {status:?}");
         }
     }
-    assert!(controller.hub.events.lock().unwrap().is_empty(), "no session began");
+    assert!(controller.handler.events.lock().unwrap().is_empty(), "no session began");
     // Good credentials open exactly one method of this listener.
     for method in methods().iter().filter(|method| !method.ends_with("/Sync")) {
         let good = controller.good("uid-1");
-        let config = tls::client(&controller.trust(), Some((&good.chain, &good.key))).unwrap();
+        let config = tls::client(&controller.ca_bundle(), Some((&good.chain, &good.key))).unwrap();
         let channel = client::channel(&controller.push.to_string(), config).await.unwrap();
         let status = within(method, call(channel, method)).await.unwrap_err();
         assert_eq!(status.message(), "not permitted", "{method}");
@@ -460,32 +452,32 @@ async fn no_method_answers_without_live_credentials_of_a_declared_fleet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_enrollment_listener_answers_one_method_and_a_token_works_once() {
+async fn the_enrollment_listener_allows_one_method_and_checks_the_token() {
     let controller = Controller::start(&["once"]).await;
     for method in methods().iter().filter(|method| !method.ends_with("/Enroll")) {
-        let config = tls::client(&controller.trust(), None).unwrap();
+        let config = tls::client(&controller.ca_bundle(), None).unwrap();
         let channel = client::channel(&controller.enroll.to_string(), config).await.unwrap();
         let status = within(method, call(channel, method)).await.unwrap_err();
         assert_eq!(status.message(), "not permitted", "{method}");
     }
-    let (address, trust) = (controller.enroll.to_string(), controller.trust());
+    let (address, ca_bundle) = (controller.enroll.to_string(), controller.ca_bundle());
     let attempt = |token: &str| {
-        let (address, trust, token) = (address.clone(), trust.clone(), Zeroizing::new(token.to_owned()));
-        async move { within("enroll", client::enroll(&address, &trust, token)).await.map_err(|error| error.to_string()) }
+        let (address, ca_bundle, token) = (address.clone(), ca_bundle.clone(), Zeroizing::new(token.to_owned()));
+        async move { within("enroll", client::enroll(&address, &ca_bundle, token)).await.map_err(|error| error.to_string()) }
     };
-    let refused = "the controller refused: enrollment refused";
+    let refused = "the controller rejected the request: enrollment refused";
     assert_eq!(attempt("wrong").await.unwrap_err(), refused);
     assert_eq!(attempt("").await.unwrap_err(), refused);
     assert!(attempt("once").await.is_ok());
     assert_eq!(attempt("once").await.unwrap_err(), refused, "a replayed token");
     // An invalid CSR does not consume the token.
-    let config = tls::client(&trust, None).unwrap();
+    let config = tls::client(&ca_bundle, None).unwrap();
     let channel = client::channel(&address, config).await.unwrap();
     let mut raw = proto::v1::enrollment_client::EnrollmentClient::new(channel);
     let request = EnrollRequest { csr: Bytes::from_static(b"nonsense"), token: "x".to_owned() };
-    assert_eq!(raw.enroll(request).await.unwrap_err().message(), "the signing request cannot be used");
+    assert_eq!(raw.enroll(request).await.unwrap_err().message(), "invalid CSR");
     // An untrusted server never receives the token.
-    let (foreign, ..) = mint();
+    let (foreign, ..) = generate();
     let wrong = client::enroll(&address, foreign.bundle(), Zeroizing::new("x".to_owned())).await;
     assert!(matches!(wrong, Err(client::ClientError::Untrusted { .. })));
 }
@@ -494,19 +486,21 @@ async fn the_enrollment_listener_answers_one_method_and_a_token_works_once() {
 async fn enrollment_is_limited_by_source() {
     let rate = enroll::Rate { burst: 3, per_second: 0 };
     let controller = Controller::start_with(&[], Limits::default(), rate).await;
-    let mut answers = Vec::new();
+    let mut replies = Vec::new();
     for _ in 0..5 {
         let token = Zeroizing::new("x".to_owned());
-        let attempt = client::enroll(&controller.enroll.to_string(), &controller.trust(), token).await;
-        answers.push(attempt.unwrap_err().to_string());
+        let attempt = client::enroll(&controller.enroll.to_string(), &controller.ca_bundle(), token).await;
+        replies.push(attempt.unwrap_err().to_string());
     }
-    let (refused, limited) =
-        ("the controller refused: enrollment refused", "the controller refused: too many attempts");
-    assert_eq!(answers, [refused, refused, refused, limited, limited]);
+    let (refused, limited) = (
+        "the controller rejected the request: enrollment refused",
+        "the controller rejected the request: too many attempts",
+    );
+    assert_eq!(replies, [refused, refused, refused, limited, limited]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_that_does_not_finish_its_handshake_is_cut_off() {
+async fn an_unfinished_handshake_times_out() {
     let limits = Limits { handshake: Duration::from_millis(50), ..Limits::default() };
     let controller = Controller::start_with(&[], limits, enroll::Rate::default()).await;
     let mut silent = tokio::net::TcpStream::connect(controller.push).await.unwrap();
@@ -535,7 +529,7 @@ async fn connections_of_one_source_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_that_breaks_the_protocol_loses_its_connection_and_nobody_else_does() {
+async fn a_protocol_violation_closes_only_that_connection() {
     let controller = Controller::start(&[]).await;
     let published = controller.publish("a", "1");
     let mut good = TestAgent::connect(&controller, &controller.good("uid-good")).await;
@@ -565,12 +559,12 @@ async fn a_peer_that_breaks_the_protocol_loses_its_connection_and_nobody_else_do
 async fn a_parked_stream_is_served_the_moment_the_controller_leads() {
     let controller = Controller::start(&[]).await;
     let published = controller.publish("a", "1");
-    controller.hub.role.send_replace(Role::Standby);
+    controller.handler.role.send_replace(Role::Standby);
     let mut agent = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     let message = within("standby", agent.link.receive.message()).await.unwrap().unwrap();
     assert!(matches!(message.message, Some(ToAgent::Standby(_))));
     agent.step(Input::Received(message)).await;
-    controller.hub.role.send_replace(Role::Leading);
+    controller.handler.role.send_replace(Role::Leading);
     agent.until("first state", |volume| volume.applied == Some(published.version)).await;
 }
 
@@ -587,34 +581,34 @@ async fn until_unsure(agent: &mut TestAgent) -> Vec<ToAgent> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lead_that_is_over_by_the_clock_pushes_nothing_before_anybody_said_so() {
+async fn expired_leadership_stops_pushes_before_the_role_changes() {
     let controller = Controller::start(&[]).await;
     let first = controller.publish("a", "1");
     let mut agent = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     agent.until("first state", |volume| volume.applied == Some(first.version)).await;
     // As after SIGCONT: the role is stale, a change is pending and the Lease has expired.
-    controller.hub.lapsed.store(true, Ordering::SeqCst);
+    controller.handler.lapsed.store(true, Ordering::SeqCst);
     let second = controller.publish("a", "2");
     let pushed = until_unsure(&mut agent).await;
     let quiet = pushed.iter().all(|message| matches!(message, ToAgent::Heartbeat(_)));
-    assert!(quiet, "pushed in a lead that is over: {pushed:?}");
+    assert!(quiet, "pushed after leadership expired: {pushed:?}");
     // The Lease is renewed after all.
-    controller.hub.role.send_replace(Role::Unsure);
-    controller.hub.lapsed.store(false, Ordering::SeqCst);
-    controller.hub.role.send_replace(Role::Leading);
+    controller.handler.role.send_replace(Role::Unsure);
+    controller.handler.lapsed.store(false, Ordering::SeqCst);
+    controller.handler.role.send_replace(Role::Leading);
     agent.until("second state", |volume| volume.applied == Some(second.version)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_of_a_higher_epoch_goes_out_before_the_role_is_back() {
+async fn a_new_epoch_is_not_pushed_until_leadership_resumes() {
     let controller = Controller::start(&[]).await;
     let first = controller.publish("a", "1");
     let mut agent = TestAgent::connect(&controller, &controller.good("uid-1")).await;
     agent.until("first state", |volume| volume.applied == Some(first.version)).await;
     for epoch in 2..40 {
         // This is the sequence that a controller follows when an agent reports a higher epoch.
-        controller.hub.role.send_replace(Role::Standby);
-        controller.hub.fleet.raise_epoch(epoch);
+        controller.handler.role.send_replace(Role::Standby);
+        controller.handler.fleet.raise_epoch(epoch);
         let published = controller.publish("a", &epoch.to_string());
         let parked = loop {
             let message = within("standby", agent.link.receive.message()).await.unwrap().unwrap();
@@ -623,15 +617,15 @@ async fn nothing_of_a_higher_epoch_goes_out_before_the_role_is_back() {
                 other => break other,
             }
         };
-        assert!(matches!(parked, Some(ToAgent::Standby(_))), "pushed a view that nobody has proven: {parked:?}");
+        assert!(matches!(parked, Some(ToAgent::Standby(_))), "pushed from an unverified cache: {parked:?}");
         agent.step(Input::Received(ControllerMessage { message: parked, ..Default::default() })).await;
-        controller.hub.role.send_replace(Role::Leading);
+        controller.handler.role.send_replace(Role::Leading);
         agent.until("the new epoch", |volume| volume.applied == Some(published.version)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_that_does_not_read_holds_up_nobody() {
+async fn a_stalled_agent_does_not_block_others() {
     let controller = Controller::start(&[]).await;
     let filler = "x".repeat(200_000);
     let puts = (0..60)
@@ -641,7 +635,7 @@ async fn an_agent_that_does_not_read_holds_up_nobody() {
             secrets: Vec::new(),
         })
         .collect();
-    let first = controller.hub.fleet.publish(FleetChange { puts, ..FleetChange::default() });
+    let first = controller.handler.fleet.publish(FleetChange { puts, ..FleetChange::default() });
     // Its windows fill up and stay full.
     let _stalled = TestAgent::connect(&controller, &controller.good("uid-stalled")).await;
     let mut good = TestAgent::connect_with(&controller, &controller.good("uid-good"), 64 << 20).await;
@@ -653,7 +647,7 @@ async fn an_agent_that_does_not_read_holds_up_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_timer_stands_between_a_publication_and_the_wire() {
+async fn publications_are_sent_without_a_timer_delay() {
     let controller = Controller::start(&[]).await;
     let first = controller.publish("a", "0");
     let mut agent = TestAgent::connect(&controller, &controller.good("uid-1")).await;

@@ -161,10 +161,10 @@ fn down() -> impl Strategy<Value = Down> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: testkit::scaled(100, 400), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn no_agent_makes_the_controller_panic_or_talk_for_ever(
+    fn arbitrary_agent_messages_cause_no_panic_or_endless_output(
         messages in prop::collection::vec((up(), 0..20_000u64), 0..30),
         polite: bool,
     ) {
@@ -182,10 +182,10 @@ proptest! {
             now += wait;
             session.step(now, server_session::Input::Received(AgentMessage { message: Some(message), ..Default::default() }), &mut fleet);
             session.step(now, server_session::Input::Tick, &mut fleet);
-            let mut said = 0;
+            let mut sent = 0;
             while session.poll(now, &mut fleet).is_some() {
-                said += 1;
-                prop_assert!(said < 50, "it never stops");
+                sent += 1;
+                prop_assert!(sent < 50, "it never stops");
             }
             if let Some(due) = session.deadline() {
                 prop_assert!(due > now || now == 0, "a timer that is due again at once spins");
@@ -195,7 +195,7 @@ proptest! {
     }
 
     #[test]
-    fn no_controller_makes_an_agent_panic_or_take_what_is_not_proven(
+    fn arbitrary_controller_messages_cause_no_panic_or_unverified_apply(
         messages in prop::collection::vec((down(), 0..20_000u64), 0..30),
         polite: bool,
     ) {
@@ -265,18 +265,18 @@ proptest! {
         let volume = Volume::default();
         let mut session = AgentSession::new(10_000);
         session.step(0, Input::Connected(volume.facts(1)), &volume);
-        let mut hear = |message| {
+        let mut receive = |message| {
             session.step(0, Input::Received(ControllerMessage { message: Some(message), ..Default::default() }), &volume)
         };
         let empty = raw(&proxy_api::Tree::default().root());
         let target = Some(Target { generation: 1, root: raw(&Digest::of(b"t")) });
-        hear(Down::Welcome(Welcome { epoch: 1, protocol: 1, target, member_root: empty.clone(), ..Welcome::default() }));
+        receive(Down::Welcome(Welcome { epoch: 1, protocol: 1, target, member_root: empty.clone(), ..Welcome::default() }));
         let version = Some(Version { epoch: 1, generation: 1 });
         let root = raw(&Digest::of(b"t"));
         let bytes = data.len() as u64;
-        hear(Down::Begin(Begin { version, base_root: empty.slice(..16), root, bytes, transfer: 1, ..Begin::default() }));
-        hear(Down::Chunk(Chunk { transfer: 1, data: data.into(), offset: 0 }));
-        let effects = hear(Down::Commit(Commit { transfer: 1 }));
+        receive(Down::Begin(Begin { version, base_root: empty.slice(..16), root, bytes, transfer: 1, ..Begin::default() }));
+        receive(Down::Chunk(Chunk { transfer: 1, data: data.into(), offset: 0 }));
+        let effects = receive(Down::Commit(Commit { transfer: 1 }));
         let taken = effects.iter().any(|effect| matches!(effect, Effect::Apply(_)));
         prop_assert!(!taken, "such a root comes of nothing");
         prop_assert!(!effects.is_empty(), "and never in silence");

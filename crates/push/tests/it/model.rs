@@ -112,7 +112,6 @@ pub struct Faults {
     pub failover: u64,
     pub fail_apply: u64,
     pub crash_in_apply: u64,
-    pub refuse_members: u64,
 }
 
 struct Stream {
@@ -133,7 +132,7 @@ pub struct Node {
 }
 
 /// A fleet with agents.
-pub struct World {
+pub struct Model {
     pub now: u64,
     pub rng: Rng,
     pub fleet: Fleet,
@@ -150,8 +149,8 @@ pub fn body(rng: &mut Rng, size: u64) -> Bytes {
     Bytes::from(format!("{{\"n\":{},\"filler\":\"{filler}\"}}", rng.next_u64() % 1_000_000))
 }
 
-impl World {
-    pub fn new(seed: u64, agents: usize, faults: Faults) -> World {
+impl Model {
+    pub fn new(seed: u64, agents: usize, faults: Faults) -> Model {
         let node = || Node {
             volume: Volume::default(),
             stream: None,
@@ -160,7 +159,7 @@ impl World {
             events: Vec::new(),
             closes: Vec::new(),
         };
-        World {
+        Model {
             now: 1_000,
             rng: Rng::new(seed),
             fleet: Fleet::new(1),
@@ -238,7 +237,7 @@ impl World {
                 members: self.sets.iter().map(|(name, all)| (Arc::clone(name), Some(Arc::clone(all)))).collect(),
                 ..FleetChange::default()
             });
-            assert_eq!(fleet.root(), self.fleet.root(), "the same world gives the same root");
+            assert_eq!(fleet.root(), self.fleet.root(), "the same state gives the same root");
             assert_eq!(fleet.members().root(), self.fleet.members().root());
         }
         self.fleet = fleet;
@@ -259,7 +258,7 @@ impl World {
     }
 
     fn turn_node(&mut self, at: usize) {
-        let World { now, rng, fleet, nodes, faults, messages, .. } = self;
+        let Model { now, rng, fleet, nodes, faults, messages, .. } = self;
         let (now, faults) = (*now, *faults);
         let node = &mut nodes[at];
         let Some(stream) = &mut node.stream else {

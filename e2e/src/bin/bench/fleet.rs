@@ -221,7 +221,7 @@ fn cold(options: &Options) -> Result<()> {
 const PROBE: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: probe}\nspec:\n  ports:\n  - {port: 80, targetPort: 8080}\n---\napiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: probe}\nspec:\n  ingressClassName: nginx\n  rules:\n  - host: probe.example.com\n    http:\n      paths:\n      - path: /\n        pathType: Prefix\n        backend: {service: {name: probe, port: {number: 80}}}\n";
 const PROBE_HOST: &str = "probe.example.com";
 /// What an agent logs once a controller serves it.
-const SERVED: &str = "a controller serves this agent";
+const SERVED: &str = "connected to the leader";
 
 /// Starts `up` with one proxy, generated routes and the probe route, and waits until it is live.
 pub(crate) fn up(dir: &Path, routes: usize) -> Result<process::Up> {

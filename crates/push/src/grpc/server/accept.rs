@@ -43,7 +43,7 @@ impl Default for Limits {
 
 /// The contents of a verified client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Proven {
+pub struct ClientCertificate {
     /// The agent's identity.
     pub identity: AgentIdentity,
     /// When the certificate expires.
@@ -56,28 +56,28 @@ pub struct Peer {
     /// The remote address.
     pub address: SocketAddr,
     /// The client certificate, if one was presented and it identifies an agent.
-    pub proven: Option<Proven>,
+    pub verified: Option<ClientCertificate>,
     /// Aborts the connection.
-    pub cut: Cut,
+    pub abort: AbortHandle,
     /// Canceled when either side closes the connection.
     pub gone: CancellationToken,
 }
 
 /// A cloneable handle that aborts a connection.
 #[derive(Clone, Debug, Default)]
-pub struct Cut(Arc<Signal>);
+pub struct AbortHandle(Arc<Signal>);
 
-impl Cut {
+impl AbortHandle {
     /// Makes the pending or next read on the connection fail.
-    pub fn cut(&self) {
-        self.0.tell(CUT);
+    pub fn abort(&self) {
+        self.0.notify(ABORT);
     }
 }
 
-const CUT: u8 = 1;
+const ABORT: u8 = 1;
 
 /// A busy connection checks for an abort after this many reads.
-const LOOK: u32 = 16;
+const ABORT_CHECK_READS: u32 = 16;
 
 /// An established TLS connection.
 pub struct Connection {
@@ -85,7 +85,7 @@ pub struct Connection {
     peer: Peer,
     reads: u32,
     _gone: DropGuard,
-    _places: (OwnedSemaphorePermit, SourcePlace),
+    _permits: (OwnedSemaphorePermit, SourcePermit),
 }
 
 impl Connected for Connection {
@@ -99,9 +99,11 @@ impl Connected for Connection {
 impl Connection {
     /// Returns `read` unless the connection was aborted. Checks whenever the read is pending, which registers the
     /// waker, and periodically for a peer that never stops sending.
-    fn alive(&mut self, context: &mut Context<'_>, read: Poll<io::Result<()>>) -> Poll<io::Result<()>> {
+    fn check_aborted(&mut self, context: &mut Context<'_>, read: Poll<io::Result<()>>) -> Poll<io::Result<()>> {
         self.reads = self.reads.wrapping_add(1);
-        if (read.is_pending() || self.reads.is_multiple_of(LOOK)) && self.peer.cut.0.poll_is_set(context, CUT) {
+        if (read.is_pending() || self.reads.is_multiple_of(ABORT_CHECK_READS))
+            && self.peer.abort.0.poll_is_set(context, ABORT)
+        {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         read
@@ -115,7 +117,7 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.io).poll_read(context, buffer);
-        self.alive(context, read)
+        self.check_aborted(context, read)
     }
 }
 
@@ -150,23 +152,23 @@ impl AsyncWrite for Connection {
 struct Sources(Arc<Mutex<HashMap<IpAddr, usize>>>);
 
 impl Sources {
-    fn take(&self, source: IpAddr, most: usize) -> Option<SourcePlace> {
+    fn take(&self, source: IpAddr, limit: usize) -> Option<SourcePermit> {
         let mut counts = self.0.lock();
         let count = counts.entry(source).or_default();
-        if *count >= most {
+        if *count >= limit {
             return None;
         }
         *count += 1;
-        Some(SourcePlace { sources: self.clone(), source })
+        Some(SourcePermit { sources: self.clone(), source })
     }
 }
 
-struct SourcePlace {
+struct SourcePermit {
     sources: Sources,
     source: IpAddr,
 }
 
-impl Drop for SourcePlace {
+impl Drop for SourcePermit {
     fn drop(&mut self) {
         let mut counts = self.sources.0.lock();
         if let Some(count) = counts.get_mut(&self.source) {
@@ -179,16 +181,16 @@ impl Drop for SourcePlace {
 }
 
 /// Minimum interval between clock skew warnings, which unauthenticated clients can trigger.
-const SAY: Duration = Duration::from_secs(1);
+const WARN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time of the last warning.
 #[derive(Default)]
-struct Said(Mutex<Option<Instant>>);
+struct LastWarning(Mutex<Option<Instant>>);
 
-impl Said {
-    fn may_say(&self, now: Instant) -> bool {
+impl LastWarning {
+    fn should_warn(&self, now: Instant) -> bool {
         let mut last = self.0.lock();
-        let may = last.is_none_or(|last| now.saturating_duration_since(last) >= SAY);
+        let may = last.is_none_or(|last| now.saturating_duration_since(last) >= WARN_INTERVAL);
         if may {
             *last = Some(now);
         }
@@ -197,7 +199,7 @@ impl Said {
 }
 
 /// Returns whether a certificate was rejected as expired or not yet valid.
-fn is_out_of_time(error: &io::Error) -> bool {
+fn is_validity_error(error: &io::Error) -> bool {
     let rustls = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     matches!(
         rustls,
@@ -217,8 +219,8 @@ pub(super) async fn accept(
     limits: Limits,
     ready: mpsc::Sender<io::Result<Connection>>,
 ) {
-    let places = Arc::new(Semaphore::new(limits.connections));
-    let (sources, said) = (Sources::default(), Arc::new(Said::default()));
+    let permits = Arc::new(Semaphore::new(limits.connections));
+    let (sources, last_warning) = (Sources::default(), Arc::new(LastWarning::default()));
     let mut handshakes = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -230,41 +232,41 @@ pub(super) async fn accept(
             Ok(accepted) => accepted,
             Err(error) => {
                 // Probably out of file descriptors. Wait for other connections to close.
-                tracing::warn!(%error, repeats = true, "a connection could not be accepted");
+                tracing::warn!(%error, repeats = true, "failed to accept an agent connection");
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             }
         };
-        let Ok(place) = Arc::clone(&places).try_acquire_owned() else { continue };
+        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let Some(source) = sources.take(address.ip(), limits.per_source) else { continue };
         let (acceptor, ready, limit) = (TlsAcceptor::from(tls.load_full()), ready.clone(), limits.handshake);
-        let said = Arc::clone(&said);
+        let last_warning = Arc::clone(&last_warning);
         handshakes.spawn(async move {
             if tcp.set_nodelay(true).is_err() {
                 return;
             }
             match tokio::time::timeout(limit, acceptor.accept(tcp)).await {
                 Ok(Ok(io)) => {
-                    let proven = io.get_ref().1.peer_certificates().and_then(|chain| proven(chain));
+                    let verified = io.get_ref().1.peer_certificates().and_then(|chain| verified(chain));
                     let gone = CancellationToken::new();
-                    let peer = Peer { address, proven, cut: Cut::default(), gone: gone.clone() };
+                    let peer = Peer { address, verified, abort: AbortHandle::default(), gone: gone.clone() };
                     let connection =
-                        Connection { io, peer, reads: 0, _gone: gone.drop_guard(), _places: (place, source) };
+                        Connection { io, peer, reads: 0, _gone: gone.drop_guard(), _permits: (permit, source) };
                     // If the server has stopped, this drops the connection.
                     let _ = ready.send(Ok(connection)).await;
                 }
-                Ok(Err(error)) if is_out_of_time(&error) && said.may_say(Instant::now()) => {
-                    tracing::warn!(%address, %error, "an agent is refused because of the time; is a clock wrong?");
+                Ok(Err(error)) if is_validity_error(&error) && last_warning.should_warn(Instant::now()) => {
+                    tracing::warn!(%address, %error, "agent certificate is expired or not yet valid; check for clock skew");
                 }
                 Ok(Err(error)) => tracing::debug!(%address, %error, "a TLS handshake failed"),
-                Err(_) => tracing::debug!(%address, "a TLS handshake took too long"),
+                Err(_) => tracing::debug!(%address, "a TLS handshake timed out"),
             }
         });
     }
 }
 
-fn proven(chain: &[CertificateDer<'_>]) -> Option<Proven> {
+fn verified(chain: &[CertificateDer<'_>]) -> Option<ClientCertificate> {
     let leaf = chain.first()?;
     let identity = AgentIdentity::from_certificate(leaf).ok()?;
-    Some(Proven { identity, not_after: tls::not_after(leaf)? })
+    Some(ClientCertificate { identity, not_after: tls::not_after(leaf)? })
 }

@@ -11,7 +11,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tower::{Layer, Service};
 
-use super::accept::{Peer, Proven};
+use super::accept::{ClientCertificate, Peer};
 
 /// The method that a listener allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,9 +34,9 @@ impl Method {
 
 /// Denies everything but one method.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Only(pub(super) Method);
+pub(super) struct AllowOnly(pub(super) Method);
 
-impl<S> Layer<S> for Only {
+impl<S> Layer<S> for AllowOnly {
     type Service = Guarded<S>;
 
     fn layer(&self, inner: S) -> Guarded<S> {
@@ -44,7 +44,7 @@ impl<S> Layer<S> for Only {
     }
 }
 
-/// A server behind [`Only`].
+/// A server behind [`AllowOnly`].
 #[derive(Clone, Debug)]
 pub(super) struct Guarded<S> {
     inner: S,
@@ -57,11 +57,12 @@ fn check(method: Method, request: &mut Request<Body>, now: SystemTime) -> Result
     match method {
         Method::Enroll => {}
         Method::Sync => {
-            let proven: Proven = peer.proven.clone().ok_or_else(|| Status::unauthenticated("no credentials"))?;
-            if proven.not_after <= now {
-                return Err(Status::unauthenticated("the certificate has ended"));
+            let verified: ClientCertificate =
+                peer.verified.clone().ok_or_else(|| Status::unauthenticated("no credentials"))?;
+            if verified.not_after <= now {
+                return Err(Status::unauthenticated("certificate expired"));
             }
-            request.extensions_mut().insert(proven);
+            request.extensions_mut().insert(verified);
         }
     }
     if request.uri().path() != method.path() {

@@ -15,18 +15,18 @@ use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
 use super::accept::{Limits, Peer};
-use super::auth_layer::{Method, Only};
+use super::auth_layer::{AllowOnly, Method};
 use super::{ServeError, serve_on};
 use crate::grpc::tls::TlsSlot;
 use pki::{AgentIdentity, Ca, RequestError};
 
 /// Maximum token size in bytes. A bound ServiceAccount token is about 1.2 KiB.
-const LONGEST_TOKEN: usize = 16 * 1024;
+const MAX_TOKEN_LEN: usize = 16 * 1024;
 /// Maximum request size in bytes.
-const LONGEST_MESSAGE: usize = 32 * 1024;
+const MAX_MESSAGE_LEN: usize = 32 * 1024;
 
 /// Maximum age of a connection, since clients are unauthenticated.
-const LONGEST_CONNECTION: Duration = Duration::from_secs(60);
+const MAX_CONNECTION_AGE: Duration = Duration::from_secs(60);
 
 /// Verifies enrollment tokens.
 pub trait Authenticator: Send + Sync + 'static {
@@ -55,18 +55,18 @@ pub async fn serve<R: Authenticator>(
     tls: TlsSlot,
     limits: Limits,
     rate: Rate,
-    authority: Arc<ArcSwap<Ca>>,
+    ca: Arc<ArcSwap<Ca>>,
     authenticator: R,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServeError> {
-    let service = Service { authority, authenticator, sources: RateLimit { rate, sources: Mutex::default() } };
-    let service = EnrollmentServer::new(service).max_decoding_message_size(LONGEST_MESSAGE);
+    let service = Service { ca, authenticator, sources: RateLimit { rate, sources: Mutex::default() } };
+    let service = EnrollmentServer::new(service).max_decoding_message_size(MAX_MESSAGE_LEN);
     let routes = tonic::service::Routes::new(service);
-    serve_on(listener, tls, limits, Only(Method::Enroll), Some(LONGEST_CONNECTION), routes, shutdown).await
+    serve_on(listener, tls, limits, AllowOnly(Method::Enroll), Some(MAX_CONNECTION_AGE), routes, shutdown).await
 }
 
 struct Service<R> {
-    authority: Arc<ArcSwap<Ca>>,
+    ca: Arc<ArcSwap<Ca>>,
     authenticator: R,
     sources: RateLimit,
 }
@@ -80,7 +80,7 @@ impl<R: Authenticator> Enrollment for Service<R> {
         if !source.is_some_and(|source| self.sources.permits(source, Instant::now())) {
             return Err(Status::resource_exhausted("too many attempts"));
         }
-        if token.is_empty() || token.len() > LONGEST_TOKEN {
+        if token.is_empty() || token.len() > MAX_TOKEN_LEN {
             return Err(Status::unauthenticated("enrollment refused"));
         }
         // Reject an invalid CSR before using the token.
@@ -90,13 +90,13 @@ impl<R: Authenticator> Enrollment for Service<R> {
             .authenticate(token)
             .await
             .ok_or_else(|| Status::unauthenticated("enrollment refused"))?;
-        let authority = self.authority.load_full();
-        let signed = authority.sign(&csr, &agent, SystemTime::now()).map_err(bad_request)?;
+        let ca = self.ca.load_full();
+        let signed = ca.sign(&csr, &agent, SystemTime::now()).map_err(bad_request)?;
         tracing::info!(fleet = %agent.fleet, pod = %agent.pod, uid = %agent.uid, "enrolled an agent");
         let der = |certificate: &rustls_pki_types::CertificateDer<'_>| bytes::Bytes::copy_from_slice(certificate);
         Ok(Response::new(EnrollResponse {
             chain: signed.chain.iter().map(der).collect(),
-            trust_bundle: authority.bundle().iter().map(der).collect(),
+            ca_bundle: ca.bundle().iter().map(der).collect(),
             renew_after_seconds: signed.renew_after.as_secs(),
         }))
     }
@@ -104,7 +104,7 @@ impl<R: Authenticator> Enrollment for Service<R> {
 
 fn bad_request(error: RequestError) -> Status {
     match error {
-        RequestError::Request | RequestError::Key => Status::invalid_argument("the signing request cannot be used"),
+        RequestError::Request | RequestError::Key => Status::invalid_argument("invalid CSR"),
         RequestError::Sign => Status::internal("enrollment failed"),
     }
 }

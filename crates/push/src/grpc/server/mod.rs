@@ -33,12 +33,12 @@ use crate::grpc::tls::TlsSlot;
 use crate::limits;
 use crate::server_session::measure::{self, Measurement};
 use crate::server_session::{Agent, Close, Event, Input, Role, ServerSession};
-use accept::{Limits, Peer, Proven, accept};
-use auth_layer::{Guarded, Only};
+use accept::{ClientCertificate, Limits, Peer, accept};
+use auth_layer::{AllowOnly, Guarded};
 use pki::AgentIdentity;
-use rate_limit::Pace;
+use rate_limit::MessageLimit;
 use registry::{DEADLINE, REVOKED, ROLE, Registered, SUPERSEDED, Sessions, WRITTEN};
-use shared_fleet::Listening;
+use shared_fleet::Subscription;
 use signal::Signal;
 
 pub use auth_layer::Method;
@@ -102,8 +102,8 @@ pub trait SessionHandler: Send + Sync + 'static {
     }
 
     /// Records a measurement from an agent's message, before the message's events. No lock is held.
-    fn measure(&self, context: &Self::Context, session: u64, remark: Measurement) {
-        let _ = (context, session, remark);
+    fn measure(&self, context: &Self::Context, session: u64, measurement: Measurement) {
+        let _ = (context, session, measurement);
     }
 
     /// Counts an outgoing message. `bytes` excludes gRPC and TLS framing. No lock is held.
@@ -144,20 +144,20 @@ pub async fn serve<H: SessionHandler>(
     listener: TcpListener,
     tls: TlsSlot,
     limits: Limits,
-    hub: Arc<H>,
+    handler: Arc<H>,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServeError> {
     let sessions = Arc::new(Sessions::default());
-    let role = sessions.clone().follow(hub.role());
-    let review = sessions.clone().review(Arc::clone(&hub));
-    let service = Service { hub, sessions, clock: Clock(Instant::now()) };
+    let role = sessions.clone().watch_role(handler.role());
+    let reauthorize = sessions.clone().reauthorize(Arc::clone(&handler));
+    let service = Service { handler, sessions, clock: Clock(Instant::now()) };
     let service =
         PushServer::new(service).max_decoding_message_size(limits::MESSAGE).max_encoding_message_size(limits::MESSAGE);
     let routes = tonic::service::Routes::new(service);
     tokio::select! {
-        served = serve_on(listener, tls, limits, Only(Method::Sync), None, routes, shutdown) => served,
+        served = serve_on(listener, tls, limits, AllowOnly(Method::Sync), None, routes, shutdown) => served,
         never = role => match never {},
-        never = review => match never {},
+        never = reauthorize => match never {},
     }
 }
 
@@ -166,18 +166,18 @@ async fn serve_on(
     listener: TcpListener,
     tls: TlsSlot,
     limits: Limits,
-    only: Only,
-    longest_connection: Option<Duration>,
+    only: AllowOnly,
+    max_age: Option<Duration>,
     routes: tonic::service::Routes,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServeError>
 where
-    Only: Layer<tonic::service::Routes, Service = Guarded<tonic::service::Routes>>,
+    AllowOnly: Layer<tonic::service::Routes, Service = Guarded<tonic::service::Routes>>,
 {
     let (ready, connections) = mpsc::channel(64);
     let mut server = tonic::transport::Server::builder();
-    if let Some(longest) = longest_connection {
-        server = server.max_connection_age(longest).max_connection_age_grace(longest);
+    if let Some(max) = max_age {
+        server = server.max_connection_age(max).max_connection_age_grace(max);
     }
     let server = server
         .http2_keepalive_interval(Some(PING))
@@ -214,19 +214,19 @@ impl Clock {
 const WRITE: u8 = 1;
 
 struct Service<H> {
-    hub: Arc<H>,
+    handler: Arc<H>,
     sessions: Arc<Sessions>,
     clock: Clock,
 }
 
 /// State shared by a session's reader and writer. Lock the session before the fleet.
 struct Shared<H: SessionHandler> {
-    hub: Arc<H>,
+    handler: Arc<H>,
     agent: AgentIdentity,
     context: H::Context,
     number: u64,
     fleet: SharedFleet,
-    seat: Mutex<Seat>,
+    state: Mutex<SessionState>,
     clock: Clock,
     /// The number of messages sent to the agent.
     sent: AtomicU64,
@@ -237,21 +237,21 @@ struct Shared<H: SessionHandler> {
 }
 
 /// A session and the role that it last received.
-struct Seat {
+struct SessionState {
     session: ServerSession,
     role: watch::Receiver<Role>,
-    told: Role,
+    last_role: Role,
 }
 
-impl Seat {
+impl SessionState {
     /// Passes the current role to the session. The fleet must be locked: the role changes before the epoch is raised,
     /// so no message of the new epoch is sent under the old role.
-    fn tell_role(&mut self, still_leads: bool, now: u64, fleet: &mut Fleet) -> Vec<Event> {
+    fn sync_role(&mut self, still_leads: bool, now: u64, fleet: &mut Fleet) -> Vec<Event> {
         let role = role_now(&self.role, still_leads);
-        if role == self.told {
+        if role == self.last_role {
             return Vec::new();
         }
-        self.told = role.clone();
+        self.last_role = role.clone();
         self.session.step(now, Input::Role(role), fleet)
     }
 }
@@ -265,64 +265,64 @@ fn role_now(role: &watch::Receiver<Role>, still_leads: bool) -> Role {
 impl<H: SessionHandler> Shared<H> {
     /// Reports events under the session lock to keep them in order.
     fn step(&self, input: Input) {
-        let mut seat = self.lock();
+        let mut state = self.lock();
         let events = self.fleet.with(|fleet| {
             let now = self.clock.now();
-            let mut events = seat.tell_role(self.hub.still_leads(), now, fleet);
-            events.extend(seat.session.step(now, input, fleet));
+            let mut events = state.sync_role(self.handler.still_leads(), now, fleet);
+            events.extend(state.session.step(now, input, fleet));
             events
         });
         self.report(events);
-        let wake = seat.session.take_news();
-        drop(seat);
+        let wake = state.session.take_wakeup();
+        drop(state);
         if wake {
-            self.writer.tell(WRITE);
+            self.writer.notify(WRITE);
         }
     }
 
     fn poll(&self) -> (Option<ControllerMessage>, bool) {
-        let mut seat = self.lock();
+        let mut state = self.lock();
         let (events, push, mut message) = self.fleet.with(|fleet| {
             let now = self.clock.now();
-            let events = seat.tell_role(self.hub.still_leads(), now, fleet);
-            let message = seat.session.poll(now, fleet);
-            (events, message.as_ref().and_then(|message| seat.session.push_of(message, fleet)), message)
+            let events = state.sync_role(self.handler.still_leads(), now, fleet);
+            let message = state.session.poll(now, fleet);
+            (events, message.as_ref().and_then(|message| state.session.push_of(message, fleet)), message)
         });
         self.report(events);
-        let session = &mut seat.session;
+        let session = &mut state.session;
         self.report(session.take_events());
         if let (Some(push), Some(message)) = (push, &mut message) {
-            message.traceparent = self.hub.push_started(&self.context, self.number, push).unwrap_or_default();
+            message.traceparent = self.handler.push_started(&self.context, self.number, push).unwrap_or_default();
         }
         // Wake the reader only for an earlier deadline. Wake-ups are costly with thousands of agents.
         if session.deadline().is_none_or(|at| at < self.armed.load(Ordering::Relaxed)) {
-            self.reader.tell(DEADLINE);
+            self.reader.notify(DEADLINE);
         }
         let closed = session.closed().is_some();
-        drop(seat);
+        drop(state);
         if let Some(message) = &message {
             self.sent.fetch_add(1, Ordering::Relaxed);
-            self.hub.sent(Lane::of(message), message.encoded_len());
+            self.handler.sent(Lane::of(message), message.encoded_len());
         }
         (message, closed)
     }
 
     /// Records and returns the reader's next deadline, or `None` if the session is closed.
     fn arm(&self) -> Option<u64> {
-        let seat = self.lock();
-        let deadline = seat.session.deadline();
+        let state = self.lock();
+        let deadline = state.session.deadline();
         self.armed.store(deadline.unwrap_or(u64::MAX), Ordering::Relaxed);
         deadline
     }
 
     fn report(&self, events: Vec<Event>) {
         for event in events {
-            self.hub.event(&self.agent, &self.context, self.number, event);
+            self.handler.event(&self.agent, &self.context, self.number, event);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Seat> {
-        self.seat.lock()
+    fn lock(&self) -> MutexGuard<'_, SessionState> {
+        self.state.lock()
     }
 }
 
@@ -336,34 +336,35 @@ impl<H: SessionHandler> Push for Service<H> {
         let denied = || Status::permission_denied("not permitted");
         let (_, extensions, inbound) = request.into_parts();
         // The authorization layer guarantees both extensions. Fail closed regardless.
-        let proven = extensions.get::<Proven>().cloned().ok_or_else(denied)?;
+        let verified = extensions.get::<ClientCertificate>().cloned().ok_or_else(denied)?;
         let peer = extensions.get::<Peer>().cloned().ok_or_else(denied)?;
-        let agent = proven.identity.clone();
-        let Welcome { fleet, name, context } = self.hub.admit(&agent).ok_or_else(denied)?;
+        let agent = verified.identity.clone();
+        let Welcome { fleet, name, context } = self.handler.admit(&agent).ok_or_else(denied)?;
         // Register before reading the role so that no change is missed.
         let registered = self.sessions.begin(&agent);
-        let role = self.hub.role();
-        let proven_agent = Agent { uid: agent.uid.as_str().into(), name };
+        let role = self.handler.role();
+        let authenticated = Agent { uid: agent.uid.as_str().into(), name };
         let now = self.clock.now();
-        let told = role_now(&role, self.hub.still_leads());
-        let session = ServerSession::new(proven_agent, told.clone(), now).with_heartbeat(self.hub.heartbeat_ms());
+        let last_role = role_now(&role, self.handler.still_leads());
+        let session =
+            ServerSession::new(authenticated, last_role.clone(), now).with_heartbeat(self.handler.heartbeat_ms());
         let shared = Arc::new(Shared {
-            hub: Arc::clone(&self.hub),
+            handler: Arc::clone(&self.handler),
             agent,
             context,
             number: registered.number,
             fleet,
-            seat: Mutex::new(Seat { session, role, told }),
+            state: Mutex::new(SessionState { session, role, last_role }),
             clock: self.clock,
             sent: AtomicU64::new(0),
             writer: Arc::default(),
             reader: Arc::clone(&registered.reader),
             armed: AtomicU64::new(u64::MAX),
         });
-        let listening = shared.fleet.listen(&shared.writer, WRITE);
+        let subscription = shared.fleet.subscribe(&shared.writer, WRITE);
         let outbound: Messages =
-            Box::pin(Outbound { shared: Arc::clone(&shared), quiet: false, _listening: listening });
-        tokio::spawn(read(shared, inbound, registered, peer, proven.not_after));
+            Box::pin(Outbound { shared: Arc::clone(&shared), quiet: false, _subscription: subscription });
+        tokio::spawn(read(shared, inbound, registered, peer, verified.not_after));
         Ok(Response::new(outbound))
     }
 }
@@ -373,7 +374,7 @@ struct Outbound<H: SessionHandler> {
     shared: Arc<Shared<H>>,
     /// Whether the last poll produced no message.
     quiet: bool,
-    _listening: Listening,
+    _subscription: Subscription,
 }
 
 impl<H: SessionHandler> Stream for Outbound<H> {
@@ -381,8 +382,8 @@ impl<H: SessionHandler> Stream for Outbound<H> {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         // The connection polls several times per message. Skip the locks unless signaled.
-        let told = self.shared.writer.poll_take(context).is_ready();
-        if self.quiet && !told {
+        let signal = self.shared.writer.poll_take(context).is_ready();
+        if self.quiet && !signal {
             return Poll::Pending;
         }
         let (message, closed) = self.shared.poll();
@@ -398,7 +399,7 @@ impl<H: SessionHandler> Stream for Outbound<H> {
 
 impl<H: SessionHandler> Drop for Outbound<H> {
     fn drop(&mut self) {
-        self.shared.reader.tell(WRITTEN);
+        self.shared.reader.notify(WRITTEN);
     }
 }
 
@@ -417,7 +418,7 @@ async fn read<H: SessionHandler>(
     let mut not_before = tokio::time::Instant::now();
     let timer = tokio::time::sleep_until(not_before);
     tokio::pin!(timer);
-    let mut pace = Pace::new(not_before);
+    let mut rate_limit = MessageLimit::new(not_before);
     let why = loop {
         // A closed session has no deadline.
         let Some(deadline) = shared.arm() else { break None };
@@ -426,13 +427,13 @@ async fn read<H: SessionHandler>(
             timer.as_mut().reset(tick);
         }
         let sent = || shared.sent.load(Ordering::Relaxed);
-        let flood = pace.until(tokio::time::Instant::now(), sent());
+        let throttled_until = rate_limit.until(tokio::time::Instant::now(), sent());
         tokio::select! {
-            message = inbound.message(), if flood.is_none() => match message {
+            message = inbound.message(), if throttled_until.is_none() => match message {
                 Ok(Some(message)) => {
-                    pace.heard(tokio::time::Instant::now(), sent());
-                    if let Some(remark) = Measurement::of(&message) {
-                        shared.hub.measure(&shared.context, shared.number, remark);
+                    rate_limit.on_message(tokio::time::Instant::now(), sent());
+                    if let Some(measurement) = Measurement::of(&message) {
+                        shared.handler.measure(&shared.context, shared.number, measurement);
                     }
                     shared.step(Input::Received(message));
                 }
@@ -443,19 +444,19 @@ async fn read<H: SessionHandler>(
                 shared.step(Input::Tick);
             }
             // The async block creates the timer only if the branch is enabled.
-            () = async { tokio::time::sleep_until(flood.unwrap_or(not_before)).await }, if flood.is_some() => {}
-            told = shared.reader.take() => {
-                if told & ROLE != 0 {
+            () = async { tokio::time::sleep_until(throttled_until.unwrap_or(not_before)).await }, if throttled_until.is_some() => {}
+            signal = shared.reader.take() => {
+                if signal & ROLE != 0 {
                     // Every step updates the role first.
                     shared.step(Input::FleetChanged);
                 }
-                if told & SUPERSEDED != 0 {
+                if signal & SUPERSEDED != 0 {
                     shared.step(Input::Supersede);
                 }
-                if told & REVOKED != 0 {
+                if signal & REVOKED != 0 {
                     break Some(Close::Revoked);
                 }
-                if told & WRITTEN != 0 {
+                if signal & WRITTEN != 0 {
                     break Some(Close::Gone);
                 }
             }
@@ -468,5 +469,5 @@ async fn read<H: SessionHandler>(
     }
     // Give the peer time to read the last message and close, then abort the connection.
     let _ = tokio::time::timeout(GRACE, peer.gone.cancelled()).await;
-    peer.cut.cut();
+    peer.abort.abort();
 }

@@ -14,7 +14,7 @@ use pki::AgentIdentity;
 
 /// Interval between authorization checks. Together with the shutdown grace period and watch latency, it must close a
 /// revoked stream within 10 s.
-const REVIEW: Duration = Duration::from_secs(2);
+const REAUTHORIZE: Duration = Duration::from_secs(2);
 
 /// The active sessions, at most one per agent.
 #[derive(Default)]
@@ -48,27 +48,29 @@ impl Sessions {
         live.newest += 1;
         let number = live.newest;
         if let Some((_, older)) = live.sessions.insert(agent.clone(), (number, Arc::clone(&reader))) {
-            older.tell(SUPERSEDED);
+            older.notify(SUPERSEDED);
         }
         Registered { sessions: Arc::clone(self), agent: agent.clone(), number, reader }
     }
 
     /// Notifies every session when the role changes.
-    pub(super) async fn follow(self: Arc<Self>, mut role: watch::Receiver<Role>) -> std::convert::Infallible {
+    pub(super) async fn watch_role(self: Arc<Self>, mut role: watch::Receiver<Role>) -> std::convert::Infallible {
         while role.changed().await.is_ok() {
-            self.lock().sessions.values().for_each(|(_, reader)| reader.tell(ROLE));
+            self.lock().sessions.values().for_each(|(_, reader)| reader.notify(ROLE));
         }
         std::future::pending().await
     }
 
     /// Periodically revokes the sessions of agents that are no longer authorized.
-    pub(super) async fn review<H: SessionHandler>(self: Arc<Self>, hub: Arc<H>) -> std::convert::Infallible {
+    pub(super) async fn reauthorize<H: SessionHandler>(self: Arc<Self>, handler: Arc<H>) -> std::convert::Infallible {
         loop {
-            tokio::time::sleep(REVIEW).await;
+            tokio::time::sleep(REAUTHORIZE).await;
             // Release the lock first so that the checks do not block new sessions.
             let live: Vec<(AgentIdentity, Arc<Signal>)> =
                 self.lock().sessions.iter().map(|(agent, (_, reader))| (agent.clone(), Arc::clone(reader))).collect();
-            live.iter().filter(|(agent, _)| !hub.is_authorized(agent)).for_each(|(_, reader)| reader.tell(REVOKED));
+            live.iter()
+                .filter(|(agent, _)| !handler.is_authorized(agent))
+                .for_each(|(_, reader)| reader.notify(REVOKED));
         }
     }
 

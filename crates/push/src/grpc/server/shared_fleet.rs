@@ -14,32 +14,32 @@ use crate::fleet::{Fleet, FleetChange, Published};
 #[derive(Clone)]
 pub struct SharedFleet {
     fleet: Arc<Mutex<Fleet>>,
-    listeners: Arc<Mutex<Listeners>>,
+    subscribers: Arc<Mutex<Subscribers>>,
 }
 
 /// The signals to notify of a change, each with its bits.
 #[derive(Default)]
-struct Listeners {
+struct Subscribers {
     newest: u64,
-    told: HashMap<u64, (Arc<Signal>, u8)>,
+    signals: HashMap<u64, (Arc<Signal>, u8)>,
 }
 
 /// Unsubscribes when dropped.
-pub(super) struct Listening {
-    listeners: Arc<Mutex<Listeners>>,
+pub(super) struct Subscription {
+    subscribers: Arc<Mutex<Subscribers>>,
     number: u64,
 }
 
-impl Drop for Listening {
+impl Drop for Subscription {
     fn drop(&mut self) {
-        self.listeners.lock().told.remove(&self.number);
+        self.subscribers.lock().signals.remove(&self.number);
     }
 }
 
 impl SharedFleet {
     /// Wraps a fleet.
     pub fn new(fleet: Fleet) -> SharedFleet {
-        SharedFleet { fleet: Arc::new(Mutex::new(fleet)), listeners: Arc::default() }
+        SharedFleet { fleet: Arc::new(Mutex::new(fleet)), subscribers: Arc::default() }
     }
 
     /// Publishes a change and wakes every session.
@@ -62,16 +62,16 @@ impl SharedFleet {
 
     /// Wakes every session.
     pub fn wake(&self) {
-        self.listeners.lock().told.values().for_each(|(signal, bits)| signal.tell(*bits));
+        self.subscribers.lock().signals.values().for_each(|(signal, bits)| signal.notify(*bits));
     }
 
     /// Subscribes a signal to changes.
-    pub(super) fn listen(&self, signal: &Arc<Signal>, bits: u8) -> Listening {
-        let mut listeners = self.listeners.lock();
-        listeners.newest += 1;
-        let number = listeners.newest;
-        listeners.told.insert(number, (Arc::clone(signal), bits));
-        Listening { listeners: Arc::clone(&self.listeners), number }
+    pub(super) fn subscribe(&self, signal: &Arc<Signal>, bits: u8) -> Subscription {
+        let mut subscribers = self.subscribers.lock();
+        subscribers.newest += 1;
+        let number = subscribers.newest;
+        subscribers.signals.insert(number, (Arc::clone(signal), bits));
+        Subscription { subscribers: Arc::clone(&self.subscribers), number }
     }
 
     fn lock(&self) -> MutexGuard<'_, Fleet> {

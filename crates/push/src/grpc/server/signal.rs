@@ -14,7 +14,7 @@ pub(super) struct Signal {
 
 impl Signal {
     /// Sets these bits and wakes the task.
-    pub(super) fn tell(&self, bits: u8) {
+    pub(super) fn notify(&self, bits: u8) {
         // If the bits were already set, the task has already been woken.
         if self.bits.fetch_or(bits, Ordering::AcqRel) & bits != bits {
             self.waker.wake();
@@ -50,17 +50,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_told_is_taken_once_whenever_it_was_told() {
+    async fn each_notification_is_received_once() {
         let signal = std::sync::Arc::new(Signal::default());
-        signal.tell(1);
-        signal.tell(4);
+        signal.notify(1);
+        signal.notify(4);
         assert_eq!(signal.take().await, 5);
         let waiting = tokio::spawn({
             let signal = std::sync::Arc::clone(&signal);
             async move { signal.take().await }
         });
         tokio::task::yield_now().await;
-        signal.tell(2);
+        signal.notify(2);
         assert_eq!(waiting.await.unwrap(), 2);
     }
 }

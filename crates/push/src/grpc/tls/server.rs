@@ -20,9 +20,9 @@ pub fn slot(config: ServerConfig) -> TlsSlot {
 }
 
 /// Returns the push listener's configuration, which requires a client certificate signed by the CA bundle.
-pub fn push_server(own: &ServerIdentity, authorities: &[CertificateDer<'static>]) -> Result<ServerConfig, TlsError> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(authorities)?), provider());
-    let verifier = verifier.build().map_err(|_| TlsError::Authorities)?;
+pub fn push_server(own: &ServerIdentity, ca_bundle: &[CertificateDer<'static>]) -> Result<ServerConfig, TlsError> {
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(ca_bundle)?), provider());
+    let verifier = verifier.build().map_err(|_| TlsError::CaBundle)?;
     let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
     finish(config.with_client_cert_verifier(verifier).with_single_cert(own.chain.clone(), own.private_key())?)
 }

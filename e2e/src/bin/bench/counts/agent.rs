@@ -72,7 +72,7 @@ impl Agent {
                 self.journaled += lines.len() as u64;
                 return Ok(());
             }
-            Effect::WriteKey { .. } | Effect::UnlinkKeys(_) | Effect::Cut { .. } => return Ok(()),
+            Effect::WriteKey { .. } | Effect::UnlinkKeys(_) | Effect::Truncate { .. } => return Ok(()),
             Effect::Compact { .. } => {
                 // Estimate the compacted length.
                 let lines = self
@@ -94,10 +94,10 @@ impl Agent {
             Effect::ReadBack => Input::ReadBack { result: Ok(self.runs.clone()), took_us: 0 },
             Effect::PutMembers { set, members } => {
                 let digest = proxy_api::digest::members(&set, members.iter().map(|member| &**member));
-                Input::MembersAnswered(Ok(Some(digest)))
+                Input::MembersUpdated(Ok(Some(digest)))
             }
             Effect::PatchMembers { set, base, add, remove } => self.patch(&set, base, &add, &remove)?,
-            Effect::DeleteMembers { .. } => Input::MembersAnswered(Ok(None)),
+            Effect::DeleteMembers { .. } => Input::MembersUpdated(Ok(None)),
             Effect::ListUpstreams => Input::Upstreams(Ok(Vec::new())),
             Effect::Report(Report::Applied { .. } | Report::LocalStateChanged | Report::MembersApplied { .. }) => {
                 return Ok(());
@@ -111,6 +111,6 @@ impl Agent {
     fn patch(&self, set: &str, base: Digest, add: &[Arc<str>], remove: &[Arc<str>]) -> Result<Input> {
         let held = self.agent.core.member_set(set).with_context(|| format!("unknown member set {set}"))?;
         let result = if held.digest == base { Ok(Some(held.changed(set, add, remove).digest)) } else { bail!("{set}") };
-        Ok(Input::MembersAnswered(result))
+        Ok(Input::MembersUpdated(result))
     }
 }
