@@ -7,5 +7,6 @@ pub(crate) mod metrics;
 pub(crate) mod pod_authenticator;
 pub mod pod_index;
 pub(crate) mod pod_watch;
+pub mod running_pod;
 
 pub use membership::Membership;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::expected_pods::RunningPod;
+use super::running_pod::RunningPod;
 use crate::fleets::declared::Workload;
 use crate::report::ExpectedPods;
 

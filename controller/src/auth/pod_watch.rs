@@ -9,8 +9,8 @@ use tokio_util::task::AbortOnDropHandle;
 use translate::NamespacedName;
 
 use super::bound_token;
-use super::expected_pods::RunningPod;
 use super::pod_index::PodIndex;
+use super::running_pod::RunningPod;
 use crate::fleets::declared::Declared;
 use crate::source::api_server::Connections;
 use crate::source::cluster::{Decode, Failure, FailureKind, Output, POD, Scope, State, Timing, Watched, Watcher};

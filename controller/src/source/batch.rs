@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 use manifests::FileFinding;
 use translate::{Change, ObjectId};
 
-use super::cluster::Stored;
+use super::stored::Stored;
 
 /// One update from a source.
 #[derive(Debug, Default)]

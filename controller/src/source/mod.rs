@@ -4,6 +4,8 @@ pub mod api_server;
 mod batch;
 pub mod cluster;
 mod dispatch;
+mod stored;
+mod version;
 
 pub use batch::{Batch, Listing, Seen};
 pub use dispatch::Source;

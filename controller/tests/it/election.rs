@@ -74,7 +74,7 @@ struct Candidate {
     rate: u64,
     /// The offset of its wall clock.
     wall_off_us: i64,
-    answers: Vec<(u64, Input)>,
+    responses: Vec<(u64, Input)>,
     paused_until: u64,
     released: bool,
 }
@@ -82,7 +82,7 @@ struct Candidate {
 impl Candidate {
     fn new(name: &str, rate: u64, wall_off_us: i64) -> Candidate {
         let elector = Elector::new(settings(name));
-        Candidate { elector, rate, wall_off_us, answers: Vec::new(), paused_until: 0, released: false }
+        Candidate { elector, rate, wall_off_us, responses: Vec::new(), paused_until: 0, released: false }
     }
 
     fn moment(&self, now: u64) -> Moment {
@@ -101,25 +101,25 @@ impl Candidate {
 /// The outcome of one request.
 #[derive(Clone, Copy, Debug)]
 enum Delivery {
-    Fine,
+    Delivered,
     /// The request is dropped.
-    Lost,
+    RequestDropped,
     /// The request is applied and the response is dropped.
-    Unanswered,
+    ResponseDropped,
 }
 
 #[derive(Clone, Debug)]
 enum Fault {
-    Pause { who: usize, ms: u64 },
+    Pause { index: usize, ms: u64 },
     Delete,
     Restore(usize),
     ForeignWrite { lease_s: u64 },
     Annotate,
-    Report { who: usize, above: u64 },
+    Report { index: usize, above: u64 },
     Cut { ms: u64 },
     Slow { ms: u64 },
-    Crash { who: usize },
-    StepDown { who: usize },
+    Crash { index: usize },
+    StepDown { index: usize },
 }
 
 struct Simulation {
@@ -159,7 +159,7 @@ impl Simulation {
     fn fault(&mut self, fault: &Fault) {
         let count = self.candidates.len();
         match fault {
-            Fault::Pause { who, ms } => self.candidates[who % count].paused_until = self.now + ms,
+            Fault::Pause { index, ms } => self.candidates[index % count].paused_until = self.now + ms,
             // A candidate cannot see a Lease that is created and deleted between two polls, and could reuse its epoch.
             // Only agents detect that (decision 0035).
             Fault::Delete if self.now > self.made_at + 2_000 => self.server.lease = None,
@@ -172,7 +172,7 @@ impl Simulation {
             }
             Fault::ForeignWrite { lease_s } => {
                 let before = self.server.lease.as_ref().map(|lease| lease.record.clone()).unwrap_or_default();
-                let record = Record { holder: "stranger".to_owned(), lease_ms: lease_s * 1_000, ..before };
+                let record = Record { holder: "foreign".to_owned(), lease_ms: lease_s * 1_000, ..before };
                 self.server.foreign_write(record);
             }
             Fault::Annotate => {
@@ -180,47 +180,47 @@ impl Simulation {
                     self.server.store(lease.uid, lease.record);
                 }
             }
-            Fault::Report { who, above } => {
+            Fault::Report { index, above } => {
                 let highest = self.led.keys().max().copied().unwrap_or(0);
-                self.step(who % count, Input::EpochReported(highest + above));
+                self.step(index % count, Input::EpochReported(highest + above));
             }
-            Fault::StepDown { who } => self.step(who % count, Input::StepDown),
+            Fault::StepDown { index } => self.step(index % count, Input::StepDown),
             Fault::Cut { ms } => self.cut_until = self.now + ms,
             Fault::Slow { ms } => self.slow = (self.now + 5_000, *ms),
-            Fault::Crash { who } => {
-                let who = who % count;
-                let old = &self.candidates[who];
+            Fault::Crash { index } => {
+                let index = index % count;
+                let old = &self.candidates[index];
                 let fresh = Candidate::new(&format!("c{}", self.born), old.rate, old.wall_off_us);
                 self.born += 1;
-                self.candidates[who] = fresh;
+                self.candidates[index] = fresh;
             }
         }
     }
 
-    fn step(&mut self, who: usize, input: Input) {
-        let moment = self.candidates[who].moment(self.now);
-        let effects = self.candidates[who].elector.step(moment, input);
+    fn step(&mut self, index: usize, input: Input) {
+        let moment = self.candidates[index].moment(self.now);
+        let effects = self.candidates[index].elector.step(moment, input);
         for effect in effects {
-            self.effect(who, effect);
+            self.effect(index, effect);
         }
     }
 
-    fn effect(&mut self, who: usize, effect: Effect) {
+    fn effect(&mut self, index: usize, effect: Effect) {
         let delivery = if self.now < self.cut_until {
-            if self.now.is_multiple_of(3) { Delivery::Unanswered } else { Delivery::Lost }
+            if self.now.is_multiple_of(3) { Delivery::ResponseDropped } else { Delivery::RequestDropped }
         } else {
-            Delivery::Fine
+            Delivery::Delivered
         };
         let delay = if self.now < self.slow.0 { self.slow.1 } else { 3 };
         let response = match effect {
             Effect::Read => match delivery {
-                Delivery::Fine => Input::Read(Ok(self.server.lease.clone())),
-                Delivery::Lost | Delivery::Unanswered => Input::Read(Err(Failed)),
+                Delivery::Delivered => Input::Read(Ok(self.server.lease.clone())),
+                Delivery::RequestDropped | Delivery::ResponseDropped => Input::Read(Err(Failed)),
             },
             Effect::Write { record, over } => {
                 let written = match delivery {
-                    Delivery::Lost => Err(WriteFailed::Unknown),
-                    Delivery::Fine | Delivery::Unanswered => {
+                    Delivery::RequestDropped => Err(WriteFailed::Unknown),
+                    Delivery::Delivered | Delivery::ResponseDropped => {
                         let missing = self.server.lease.is_none();
                         self.made_at = if missing { self.now } else { self.made_at };
                         self.server.write(record, over)
@@ -229,11 +229,15 @@ impl Simulation {
                 if let Ok(observed) = &written {
                     self.server.backups.push(observed.record.clone());
                 }
-                Input::Written(if matches!(delivery, Delivery::Fine) { written } else { Err(WriteFailed::Unknown) })
+                Input::Written(if matches!(delivery, Delivery::Delivered) {
+                    written
+                } else {
+                    Err(WriteFailed::Unknown)
+                })
             }
             Effect::Become(ElectionState::Leading { epoch }) => {
-                let name = self.candidates[who].elector_name();
-                let others = self.candidates.iter().enumerate().filter(|(other, _)| *other != who);
+                let name = self.candidates[index].elector_name();
+                let others = self.candidates.iter().enumerate().filter(|(other, _)| *other != index);
                 for (_, other) in others {
                     // A paused candidate checks its clock before it acts.
                     let mut awake = other.elector.clone();
@@ -246,39 +250,39 @@ impl Simulation {
             }
             Effect::Become(_) => return,
             Effect::Released => {
-                self.candidates[who].released = true;
+                self.candidates[index].released = true;
                 return;
             }
         };
-        self.candidates[who].answers.push((self.now + delay, response));
+        self.candidates[index].responses.push((self.now + delay, response));
     }
 
     /// Advances all candidates by `by` milliseconds.
     fn turn(&mut self, by: u64) {
         self.now += by;
-        for who in 0..self.candidates.len() {
-            if self.now < self.candidates[who].paused_until || self.candidates[who].released {
+        for index in 0..self.candidates.len() {
+            if self.now < self.candidates[index].paused_until || self.candidates[index].released {
                 continue;
             }
             let due: Vec<Input> = {
                 let now = self.now;
                 let (due, later) =
-                    std::mem::take(&mut self.candidates[who].answers).into_iter().partition(|(at, _)| *at <= now);
-                self.candidates[who].answers = later;
+                    std::mem::take(&mut self.candidates[index].responses).into_iter().partition(|(at, _)| *at <= now);
+                self.candidates[index].responses = later;
                 due.into_iter().map(|(_, input): (u64, Input)| input).collect()
             };
             for input in due {
-                self.step(who, input);
+                self.step(index, input);
             }
-            let moment = self.candidates[who].moment(self.now);
-            if self.candidates[who].elector.deadline().is_some_and(|at| moment.ms >= at) {
-                self.step(who, Input::Tick);
+            let moment = self.candidates[index].moment(self.now);
+            if self.candidates[index].elector.deadline().is_some_and(|at| moment.ms >= at) {
+                self.step(index, Input::Tick);
             }
         }
     }
 
     fn leaders(&self) -> Vec<usize> {
-        (0..self.candidates.len()).filter(|who| self.candidates[*who].epoch().is_some()).collect()
+        (0..self.candidates.len()).filter(|index| self.candidates[*index].epoch().is_some()).collect()
     }
 
     fn until_one_leads(&mut self, limit_ms: u64) -> Result<(), String> {
@@ -302,16 +306,16 @@ impl Candidate {
 
 fn faults() -> impl Strategy<Value = Vec<(u64, Fault)>> {
     let fault = prop_oneof![
-        (0usize..3, 100u64..40_000).prop_map(|(who, ms)| Fault::Pause { who, ms }),
+        (0usize..3, 100u64..40_000).prop_map(|(index, ms)| Fault::Pause { index, ms }),
         Just(Fault::Delete),
         (0usize..50).prop_map(Fault::Restore),
         (1u64..100_000).prop_map(|lease_s| Fault::ForeignWrite { lease_s }),
         Just(Fault::Annotate),
-        (0usize..3, 0u64..5).prop_map(|(who, above)| Fault::Report { who, above }),
+        (0usize..3, 0u64..5).prop_map(|(index, above)| Fault::Report { index, above }),
         (100u64..60_000).prop_map(|ms| Fault::Cut { ms }),
         (100u64..12_000).prop_map(|ms| Fault::Slow { ms }),
-        (0usize..3).prop_map(|who| Fault::Crash { who }),
-        (0usize..3).prop_map(|who| Fault::StepDown { who }),
+        (0usize..3).prop_map(|index| Fault::Crash { index }),
+        (0usize..3).prop_map(|index| Fault::StepDown { index }),
     ];
     prop::collection::vec((100u64..20_000, fault), 0..12)
 }

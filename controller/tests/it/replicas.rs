@@ -46,7 +46,7 @@ impl Fixture {
     async fn start() -> Fixture {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("manifests")).unwrap();
-        let ca = directory.path().join("authority");
+        let ca = directory.path().join("ca");
         ca_dir::create(&ca, "test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
         let api = Running::start(Server::new(Settings::default())).await.unwrap();
         let config = json!({
@@ -87,7 +87,7 @@ impl Fixture {
         let mut command = Command::new(env!("CARGO_BIN_EXE_scalws-controller"));
         command.arg("--manifests").arg(self.directory.path().join("manifests"));
         command.arg("--kubeconfig").arg(self.directory.path().join("kubeconfig"));
-        command.arg("--ca-dir").arg(self.directory.path().join("authority"));
+        command.arg("--ca-dir").arg(self.directory.path().join("ca"));
         command.arg("--state").arg(directory.join("state")).arg("--socket").arg(directory.join("c.sock"));
         command.args(["--listen", "127.0.0.1", "--enroll-port", "0", "--push-port", "0", "--advertise", name]);
         command.args(["--http", "8080", "--https", "8443", "--log", "json"]).stdin(Stdio::null());

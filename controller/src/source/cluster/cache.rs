@@ -6,8 +6,8 @@ use std::sync::Arc;
 use config::ObjectRef;
 use translate::{Change, NamespacedName, Object};
 
-use super::stored::Stored;
-use super::version::{Uid, Version};
+use crate::source::stored::Stored;
+use crate::source::version::{Uid, Version};
 
 /// A type of object that a watch caches.
 pub trait Watched: std::fmt::Debug + PartialEq + Sized {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use translate::NamespacedName;
 
 use super::cache::{Cache, ObjectVersion, Watched};
-use super::version::Version;
+use crate::source::version::Version;
 
 /// A comparison in progress. The list is a snapshot, and each cached object may be newer.
 #[derive(Debug, Default)]

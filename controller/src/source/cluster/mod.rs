@@ -15,12 +15,12 @@ mod requests;
 mod selector;
 mod source;
 mod state;
-mod stored;
 mod stream;
 mod types;
-mod version;
 mod watcher;
 
+pub use super::stored::{FIELD_MANAGER, Stored};
+pub use super::version::{Uid, Version};
 pub use args::ClusterArgs;
 pub use cache::{Cache, Item, ObjectVersion, Watched};
 pub use comparison::Comparison;
@@ -31,8 +31,6 @@ pub use metrics::WatchMetrics;
 pub use selector::{InvalidSelector, Selector};
 pub use source::{Cluster, UNREADABLE, WatchSettings};
 pub use state::{WatchKey, WatchStates, WatchStatus};
-pub use stored::{FIELD_MANAGER, Stored};
 pub use types::{Counts, Event, Moment, Output, Request, RequestId, State, Timing};
-pub use version::{Uid, Version};
 
 pub(crate) use {kinds::POD, parse::Decode, requests::Scope, watcher::Watcher};

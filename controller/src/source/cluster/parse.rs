@@ -14,9 +14,9 @@ use translate::{NamespacedName, Object};
 
 use super::cache::{Item, ObjectVersion, Watched};
 use super::failure::{Failure, FailureKind};
-use super::stored::Stored;
 use super::types::Event;
-use super::version::{Uid, Version};
+use crate::source::stored::Stored;
+use crate::source::version::{Uid, Version};
 
 /// `kubectl apply` stores a copy of the whole object here, including Secret data.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";

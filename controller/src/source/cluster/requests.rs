@@ -65,8 +65,8 @@ impl Scope {
 #[cfg(test)]
 mod tests {
     use super::super::kinds::KINDS;
-    use super::super::version::Version;
     use super::*;
+    use crate::source::version::Version;
 
     #[test]
     fn requests_are_what_the_api_server_understands() {

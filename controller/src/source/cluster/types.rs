@@ -6,8 +6,8 @@ use std::sync::Arc;
 use translate::{Change, NamespacedName, Object};
 
 use super::cache::{Item, ObjectVersion};
-use super::stored::Stored;
-use super::version::Version;
+use crate::source::stored::Stored;
+use crate::source::version::Version;
 
 /// The timing of a watch. Intervals are jittered to spread the requests of kinds and replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

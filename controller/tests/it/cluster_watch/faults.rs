@@ -190,7 +190,7 @@ async fn an_empty_list_after_an_outage_deletes_nothing() {
         server.faults.remove(fault);
         server.faults.clear();
     });
-    assert_eq!(controller.paused().await, None, "the answer was wrong, and is forgotten");
+    assert_eq!(controller.paused().await, None, "the incorrect list is discarded");
     assert_eq!(controller.objects().await, before);
 }
 
@@ -283,9 +283,9 @@ async fn an_object_that_cannot_be_read_keeps_its_last_good_version_and_is_named(
     assert!(controller.has("Ingress/shop/i0").await);
     let status = || serde_json::to_string(&controller.publisher.status().document()).unwrap();
     assert!(status().contains("ObjectUnreadable"), "{}", status());
-    let mut mended = ingress("i0");
-    mended["metadata"]["labels"]["mended"] = "yes".into();
-    controller.apply(mended);
+    let mut fixed = ingress("i0");
+    fixed["metadata"]["labels"]["fixed"] = "yes".into();
+    controller.apply(fixed);
     controller
         .until("it is fixed", async |c| {
             !serde_json::to_string(&c.publisher.status().document()).unwrap().contains("ObjectUnreadable")

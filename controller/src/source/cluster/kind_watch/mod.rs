@@ -11,7 +11,7 @@ use super::cache::{Cache, Item, Watched};
 use super::failure::{Failure, FailureKind};
 use super::kinds::Kind;
 use super::types::{Counts, Event, Moment, Output, Request, RequestId, State, Timing};
-use super::version::Version;
+use crate::source::version::Version;
 
 use verify::Verification;
 

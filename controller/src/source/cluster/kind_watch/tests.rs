@@ -11,8 +11,8 @@ use super::super::cache::{Item, ObjectVersion};
 use super::super::failure::{Failure, FailureKind};
 use super::super::kinds::{KINDS, Kind};
 use super::super::types::{Event, Moment, Output, Request, RequestId, State, Timing};
-use super::super::version::{Uid, Version};
 use super::*;
+use crate::source::version::{Uid, Version};
 
 fn kind(name: &str) -> &'static Kind {
     KINDS.iter().find(|kind| kind.name == name).unwrap()
@@ -153,7 +153,7 @@ impl Harness {
                 }
                 Output::Stored(_) => Vec::new(),
                 Output::Synced(ticket) => {
-                    assert!(ticket > self.synced_ticket, "a ticket is answered once");
+                    assert!(ticket > self.synced_ticket, "a ticket is completed once");
                     self.synced_ticket = ticket;
                     continue;
                 }
@@ -294,7 +294,7 @@ impl Harness {
             self.response(false);
             self.list_versions();
         }
-        panic!("the ticket was never answered: {:?}", self.watch);
+        panic!("the ticket was never completed: {:?}", self.watch);
     }
 
     fn check(&self) {

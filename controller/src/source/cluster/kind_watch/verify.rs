@@ -4,8 +4,8 @@ use super::super::cache::{ObjectVersion, Watched};
 use super::super::comparison::Comparison;
 use super::super::failure::{Failure, FailureKind};
 use super::super::types::{Moment, Output, RequestId};
-use super::super::version::Version;
 use super::{KindWatch, Phase};
+use crate::source::version::Version;
 
 /// A verification in progress.
 #[derive(Debug)]
